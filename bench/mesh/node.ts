@@ -1,7 +1,7 @@
 /** A node's mesh for the benchmark, in a process of its own; `Setup` says where its port leads. */
 import { readIdentity } from '../../src/main/ca/security-context.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { MeshPool } from '../../src/main/node/mesh.ts';
+import { MeshThread } from '../../src/main/node/mesh.ts';
 import type { Credentials } from '../../src/main/rpc/listener.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { freePort } from '../../test/support/cluster.ts';
@@ -17,7 +17,7 @@ export type Setup = {
 async function serve({ credentials, task, far }: Setup): Promise<void> {
   const identity = readIdentity(credentials, Date.now());
   const served = Promise.withResolvers<void>();
-  const pool = new MeshPool({
+  const pool = new MeshThread({
     publish: ['127.0.0.1'],
     listen: { host: '127.0.0.1', port: 0 },
     identity: () => identity,

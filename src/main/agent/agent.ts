@@ -8,7 +8,7 @@ import type { SessionMessage } from '../../shared/wire/gen/dispatcher.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, type NodeTLSInfo, Peer } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
-import type { StatusUpdate, TaskPool } from './tasks.ts';
+import type { StatusUpdate, TaskThreads } from './tasks.ts';
 import type { Channel } from '../rpc/client.ts';
 import { aborted } from './aborted.ts';
 import { Assignments, type Controllers } from './assignments.ts';
@@ -27,7 +27,7 @@ const DESCRIBE_PERIOD_MS = 20_000;
 const DEPART = { timeoutMs: 2000, pauseMs: 50 } as const;
 
 /** What the agent needs of the controller threads. */
-export type AgentControllers = Controllers & Pick<TaskPool, 'logs' | 'describe'>;
+export type AgentControllers = Controllers & Pick<TaskThreads, 'logs' | 'describe'>;
 
 export type AgentOptions = {
   readonly env: Env;

@@ -8,7 +8,7 @@ import {
   type AssignmentsMessage,
 } from '../../shared/wire/gen/dispatcher.ts';
 import { Task, type Config, type Secret } from '../../shared/wire/gen/objects.ts';
-import type { TaskPool } from './tasks.ts';
+import type { TaskThreads } from './tasks.ts';
 import type { Dependencies } from './dependencies.ts';
 import type { TaskStorage } from './task-database.ts';
 
@@ -63,7 +63,7 @@ function sort(message: AssignmentsMessage): Sorted {
 
 /** What assignments need of the controller threads. */
 export type Controllers = Pick<
-  TaskPool,
+  TaskThreads,
   'assign' | 'remove' | 'changeSecrets' | 'changeConfigs' | 'replaceDependencies'
 >;
 

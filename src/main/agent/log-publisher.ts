@@ -2,17 +2,17 @@
 import type { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import type { Log } from '../log.ts';
 import type { TaskLogs } from './task-logs.ts';
-import type { TaskPool } from './tasks.ts';
+import type { TaskThreads } from './tasks.ts';
 import type { ServiceClient } from '../rpc/client.ts';
 
 type Publication = { readonly logs: TaskLogs; readonly controller: AbortController };
 
 export class LogPublisher {
-  readonly #controllers: Pick<TaskPool, 'logs'>;
+  readonly #controllers: Pick<TaskThreads, 'logs'>;
   readonly #log: Log;
   readonly #running = new Map<string, Publication>();
 
-  constructor(controllers: Pick<TaskPool, 'logs'>, log: Log) {
+  constructor(controllers: Pick<TaskThreads, 'logs'>, log: Log) {
     this.#controllers = controllers;
     this.#log = log;
   }

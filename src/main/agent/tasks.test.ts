@@ -8,18 +8,18 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import { threadOf, type ExecutorChoice } from '../../shared/lanes/tasks.ts';
 import { silentLog } from '../log.ts';
-import { TaskPool, type StoredTask } from './tasks.ts';
+import { TaskThreads, type StoredTask } from './tasks.ts';
 
-/** A worker's task database, in memory, with what a pool's owner does. */
+/** A worker's task database, in memory, with what the owner of its threads does. */
 class Owner {
   readonly tasks = new Map<string, Task>();
   readonly removed = new Set<string>();
   readonly history = new Map<string, number[]>();
-  readonly pool: TaskPool;
+  readonly threads: TaskThreads;
   #changed = Promise.withResolvers<void>();
 
   constructor(executor: ExecutorChoice, threads: number) {
-    this.pool = new TaskPool({
+    this.threads = new TaskThreads({
       nodeId: 'node1',
       hostname: 'host1',
       labels: { zone: 'a' },
@@ -47,12 +47,12 @@ class Owner {
       const status = this.tasks.get(task.id)?.status ?? task.status;
       this.tasks.set(task.id, { ...task, status });
     }
-    await this.pool.assign(tasks.map((task) => this.#stored(task.id)));
+    await this.threads.assign(tasks.map((task) => this.#stored(task.id)));
   }
 
   remove(ids: readonly string[]): void {
     for (const id of ids) this.tasks.delete(id);
-    this.pool.remove(ids);
+    this.threads.remove(ids);
   }
 
   /** Resolves when it holds; there is no time limit but the test's. */
@@ -99,9 +99,9 @@ test(
   { timeout: 120_000 },
   async () => {
     const owner = new Owner(simulated({ prepareMs: [0, 20], stopMs: [0, 20] }), 2);
-    await using pool = owner.pool;
-    await pool.start();
-    const { engine, hostname } = await pool.describe();
+    await using threads = owner.threads;
+    await threads.start();
+    const { engine, hostname } = await threads.describe();
     assert.equal(hostname, 'host1');
     assert.deepEqual(engine?.labels, { zone: 'a' });
     const count = 200;
@@ -127,16 +127,16 @@ test(
 
 test('[ENG5] a thread that dies under load loses nothing', { timeout: 120_000 }, async () => {
   const owner = new Owner(simulated({ prepareMs: [0, 300], startMs: [0, 300] }), 2);
-  await using pool = owner.pool;
-  await pool.start();
+  await using threads = owner.threads;
+  await threads.start();
   const count = 500;
   await owner.assign(tasksOf(count, TaskState.RUNNING));
   const states = (): number[] => [...owner.tasks.values()].map((task) => task.status.state);
   await owner.until(() => states().some((state) => state === TaskState.STARTING));
-  await Promise.all([pool.kill(0), pool.kill(1)]);
+  await Promise.all([threads.kill(0), threads.kill(1)]);
   await owner.until(() => states().filter((state) => state === TaskState.RUNNING).length > 50);
   owner.remove(['task0', 'task1', 'task2', 'task3']);
-  await pool.kill(0);
+  await threads.kill(0);
   await owner.until(() => owner.removed.size === 4);
   await owner.until(() => states().every((state) => state === TaskState.RUNNING));
   assert.equal(owner.tasks.size, count - 4);
@@ -152,10 +152,10 @@ const shellTask = (id: string, script: string): Task =>
   });
 
 test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, async () => {
-  const stateDir = mkdtempSync(join(tmpdir(), 'skein-pool-'));
+  const stateDir = mkdtempSync(join(tmpdir(), 'skein-tasks-'));
   const owner = new Owner({ kind: 'process', stateDir }, 1);
-  await using pool = owner.pool;
-  await pool.start();
+  await using threads = owner.threads;
+  await threads.start();
   const stateOf = (id: string): number => owner.tasks.get(id)?.status.state ?? 0;
   const containerOf = (id: string) => owner.tasks.get(id)?.status.runtimeStatus?.value;
   const lives = 'echo started; trap "exit 0" TERM; while :; do sleep 0.05; done';
@@ -164,7 +164,7 @@ test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, asy
   const running = (id: string) => stateOf(id) === TaskState.RUNNING;
   await owner.until(() => running('lives') && running('ends'));
   const pids = [containerOf('lives')?.pid, containerOf('ends')?.pid];
-  const dead = pool.kill(0);
+  const dead = threads.kill(0);
   writeFileSync(join(stateDir, 'go'), '');
   await dead;
   await owner.until(() => stateOf('ends') === TaskState.FAILED);
@@ -172,7 +172,7 @@ test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, asy
   assert.deepEqual([containerOf('lives')?.pid, containerOf('ends')?.pid], pids);
   const lines: string[] = [];
   const message = SubscriptionMessage.create({ id: 's', selector: { serviceIds: ['service1'] } });
-  for await (const { context, data } of pool.logs(message)) {
+  for await (const { context, data } of threads.logs(message)) {
     lines.push(`${context.taskId} ${Buffer.from(data).toString().trim()}`);
   }
   assert.deepEqual(lines.toSorted(), ['ends started', 'lives started'], 'each was started once');
@@ -187,7 +187,7 @@ test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, asy
 test('an executor that cannot describe its machine says why', { timeout: 120_000 }, async () => {
   const socketPath = '/nonexistent/docker.sock';
   const owner = new Owner({ kind: 'docker', socketPath, pull: 'missing' }, 1);
-  await using pool = owner.pool;
-  await pool.start();
-  await assert.rejects(pool.describe(), /docker/i);
+  await using threads = owner.threads;
+  await threads.start();
+  await assert.rejects(threads.describe(), /docker/i);
 });

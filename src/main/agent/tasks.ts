@@ -2,9 +2,9 @@
  * The main side of the controller threads: spreads a node's tasks over them by id, brings back their
  * statuses, and gives a dead thread's tasks to the next, which adopts what runs.
  *
- * The pool keeps no task. What a fresh thread must know it reads from its owner's `TaskSource`, so
- * the owner stores a change (its task database, its secrets) before it tells the pool of it; then
- * nothing that was told is lost with a thread, and telling it twice does no harm.
+ * No task is kept here. What a fresh thread must know is read from the owner's `TaskSource`, so the owner
+ * stores a change (its task database, its secrets) before it tells of it; then nothing that was told is lost
+ * with a thread, and telling it twice does no harm.
  */
 import assert from 'node:assert/strict';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
@@ -28,7 +28,7 @@ import { TaskLogs } from './task-logs.ts';
 /** A task of this node: `bytes` is a `docker.swarmkit.v1.Task` that carries its newest status. */
 export type StoredTask = { readonly id: string; readonly bytes: Uint8Array };
 
-/** What the node has, as the pool's owner keeps it; read whenever a thread starts. */
+/** What the node has, as the owner of the threads keeps it; read whenever a thread starts. */
 export type TaskSource = {
   readonly tasks: () => Iterable<StoredTask>;
   readonly secrets: () => Iterable<Secret>;
@@ -37,7 +37,7 @@ export type TaskSource = {
 
 export type StatusUpdate = { readonly taskId: string; readonly status: TaskStatus };
 
-export type TaskPoolOptions = {
+export type TaskThreadsOptions = {
   readonly nodeId: string;
   readonly hostname: string;
   /** Engine labels of the node. */
@@ -68,8 +68,8 @@ type BridgeRequest = Extract<FromTasks, { t: 'bridge' }>;
 /** Tasks in one message to a thread. */
 const BATCH = 64;
 
-export class TaskPool implements AsyncDisposable {
-  readonly #options: TaskPoolOptions;
+export class TaskThreads implements AsyncDisposable {
+  readonly #options: TaskThreadsOptions;
   readonly #engine: Threads<ToTasks>;
   readonly #threads: number;
   /** By thread: what waits while it is told all it must know; undefined when it knows everything. */
@@ -80,7 +80,7 @@ export class TaskPool implements AsyncDisposable {
   #nextSubscription = 1;
   #describing: PromiseWithResolvers<NodeDescription> | undefined;
 
-  constructor(options: TaskPoolOptions) {
+  constructor(options: TaskThreadsOptions) {
     const threads = options.threads ?? 1;
     const data: TaskThreadData = {
       nodeId: options.nodeId,

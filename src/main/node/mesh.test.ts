@@ -11,7 +11,7 @@ import { testCluster } from '../ca/testing/identities.ts';
 import { readIdentity } from '../ca/security-context.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
-import { MeshPool } from './mesh.ts';
+import { MeshThread } from './mesh.ts';
 
 const PATIENCE_MS = 30_000;
 
@@ -32,30 +32,30 @@ test('ports are served again by the successor of a thread that was killed', asyn
   const cluster = await testCluster();
   const identity = readIdentity(await cluster.member('node', Role.WORKER), Date.now());
   let told: readonly MeshPort[] = [];
-  const pool = new MeshPool({
+  const thread = new MeshThread({
     publish: ['127.0.0.1'],
     listen: { host: '127.0.0.1', port: 0 },
     identity: () => identity,
     log: silentLog,
     onPorts: (ports) => (told = ports),
   });
-  await pool.start();
-  t.after(() => pool.stop());
+  await thread.start();
+  t.after(() => thread.stop());
   const published = await freePort();
   const ports = [{ published, target: 80 }];
-  pool.routes(RouteChanges.create({ complete: true, services: [{ id: 's', ports }] }));
+  thread.routes(RouteChanges.create({ complete: true, services: [{ id: 's', ports }] }));
   const local = { target: 80, protocol: 0, host: '127.0.0.1', port: address.port, published };
-  pool.open([{ taskId: 't', serviceId: 's', ports: [local] }]);
+  thread.open([{ taskId: 't', serviceId: 's', ports: [local] }]);
   const isServed = (): boolean => told.some(({ error }) => error === '');
   await until('the port is served', PATIENCE_MS, isServed);
   assert.equal(await answerOf(published), 'here');
 
   told = [];
-  await pool.kill();
+  await thread.kill();
   await until('it is served again', PATIENCE_MS, isServed);
   assert.equal(await answerOf(published), 'here');
-  await pool.drain(['t'], 0);
-  assert.ok(pool.isOpen('t'), 'it may have connections still');
-  pool.gone(['t']);
-  assert.ok(!pool.isOpen('t'));
+  await thread.drain(['t'], 0);
+  assert.ok(thread.isOpen('t'), 'it may have connections still');
+  thread.gone(['t']);
+  assert.ok(!thread.isOpen('t'));
 });

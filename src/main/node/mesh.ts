@@ -23,7 +23,7 @@ import { workerEntry } from '../threads/entry.ts';
 const DRAIN_ANSWER_MS = 1000;
 const BRIDGE_ANSWER_MS = 5000;
 
-export type MeshPoolOptions = MeshThreadData & {
+export type MeshThreadOptions = MeshThreadData & {
   readonly identity: () => NodeIdentity;
   readonly log: Log;
   /** All ports of this node, when something about them changed. */
@@ -33,8 +33,8 @@ export type MeshPoolOptions = MeshThreadData & {
 const networksOf = ({ places }: NamedTask): readonly string[] =>
   places.map(({ networkId }) => networkId);
 
-export class MeshPool {
-  readonly #options: MeshPoolOptions;
+export class MeshThread {
+  readonly #options: MeshThreadOptions;
   readonly #engine: Engine<ToMesh, FromMesh>;
   readonly #routes = new RouteTable();
   readonly #open = new Map<string, OpenTask>();
@@ -48,7 +48,7 @@ export class MeshPool {
   #request = 0;
   #port = 0;
 
-  constructor(options: MeshPoolOptions) {
+  constructor(options: MeshThreadOptions) {
     const { publish, listen, log } = options;
     this.#options = options;
     const data: MeshThreadData = { publish, listen };

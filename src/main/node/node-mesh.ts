@@ -14,7 +14,7 @@ import type { AgentControllers } from '../agent/agent.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Log } from '../log.ts';
-import { MeshPool } from './mesh.ts';
+import { MeshThread } from './mesh.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel, ServiceClient } from '../rpc/client.ts';
 import { Code, hasCode } from '../rpc/errors.ts';
@@ -56,7 +56,7 @@ const neighbour = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
 
 export class NodeMesh {
   readonly #options: NodeMeshOptions;
-  readonly #pool: MeshPool;
+  readonly #thread: MeshThread;
   readonly #unwatch: () => void;
   /** Tasks that are about to end, until their controllers have been told. */
   readonly #ending = new Map<string, Promise<void>>();
@@ -68,7 +68,7 @@ export class NodeMesh {
   constructor(options: NodeMeshOptions) {
     const { settings, security, log } = options;
     this.#options = options;
-    this.#pool = new MeshPool({
+    this.#thread = new MeshThread({
       ...settings,
       identity: () => security.identity,
       log,
@@ -77,34 +77,34 @@ export class NodeMesh {
         this.#news.set();
       },
     });
-    this.#unwatch = security.watch(() => this.#pool.renew());
+    this.#unwatch = security.watch(() => this.#thread.renew());
   }
 
   /** What runs in the thread: for tests that kill it. */
-  get pool(): MeshPool {
-    return this.#pool;
+  get thread(): MeshThread {
+    return this.#thread;
   }
 
   start(): Promise<void> {
-    return this.#pool.start();
+    return this.#thread.start();
   }
 
   async stop(): Promise<void> {
     this.#unwatch();
-    await this.#pool.stop();
+    await this.#thread.stop();
   }
 
   opened(tasks: readonly OpenTask[]): void {
-    this.#pool.open(tasks);
+    this.#thread.open(tasks);
   }
 
   named(tasks: readonly NamedTask[]): void {
-    this.#pool.named(tasks);
+    this.#thread.named(tasks);
   }
 
   /** Whether containers that ask at this bridge are answered. */
   async bridge(bridge: Bridge): Promise<boolean> {
-    const problem = await this.#pool.bridge(bridge);
+    const problem = await this.#thread.bridge(bridge);
     this.#isBridged.resolve();
     const { gateway } = bridge;
     if (problem === '' || gateway === '') return problem === '';
@@ -117,11 +117,11 @@ export class NodeMesh {
   /** Tasks that have ended take no connections. */
   statuses(updates: readonly StatusUpdate[]): void {
     const over = updates.filter(({ status }) => status.state > TaskState.RUNNING);
-    if (over.length > 0) this.#pool.gone(over.map(({ taskId }) => taskId));
+    if (over.length > 0) this.#thread.gone(over.map(({ taskId }) => taskId));
   }
 
   removed(taskIds: readonly string[]): void {
-    this.#pool.gone(taskIds);
+    this.#thread.gone(taskIds);
   }
 
   /** The same controllers, which hear of a task's end once it gets no new connections. */
@@ -138,7 +138,7 @@ export class NodeMesh {
   }
 
   async #describe(description: NodeDescription): Promise<NodeDescription> {
-    const port = await this.#pool.port();
+    const port = await this.#thread.port();
     const { engine } = description;
     if (port === 0 || engine === undefined) return description;
     const plugins = [...engine.plugins, { type: MESH_PLUGIN, name: String(port) }];
@@ -159,7 +159,7 @@ export class NodeMesh {
   #remove(controllers: AgentControllers, ids: readonly string[]): void {
     const now = ids.filter((id) => {
       const isDraining = this.#ending.has(id);
-      if (!isDraining && !this.#pool.isOpen(id)) return true;
+      if (!isDraining && !this.#thread.isOpen(id)) return true;
       this.#later(id, isDraining ? 0 : DRAIN_MS, async () => controllers.remove([id]));
       return false;
     });
@@ -168,7 +168,7 @@ export class NodeMesh {
 
   /** How long a task that is to end gets no new connections before; undefined for one that goes on. */
   #drainMs({ id, bytes }: StoredTask): number | undefined {
-    if (!this.#pool.isOpen(id)) return undefined;
+    if (!this.#thread.isOpen(id)) return undefined;
     const { desiredState, serviceAnnotations } = Task.decode(bytes);
     if (desiredState <= TaskState.RUNNING) return undefined;
     const [, amount, unit] =
@@ -190,9 +190,9 @@ export class NodeMesh {
   }
 
   async #drain(taskId: string, drainMs: number): Promise<void> {
-    await this.#pool.drain([taskId], 0);
+    await this.#thread.drain([taskId], 0);
     await sleep(drainMs);
-    await this.#pool.drain([taskId], ANSWER_MS);
+    await this.#thread.drain([taskId], ANSWER_MS);
   }
 
   /**
@@ -208,18 +208,18 @@ export class NodeMesh {
       this.#listen(both, async () => {
         await Promise.race([this.#isBridged.promise, aborted(both)]);
         for await (const { tasks } of routes.WatchNeighbours({}, { signal: both })) {
-          this.#pool.neighbours(tasks.map(neighbour));
+          this.#thread.neighbours(tasks.map(neighbour));
         }
       }),
       this.#listen(both, async () => {
         await Promise.race([this.#isBridged.promise, aborted(both)]);
         for await (const changes of routes.WatchNetworks({}, { signal: both })) {
-          this.#pool.networks(changes);
+          this.#thread.networks(changes);
         }
       }),
     ];
     await this.#listen(signal, async () => {
-      for await (const changes of routes.Watch({}, { signal })) this.#pool.routes(changes);
+      for await (const changes of routes.Watch({}, { signal })) this.#thread.routes(changes);
     });
     over.abort();
     await Promise.all(beside);

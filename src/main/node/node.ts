@@ -30,8 +30,8 @@ import {
 } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
 import { hostPort, type Manager } from '../manager/manager.ts';
-import type { MeshPool } from './mesh.ts';
-import { TaskPool, type StatusUpdate } from '../agent/tasks.ts';
+import type { MeshThread } from './mesh.ts';
+import { TaskThreads, type StatusUpdate } from '../agent/tasks.ts';
 import { askStatus } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
@@ -94,7 +94,7 @@ export class Node {
   #part: ManagerPart | undefined;
   #renewer: Renewer | undefined;
   #agent: Agent | undefined;
-  #controllers: TaskPool | undefined;
+  #controllers: TaskThreads | undefined;
   #mesh: NodeMesh | undefined;
   #running: Promise<void> = Promise.resolve();
   #stops: (() => Promise<void> | void)[] = [];
@@ -148,13 +148,13 @@ export class Node {
   }
 
   /** What feeds the controller threads, where tasks run: for counters, and for tests that kill them. */
-  get controllers(): TaskPool | undefined {
+  get controllers(): TaskThreads | undefined {
     return this.#controllers;
   }
 
   /** What serves published ports, for tests that kill it. */
-  get mesh(): MeshPool | undefined {
-    return this.#mesh?.pool;
+  get mesh(): MeshThread | undefined {
+    return this.#mesh?.thread;
   }
 
   /** Resolves when the agent has registered for the first time. */
@@ -404,7 +404,7 @@ export class Node {
       },
     };
     if (executor === undefined) return noControllers({ env, ...events });
-    const pool = new TaskPool({
+    const controllers = new TaskThreads({
       nodeId: this.nodeId,
       hostname,
       executor,
@@ -417,11 +417,11 @@ export class Node {
       },
       ...events,
     });
-    this.#controllers = pool;
-    await pool.start();
-    this.#stops.push(() => pool.stop());
+    this.#controllers = controllers;
+    await controllers.start();
+    this.#stops.push(() => controllers.stop());
     const { offer } = this.#options;
-    return offer === undefined ? pool : withOffer(pool, offer);
+    return offer === undefined ? controllers : withOffer(controllers, offer);
   }
 
   /** The cluster wants this node's certificate renewed, or another role for it. */

@@ -35,7 +35,10 @@ export function meshAddress({ description, status }: Described): string | undefi
   return status.addr.includes(':') ? `[${status.addr}]:${name}` : `${status.addr}:${name}`;
 }
 
-/** Where other machines send what is for the containers of a node; undefined for one that takes nothing. */
+/**
+ * Where other machines send what is for the containers of a node: an IPv4 address, as VXLAN interfaces keep
+ * to one family. Undefined for a node that takes nothing.
+ */
 export function tunnelAddress(node: Described & Pick<Node, 'managerStatus'>): string | undefined {
   const plugins = node.description?.engine?.plugins ?? [];
   if (plugins.every(({ type }) => type !== TUNNEL_PLUGIN)) return undefined;
@@ -43,7 +46,7 @@ export function tunnelAddress(node: Described & Pick<Node, 'managerStatus'>): st
   const found = [meshAddress(node), node.managerStatus?.addr].map((address = '') =>
     hostOf(address),
   );
-  return found.find((host) => parseAddress(host) !== undefined && !isLoopback(host));
+  return found.find((host) => parseAddress(host)?.family === 4 && !isLoopback(host));
 }
 
 const hostOf = (address: string): string =>

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { isGlobal, rulesOf } from '../../../src/main/leader/services/core/rules.ts';
 import { gateOf, slotOf } from '../../../src/main/leader/services/core/survey.ts';
-import { RESTART } from '../../../src/main/leader/services/core/after.ts';
+import { RESTART } from '../../../src/main/leader/services/core/restart.ts';
 import {
   endedByItself,
   hasEnded,
@@ -23,6 +23,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../../src/shared/wire/gen/types.ts';
 import { checkAddresses, concernsAddresses } from './addresses.ts';
+import { UpdatePace } from './pace.ts';
 import { checkRoom } from './room.ts';
 
 type TaskChange = Extract<Change, { readonly kind: 'task' }>;
@@ -34,6 +35,8 @@ export class Checks {
 
   /** Who was told to stop, and did not end by itself. */
   readonly #told = new Set<string>();
+
+  readonly #pace = new UpdatePace();
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
@@ -67,6 +70,7 @@ export class Checks {
     }
     checkProgress(change);
     checkSlot(row, view);
+    this.#pace.check(change, view);
     const isTold = !isWanted(row) && !hasEnded(row);
     if (isTold) this.#told.add(row.id);
     const mayStart = row.desiredState === TaskState.RUNNING;

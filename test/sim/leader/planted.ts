@@ -3,14 +3,14 @@ import type { Bug } from '../planted.ts';
 
 const SERVICES = 'src/main/leader/services';
 const PLAN = `${SERVICES}/core/plan-slot.ts`;
-const AFTER = `${SERVICES}/core/after.ts`;
+const RESTART = `${SERVICES}/core/restart.ts`;
 const LEDGER = `${SERVICES}/core/ledger.ts`;
 
 export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'rejected-replaced-at-once': {
     what: 'what can’t be prepared is tried again without a pause',
     seed: 2,
-    file: AFTER,
+    file: RESTART,
     changes: [
       { right: 'const atMs = endMs + pauseMs(rows, delayMs);', wrong: 'const atMs = endMs;' },
     ],
@@ -40,7 +40,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-does-not-revive-ended': {
     what: 'an update leaves out slots whose task has ended for good',
-    seed: 1,
+    seed: 3,
     file: PLAN,
     changes: [
       {
@@ -51,7 +51,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'old-task-ends-with-a-failed-one': {
     what: 'with start-first a healthy task ends when the new one fails',
-    seed: 1,
+    seed: 7,
     file: PLAN,
     changes: [
       {
@@ -63,7 +63,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'paused-node-loses-its-task': {
     what: 'an update ends the task of a paused node, which gets no other',
-    seed: 17,
+    seed: 1,
     file: `${SERVICES}/core/survey.ts`,
     changes: [
       {
@@ -86,7 +86,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'where there is not room for all tasks of a service the rest keeps the old version',
-    seed: 39,
+    seed: 34,
     file: LEDGER,
     changes: [
       {
@@ -97,7 +97,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-waits-for-restarts': {
     what: 'a slot whose new task fails holds its permit until one runs',
-    seed: 17,
+    seed: 1,
     file: LEDGER,
     changes: [
       {
@@ -108,7 +108,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'each-retry-counts-as-a-failure': {
     what: 'an update counts every try of a slot that fails',
-    seed: 1,
+    seed: 17,
     file: LEDGER,
     changes: [
       { right: 'tries.findLast(endedByItself)', wrong: 'tries.find(endedByItself)' },
@@ -118,16 +118,27 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
       },
     ],
   },
+  'update-without-delay': {
+    what: 'the second slot of an update does not wait for its delay',
+    seed: 14,
+    file: LEDGER,
+    changes: [
+      {
+        right: 'this.#restedFromMs.push(settledMs);',
+        wrong: 'if (this.#settled.size > 1) this.#restedFromMs.push(settledMs);',
+      },
+    ],
+  },
   'run-once-runs-again': {
     what: 'a task without restarts is restarted',
-    seed: 8,
-    file: AFTER,
+    seed: 1,
+    file: RESTART,
     changes: [{ right: 'if (condition === NONE) return NEVER;', wrong: '' }],
   },
   'run-once-moves-from-a-drained-node': {
     what: 'a task without restarts is started again elsewhere when its node is drained',
-    seed: 8,
-    file: AFTER,
+    seed: 27,
+    file: RESTART,
     changes: [
       {
         right: 'return condition === NONE && !isGlobal && !isJob ? NEVER : AT_ONCE;',
@@ -137,18 +148,29 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'drains-use-up-attempts': {
     what: 'a task that was drained from its node counts as an attempt',
-    seed: 4,
-    file: AFTER,
+    seed: 34,
+    file: RESTART,
     changes: [{ right: 'sameVersion(rows).filter(endedByItself);', wrong: 'sameVersion(rows);' }],
   },
   'device-gone-task-stays': {
     what: 'a task goes on whose device its node no longer offers',
-    seed: 22,
+    seed: 73,
     file: 'src/main/leader/constraints/core/violators.ts',
     changes: [
       {
         right: 'return held.every((name) => this.#named.has(name));',
         wrong: 'return held.length >= 0;',
+      },
+    ],
+  },
+  'who-leaves-is-missed-late': {
+    what: 'a worker that says it leaves is up until its heartbeats fail',
+    seed: 3,
+    file: 'src/main/leader/nodes/nodes.ts',
+    changes: [
+      {
+        right: 'await store.update((tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.departed));',
+        wrong: '',
       },
     ],
   },

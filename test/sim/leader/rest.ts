@@ -10,6 +10,7 @@ import {
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { deviceName } from './room.ts';
+import { isMortal } from './specs.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,
@@ -44,6 +45,8 @@ function unrestOf(service: Service, view: View): string | undefined {
   const state = service.updateStatus?.state;
   const isUpdating = state === UPDATING || state === ROLLBACK_STARTED;
   if (isUpdating && !waitsForRoom(service, rules, view)) return 'is being updated';
+  // What waits for their room may run yet.
+  if (view.tasks.byService(service.id).some(isToEnd)) return 'has a task that is yet to end';
   const slots = Map.groupBy(
     view.tasks.byService(service.id).filter((row) => row.desiredState < TaskState.REMOVE),
     (row) => slotOf(row, rules),
@@ -58,6 +61,10 @@ function unrestOf(service: Service, view: View): string | undefined {
   const isRight = settled >= least && settled <= most;
   return isRight ? undefined : `has ${settled} of ${least} slots as they should be`;
 }
+
+/** Whether a task runs, or is about to, that ends by itself. */
+const isToEnd = (row: TaskRow): boolean =>
+  row.nodeId !== '' && isWanted(row) && !hasEnded(row) && isMortal(row.shared().spec);
 
 const isPlaced = ({ state, err }: TaskRow): boolean => state > TaskState.PENDING || err === '';
 

@@ -82,14 +82,14 @@ class Simulation {
     const stage = (this.#stage = new LeaderStage(seed));
     const luck = (this.#luck = new Luck(~seed));
     this.#startMs = stage.time.nowMs();
-    const { time, random, calls, store } = stage;
+    const { time, random, calls, nodeCalls, store } = stage;
     const note = (what: string): void => this.note(what);
     const running = (this.#running = new Running(stage.store, stage.env.nowMs));
     const fail = (error: unknown): void => this.#fail(error);
+    const world = { time, random, calls, nodeCalls, note, store, running, fail };
     this.#workers = Array.from(
       { length: 1 + luck.below(NODES_MAX) },
-      (_, i) =>
-        new SimulatedWorker(`n${i + 1}`, { time, random, calls, note, store, running, fail }),
+      (_, i) => new SimulatedWorker(`n${i + 1}`, world),
     );
     this.#operator = new Operator({ stage, luck, note });
     this.#checks = new Checks(stage.env.nowMs);
@@ -155,6 +155,7 @@ class Simulation {
       'leadership is lost': () => stage.end(),
       'another leads': () => stage.begin(),
       'a worker crashes': () => worker.crash(),
+      'a worker leaves': () => worker.leave(),
       'a worker starts': () => worker.start(),
       'a device is replaced': () => worker.replaceDevice(),
       'the thread of a worker dies': () => worker.killThread(),

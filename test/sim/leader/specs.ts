@@ -153,6 +153,12 @@ export function calmSpec(
 
 const MORTAL: readonly Fate[] = ['is-rejected', 'crashes-at-once', 'crashes-later', 'finishes'];
 
+/** Whether a task ends by itself, whoever wants it to run. */
+export function isMortal({ runtime }: ServiceSpec['task']): boolean {
+  const image = runtime?.case === 'container' ? runtime.value.image : '';
+  return MORTAL.some((fate) => image.startsWith(`${fate}:`));
+}
+
 const file = (name: string) => ({ case: 'file', value: { name } }) as const;
 
 function container(luck: Luck, fate: Fate): Pick<TaskInit, 'runtime'> {

@@ -36,6 +36,7 @@ type Term = {
 
 export class LeaderStage extends LeaderLab {
   readonly calls: Calls<'Dispatcher'>;
+  readonly nodeCalls: Calls<'Nodes'>;
   readonly control: Calls<'Control'>;
   readonly #dispatcher: Dispatcher;
   /** What serves term after term. */
@@ -58,6 +59,7 @@ export class LeaderStage extends LeaderLab {
       turns: time.turns,
     });
     this.calls = new Calls('Dispatcher', this.#dispatcher.implementations);
+    this.nodeCalls = new Calls('Nodes', this.#dispatcher.implementations);
     this.control = new Calls('Control', [this.#controlService()]);
   }
 

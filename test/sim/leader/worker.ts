@@ -2,6 +2,7 @@
  * A worker: real are its tasks' machines with the simulated executor, what it does with assignments, and how it
  * gathers reports; simulated are its sessions with the leader, whose calls may be late, lost and doubled.
  */
+import assert from 'node:assert/strict';
 import { Assignments } from '../../../src/main/agent/assignments.ts';
 import { Dependencies } from '../../../src/main/agent/dependencies.ts';
 import { Reporter } from '../../../src/main/agent/reporter.ts';
@@ -9,10 +10,10 @@ import { MemoryTasks } from '../../../src/main/agent/testing/memory-tasks.ts';
 import type { Calls, Inbox } from '../../../src/main/dispatcher/testing/calls.ts';
 import { silentLog } from '../../../src/main/log.ts';
 import type { Store } from '../../../src/main/store/transaction.ts';
-import { TaskPool } from '../../../src/main/agent/tasks.ts';
+import { TaskThreads } from '../../../src/main/agent/tasks.ts';
 import type { FromTasks, ToTasks } from '../../../src/shared/lanes/tasks.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
-import type { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
+import { type NodeDescription, NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import { TasksEngine } from '../../../src/workers/tasks/engine.ts';
 import { simulatedExecutor } from '../../../src/workers/tasks/executors/simulated/executor.ts';
@@ -23,6 +24,7 @@ import { type Core, SimulatedThreads, type ThreadWorld } from './threads.ts';
 export type WorkerWorld = ThreadWorld & {
   /** The leader, or who leads next. */
   readonly calls: Calls<'Dispatcher'>;
+  readonly nodeCalls: Calls<'Nodes'>;
   readonly note: (what: string) => void;
   /** What the leader knows, for checks. */
   readonly store: Store;
@@ -48,12 +50,15 @@ const PLAN = {
 
 /** From the start of a process to its end. */
 type Life = {
-  readonly pool: TaskPool;
+  readonly controllers: TaskThreads;
   readonly threads: SimulatedThreads<ToTasks, FromTasks>;
   readonly assignments: Assignments;
   readonly dependencies: Dependencies;
   readonly reporter: Reporter;
   sessionId: string;
+  isLeaving: boolean;
+  /** Tasks that the machine still has, once the node leaves. */
+  readonly left: Set<string>;
   isOver: boolean;
   /** Ends the session that there is. */
   endSession: (error: unknown) => void;
@@ -85,13 +90,14 @@ export class SimulatedWorker {
     return this.#life !== undefined;
   }
 
-  /** Starts the process. */
+  /** Starts the process; one that is about to leave begins anew. */
   start(): void {
+    if (this.#life?.isLeaving === true) this.crash();
     if (this.#life !== undefined) return;
     const life = this.#begin();
     this.#life = life;
     this.#world.note(`${this.id} starts`);
-    void life.pool.start().then(() => this.#holdSessions(life));
+    void life.controllers.start().then(() => this.#holdSessions(life));
   }
 
   /** The process ends at once; what its tasks have become stays on its disk, and they go on. */
@@ -102,7 +108,31 @@ export class SimulatedWorker {
     this.#life = undefined;
     life.isOver = true;
     life.reporter.close();
-    void life.pool.stop();
+    void life.controllers.stop();
+  }
+
+  /** Its tasks end and are taken away; then it tells the leader, and the process ends. */
+  leave(): void {
+    const life = this.#life;
+    if (life === undefined) return;
+    this.#world.note(`${this.id} leaves`);
+    void this.#depart(life)
+      .catch((error: unknown) => this.#world.note(`${this.id} could not say so: ${String(error)}`))
+      .then(() => this.#life === life && this.crash());
+  }
+
+  async #depart(life: Life): Promise<void> {
+    life.isLeaving = true;
+    for (const id of this.#tasks.ids()) life.left.add(id);
+    await life.assignments.leave();
+    while (life.left.size > 0 && !life.isOver) await this.#sleep(10);
+    if (life.isOver) return;
+    await this.#pass('there');
+    await this.#world.nodeCalls.ask(this.id, 'Depart', { sessionId: life.sessionId });
+    const node = this.#world.store.view((view) => view.nodes.get(this.id));
+    this.#check(() =>
+      assert.equal(node?.status.state, NodeStatusState.DOWN, `${this.id} has left`),
+    );
   }
 
   /** Its calls arrive again, each once. */
@@ -146,7 +176,7 @@ export class SimulatedWorker {
     const dependencies = new Dependencies();
     let threads: SimulatedThreads<ToTasks, FromTasks> | undefined;
     const executor = { kind: 'simulated', seed: 1, ...OPTIONS, plan: PLAN } as const;
-    const pool = new TaskPool({
+    const controllers = new TaskThreads({
       nodeId: this.id,
       hostname: this.id,
       executor,
@@ -163,19 +193,23 @@ export class SimulatedWorker {
         await this.#tasks.setStatuses(updates);
         for (const { taskId, status } of updates) life.reporter.report(taskId, status);
       },
-      onRemoved: () => undefined,
+      onRemoved: (ids) => {
+        for (const id of ids) life.left.delete(id);
+      },
     });
     const reporter = new Reporter((error) => life.endSession(error), time.turns);
     const forget = (id: string): void => reporter.forget(id);
-    const assignments = new Assignments(this.#tasks, dependencies, pool, forget);
-    if (threads === undefined) throw new Error('a pool has threads');
+    const assignments = new Assignments(this.#tasks, dependencies, controllers, forget);
+    if (threads === undefined) throw new Error('nobody has opened threads');
     const life: Life = {
-      pool,
+      controllers,
       threads,
       assignments,
       dependencies,
       reporter,
       sessionId: '',
+      isLeaving: false,
+      left: new Set(),
       isOver: false,
       endSession: () => undefined,
     };
@@ -237,7 +271,7 @@ export class SimulatedWorker {
 
   async #holdSession(life: Life): Promise<void> {
     const { calls, note } = this.#world;
-    const description = await life.pool.describe();
+    const description = await life.controllers.describe();
     await this.#pass('there');
     const { sessionId: before, reporter } = life;
     const messages = calls.open(this.id, 'Session', { description, sessionId: before });

@@ -23,7 +23,7 @@ const web = Service.create({
 const node = (id: string, plugins: readonly { type: string; name: string }[]): Node =>
   Node.create({
     id,
-    status: { state: NodeStatusState.READY },
+    status: { state: NodeStatusState.READY, addr: '192.0.2.1' },
     description: { engine: { plugins } },
   });
 

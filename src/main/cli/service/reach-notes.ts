@@ -1,6 +1,6 @@
 /** What `skein service ps` says of how a service is reached, where that is not as its tasks look. */
 import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../shared/lanes/placement.ts';
-import { TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
+import { tunnelAddress } from '../../../shared/model/engines.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -53,7 +53,7 @@ function endsText(nodes: readonly Node[]): string {
   ].join('; ');
 }
 
-const hasTunnels = (node: Node): boolean => pluginOf(node, TUNNEL_PLUGIN) !== undefined;
+const hasTunnels = (node: Node): boolean => tunnelAddress(node) !== undefined;
 
 const pluginOf = ({ description }: Node, type: string): string | undefined =>
   description?.engine?.plugins.find((plugin) => plugin.type === type)?.name;

@@ -61,17 +61,24 @@ export class Slots {
     let batch = new Batch(this.leading, service);
     let looked = 0;
     for (const slot of slots) {
-      const plan = this.#plan(service, slot, mark, asked);
+      const plan = this.#plan(service, slot, asked);
       if (plan.againMs !== undefined) mark(slotKey(service.id, slot), plan.againMs);
       batch.add(slot, plan.steps);
       looked += 1;
       if (!batch.isFull && looked % SLOTS_AT_ONCE !== 0) continue;
+      this.#markRollout(service, mark);
       yield batch.isEmpty ? undefined : batch.take();
       service = this.current(service);
       if (service === undefined) return;
       batch = new Batch(this.leading, service);
     }
+    this.#markRollout(service, mark);
     if (!batch.isEmpty) yield batch.take();
+  }
+
+  /** What was found in slots may let others begin, or end an update. */
+  #markRollout({ id }: Service, mark: Mark): void {
+    if (this.records.has(id)) mark(rolloutKey(id));
   }
 
   /** Gives each of these slots, which have none, a task. */
@@ -88,7 +95,7 @@ export class Slots {
     if (!batch.isEmpty) yield batch.take();
   }
 
-  #plan(service: Service, slot: SlotKey, mark: Mark, asked: Asked): SlotPlan {
+  #plan(service: Service, slot: SlotKey, asked: Asked): SlotPlan {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
@@ -100,27 +107,24 @@ export class Slots {
       const mayBegin = asked.mayBegin === true;
       const plan = planSlot({ rows, gate, nodeOf, obstacle }, rules, env.nowMs(), mayBegin);
       const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
-      if (rules.isJob) this.#noteJob(service, slot, plan, mark);
-      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, plan }, mark);
+      if (rules.isJob) this.#noteJob(service, slot, plan);
+      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, plan });
       return plan;
     });
   }
 
   /** Corrects what is known of a slot of a job: once it is over another may begin. */
-  #noteJob(service: Service, slot: SlotKey, { isOver }: SlotPlan, mark: Mark): void {
-    const ledger = this.records.get(service)?.ledger;
-    if (ledger === undefined || !isOver || !ledger.busy.delete(slot)) return;
-    mark(rolloutKey(service.id));
+  #noteJob(service: Service, slot: SlotKey, { isOver }: SlotPlan): void {
+    if (isOver) this.records.get(service)?.ledger.busy.delete(slot);
   }
 
   /** Corrects what is known of a slot to the update of its service. */
-  #note(service: Service, slot: SlotKey, found: Found, mark: Mark): void {
+  #note(service: Service, slot: SlotKey, found: Found): void {
     const { plan, gate, isFresh } = found;
     const isConcerned = plan.isDue || plan.isPair || isUpdating(service);
     const record = isConcerned ? this.records.open(service) : this.records.get(service);
     if (record === undefined) return;
     const { ledger } = record;
-    mark(rolloutKey(service.id));
     if (gate !== 'open') {
       ledger.forget(slot);
       return;

@@ -7,7 +7,7 @@ import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
-import { after, type Next } from './after.ts';
+import { type Next, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
 import { hasEnded, isDead, isLost, isWanted, lastHeardMs, newestFirst } from './tasks.ts';
 
@@ -138,7 +138,7 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
     const { steps, againMs } = start(sorted, old);
     return { ...STILL, steps: [...ended, ...steps], againMs, isDue };
   }
-  const next = after(
+  const next = restartOf(
     rows.filter((row) => row !== old),
     rules,
   );
@@ -217,7 +217,7 @@ function startTime(
   const [last] = before;
   if (last === undefined) return 0;
   const isAlike = rules.isFresh(last, nodeOf(last)) === isFresh;
-  const startAtMs = isAlike ? after(before, rules).startAtMs : 0;
+  const startAtMs = isAlike ? restartOf(before, rules).startAtMs : 0;
   const mayRun = (row: TaskRow): boolean =>
     row.state >= TaskState.ASSIGNED && !hasEnded(row) && !isDead(nodeOf(row));
   return before.some(mayRun) ? Math.max(sinceMs, startAtMs) + PATIENCE_MS : startAtMs;

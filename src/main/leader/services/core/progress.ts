@@ -5,7 +5,7 @@
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
-import { after } from './after.ts';
+import { restartOf } from './restart.ts';
 import type { SlotKey } from './ledger.ts';
 import type { Rules } from './rules.ts';
 import { slotOf } from './survey.ts';
@@ -101,5 +101,5 @@ export function failureOf(
   if (newest === undefined || !hasEnded(newest) || !rules.isFresh(newest, nodeOf(newest))) {
     return undefined;
   }
-  return after(present, rules).again ? undefined : newest.err || newest.message;
+  return restartOf(present, rules).again ? undefined : newest.err || newest.message;
 }

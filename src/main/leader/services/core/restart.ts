@@ -1,4 +1,4 @@
-/** What follows the newest task of a slot: it alone decides. */
+/** Whether a task that has ended is started again, and when. Nothing else decides that. */
 import { durationMs } from '../../../../shared/model/time.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
@@ -28,8 +28,12 @@ const AT_ONCE: Next = { again: true, createAtMs: 0, startAtMs: 0 };
 
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
 
-/** @param rows the tasks of a slot, the newest first; none of them is to be removed */
-export function after(
+/**
+ * What follows the newest task of a slot: it alone decides.
+ *
+ * @param rows the tasks of the slot, the newest first; none of them is to be removed
+ */
+export function restartOf(
   rows: readonly TaskRow[],
   { isGlobal, isJob }: Pick<Rules, 'isGlobal' | 'isJob'>,
 ): Next {

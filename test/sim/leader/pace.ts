@@ -1,0 +1,53 @@
+/**
+ * The pace of updates, as tasks show it: after the first new task of a slot runs or has ended comes the delay of the
+ * update, and only then the next slot. Only what begins beside a running task is sure to be the update's own doing,
+ * and with one slot at a time there is nothing to count.
+ */
+import assert from 'node:assert/strict';
+import { slotOf } from '../../../src/main/leader/services/core/survey.ts';
+import { isGlobal } from '../../../src/main/leader/services/core/rules.ts';
+import { isWanted, lastHeardMs } from '../../../src/main/leader/services/core/tasks.ts';
+import { rowsOf } from '../../../src/main/leader/services/rows.ts';
+import type { TaskChange } from '../../../src/main/store/transaction.ts';
+import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import { durationMs } from '../../../src/shared/model/time.ts';
+import type { Service } from '../../../src/shared/wire/gen/objects.ts';
+import { TaskState, UpdateStatusUpdateState } from '../../../src/shared/wire/gen/types.ts';
+
+export class UpdatePace {
+  /** When the last slot of a service came to its new version, by that. */
+  readonly #settled = new Map<string, { readonly version: number; readonly atMs: number }>();
+
+  /** @throws AssertionError */
+  check(change: TaskChange, view: View): void {
+    const { object: row } = change;
+    const service = view.services.get(row.serviceId);
+    if (service?.updateStatus?.state !== UpdateStatusUpdateState.UPDATING) return;
+    const before = othersOf(row, service, view);
+    const isFirst = before.length > 0 && before.every((other) => isOlder(other, row));
+    if (!isFirst) return;
+    if (change.action === 'create') this.#checkBegin(row, before, service);
+    if (change.action !== 'update') return;
+    if (change.old.state >= TaskState.RUNNING || row.state < TaskState.RUNNING) return;
+    this.#settled.set(service.id, { version: row.specVersion, atMs: lastHeardMs(row) });
+  }
+
+  #checkBegin(row: TaskRow, before: readonly TaskRow[], { id, spec }: Service): void {
+    const runsBeside = before.some((old) => isWanted(old) && old.state === TaskState.RUNNING);
+    const settled = this.#settled.get(id);
+    if (!runsBeside || spec.update?.parallelism !== 1) return;
+    if (settled?.version !== row.specVersion || settled.atMs > row.createdAtMs) return;
+    const restedMs = row.createdAtMs - settled.atMs;
+    const delayMs = durationMs(spec.update.delay);
+    assert.ok(restedMs >= delayMs, `${row.id} is updated after ${restedMs} of ${delayMs} ms`);
+  }
+}
+
+const isOlder = (other: TaskRow, row: TaskRow): boolean =>
+  other.specVersion !== row.specVersion && other.createdAtMs <= row.createdAtMs;
+
+/** What else there is, or was, in its slot. */
+const othersOf = (row: TaskRow, service: Service, view: View): readonly TaskRow[] =>
+  rowsOf(view, service.id, slotOf(row, { isGlobal: isGlobal(service) })).filter(
+    ({ id, desiredState }) => id !== row.id && desiredState < TaskState.REMOVE,
+  );
