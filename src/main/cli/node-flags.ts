@@ -13,8 +13,8 @@ import { CommandError, ExitCode } from './command-error.ts';
 import { findEngine } from './engine.ts';
 import { flagMap, forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
-import { offeredResourcesOf } from './syntax/container-settings.ts';
-import { bytesOf, nanoCpusOf } from './syntax/quantities.ts';
+import { offeredResourcesOf } from '../spec/syntax/container-settings.ts';
+import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
 import { whyOf } from '../kit/why.ts';
 
 /** Docker Swarm's port. */

@@ -14,7 +14,7 @@ import {
 import type { Progress } from './progress.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { durationMs } from '../../shared/model/time.ts';
-import { durationOf } from './syntax/quantities.ts';
+import { durationOf } from '../spec/syntax/quantities.ts';
 
 const POLL_MS = 200;
 const WATCH_MS = 1000;

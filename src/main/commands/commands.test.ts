@@ -18,7 +18,7 @@ import {
 import { BackupFile } from '../backup/backup-file.ts';
 import type { ClientCommand } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
-import { containerOf } from '../cli/service/edit.ts';
+import { containerOf } from '../spec/edit.ts';
 import {
   type ControlSocket,
   FakeTerminal,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Control, withCluster } from '../cli/connection.ts';
-import { withContainer } from '../cli/service/edit.ts';
+import { withContainer } from '../spec/edit.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
 import { Application } from './apply.ts';
 import { type Applied, planOf } from './changes.ts';

@@ -11,7 +11,7 @@ import { Driver } from '../../shared/wire/gen/types.ts';
 import { CommandError } from '../cli/command-error.ts';
 import type { Control } from '../cli/connection.ts';
 import type { Waited } from '../cli/wait.ts';
-import { containerOf, withContainer, withPlacement, withTask } from '../cli/service/edit.ts';
+import { containerOf, withContainer, withPlacement, withTask } from '../spec/edit.ts';
 import { withNetworkNames, withReferences } from '../cli/service/references.ts';
 import { IMAGE_LABEL, stackOf, withoutOwner } from '../cli/stacks.ts';
 import { Code, hasCode } from '../rpc/errors.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { containerOf } from '../cli/service/edit.ts';
+import { containerOf } from '../spec/edit.ts';
 import { readClusterFile } from './cluster-file.ts';
 import { clusterName } from './cluster-name.ts';
 import { problemLines } from './problems.ts';

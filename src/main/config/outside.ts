@@ -1,7 +1,7 @@
 /** What a cluster file refers to outside itself: other files, and variables. */
 import { readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { SyntaxProblem } from '../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../spec/syntax/problem.ts';
 import type { Pairs } from './schema.ts';
 import { textOf } from './source/encoding.ts';
 import { rawVariablesOf, variablesOf } from './source/env-file.ts';

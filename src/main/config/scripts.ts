@@ -3,8 +3,8 @@
  * file. They are what follows the `-c` of a shell, a health check for the shell, and a file that begins
  * with `#!`.
  */
-import { SyntaxProblem } from '../cli/syntax/problem.ts';
-import { shellWords } from '../cli/syntax/words.ts';
+import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import { shellWords } from '../spec/syntax/words.ts';
 import { type Text, type Tree, treeAt } from './source/tree.ts';
 
 const INTERPRETER = /^(?:.*\/)?(?:(?:|ba|da|a|k|z|fi)sh|node|deno|bun|perl|ruby|python[\d.]*)$/;

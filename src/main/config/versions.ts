@@ -7,7 +7,7 @@ import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { withoutOwner } from '../cli/stacks.ts';
-import { containerOf, withContainer } from '../cli/service/edit.ts';
+import { containerOf, withContainer } from '../spec/edit.ts';
 
 /** The name that the file has for a secret or config whose own name carries its version. */
 export const NAME_LABEL = 'com.skein.name';

@@ -4,7 +4,7 @@ import type {
   PeerReport,
   StatusResponse,
 } from '../../../shared/wire/gen/operations.ts';
-import { bytesText } from '../syntax/quantities.ts';
+import { bytesText } from '../../spec/syntax/quantities.ts';
 import type { Json } from './message-json.ts';
 import { type Column, tableOf } from './table.ts';
 

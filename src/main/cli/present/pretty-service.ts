@@ -14,7 +14,7 @@ import {
   UpdateConfigUpdateOrder,
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
-import { containerOf } from '../service/edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import { portsOfService } from '../service/port-mesh.ts';
 import { ageText } from './age.ts';
 import { wordFor } from './message-json.ts';

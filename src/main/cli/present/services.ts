@@ -3,7 +3,7 @@ import { protocolWord } from '../../../shared/model/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ListServiceStatusesResponseServiceStatus as Status } from '../../../shared/wire/gen/control.ts';
 import { PortConfig } from '../../../shared/wire/gen/types.ts';
-import { containerOf } from '../service/edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import { type PortMesh, portsOfService, servedPortText } from '../service/port-mesh.ts';
 import { type Json, messageJson, timeText } from './message-json.ts';
 import type { Column } from './table.ts';

@@ -9,7 +9,7 @@ import {
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
 import { taskError } from '../core/task-error.ts';
-import { portText } from '../syntax/ports.ts';
+import { portText } from '../../spec/syntax/ports.ts';
 import { ageText } from './age.ts';
 import { type Json, messageJson, timeText, wordFor } from './message-json.ts';
 import { statusWord } from './nodes.ts';

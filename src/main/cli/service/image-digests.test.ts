@@ -11,7 +11,7 @@ import { readCompose, withFiles } from '../../config/testing/compose.ts';
 import type { Control } from '../connection.ts';
 import { withCluster } from '../connection.ts';
 import { openControlSocket } from '../testing/control-socket.ts';
-import { containerOf } from './edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import { type Resolving, withDigests } from './image-digests.ts';
 
 const FILE = 'services: { web: { image: nginx }, gone: { image: "none:1" } }';

@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Control } from '../connection.ts';
 import { findEngine } from '../engine.ts';
 import { IMAGE_LABEL } from '../stacks.ts';
-import { containerOf, withContainer, withPlacement } from './edit.ts';
+import { containerOf, withContainer, withPlacement } from '../../spec/edit.ts';
 import { whyOf } from '../../kit/why.ts';
 
 /** Of which images: of all, or of those that the files name otherwise than before. */

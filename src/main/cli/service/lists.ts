@@ -11,12 +11,16 @@ import {
   preferenceOf,
   reservedResourceOf,
   ulimitOf,
-} from '../syntax/container-settings.ts';
-import { pairOf } from '../syntax/fields.ts';
-import { mountOf } from '../syntax/mounts.ts';
-import { namesPort, portsOf, PROTOCOLS } from '../syntax/ports.ts';
-import { SyntaxProblem } from '../syntax/problem.ts';
-import { configReferenceOf, networkReferenceOf, secretReferenceOf } from '../syntax/references.ts';
+} from '../../spec/syntax/container-settings.ts';
+import { pairOf } from '../../spec/syntax/fields.ts';
+import { mountOf } from '../../spec/syntax/mounts.ts';
+import { namesPort, portsOf, PROTOCOLS } from '../../spec/syntax/ports.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
+import {
+  configReferenceOf,
+  networkReferenceOf,
+  secretReferenceOf,
+} from '../../spec/syntax/references.ts';
 import {
   containerOf,
   withContainer,
@@ -25,7 +29,7 @@ import {
   withPlacement,
   withResources,
   withTask,
-} from './edit.ts';
+} from '../../spec/edit.ts';
 
 type Lists<Item> = {
   readonly about: string;

@@ -15,7 +15,7 @@ import {
 import { Code, hasCode } from '../../rpc/errors.ts';
 import { BRIEF } from '../../control/brief-task.ts';
 import type { Cluster } from '../connection.ts';
-import { portText } from '../syntax/ports.ts';
+import { portText } from '../../spec/syntax/ports.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
 const OPEN_MS = 10_000;

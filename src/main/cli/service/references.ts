@@ -2,7 +2,7 @@
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Control } from '../connection.ts';
 import { findConfig, findNetwork, findSecret } from '../lookup.ts';
-import { containerOf, withContainer, withTask } from './edit.ts';
+import { containerOf, withContainer, withTask } from '../../spec/edit.ts';
 import type { RawFlags } from './spec-of-flags.ts';
 
 /** The spec with its networks named again, as flags name them. */

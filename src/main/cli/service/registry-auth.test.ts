@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { readCompose, withFiles } from '../../config/testing/compose.ts';
-import { containerOf } from './edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import { registryAuth, registryOf, withKnownAuth } from './registry-auth.ts';
 
 const HUB = 'https://index.docker.io/v1/';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { CommandError } from '../command-error.ts';
 import { dockerFile, field } from '../docker-config.ts';
-import { containerOf, withContainer } from './edit.ts';
+import { containerOf, withContainer } from '../../spec/edit.ts';
 
 /** Under which Docker Hub's credentials are kept. */
 const HUB = 'https://index.docker.io/v1/';

@@ -11,9 +11,9 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { scheduleProblem } from '../../kit/cron.ts';
-import { booleanOf, integerOf, SyntaxProblem, wordOf } from '../syntax/problem.ts';
-import { bytesOf, durationOf, nanoCpusOf } from '../syntax/quantities.ts';
-import { shellWords } from '../syntax/words.ts';
+import { booleanOf, integerOf, SyntaxProblem, wordOf } from '../../spec/syntax/problem.ts';
+import { bytesOf, durationOf, nanoCpusOf } from '../../spec/syntax/quantities.ts';
+import { shellWords } from '../../spec/syntax/words.ts';
 import {
   withContainer,
   withEndpoint,
@@ -23,7 +23,7 @@ import {
   withResources,
   withRestart,
   withUpdate,
-} from './edit.ts';
+} from '../../spec/edit.ts';
 
 export type Setting = {
   readonly about: string;

@@ -5,9 +5,9 @@
 import { forFlag } from '../flag-map.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
-import { environmentFileOf } from '../syntax/container-settings.ts';
-import { wordOf } from '../syntax/problem.ts';
-import { withContainer, withRestart } from './edit.ts';
+import { environmentFileOf } from '../../spec/syntax/container-settings.ts';
+import { wordOf } from '../../spec/syntax/problem.ts';
+import { withContainer, withRestart } from '../../spec/edit.ts';
 import { LISTS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
 

@@ -5,7 +5,7 @@
 import { needsOf } from '../../../shared/model/depends-on.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { ClusterWish } from '../../config/cluster-file.ts';
-import { containerOf, withTask } from '../service/edit.ts';
+import { containerOf, withTask } from '../../spec/edit.ts';
 import { hasCommand } from '../service/runnable.ts';
 
 export type Fitting = {

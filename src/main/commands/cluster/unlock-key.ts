@@ -4,7 +4,7 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { theCluster } from '../../cli/lookup.ts';
-import { unlockKeyText } from '../../cli/syntax/unlock-key.ts';
+import { unlockKeyText } from '../../cli/unlock-key.ts';
 
 export class ClusterUnlockKeyCommand extends ClientCommand {
   static override summary = 'Print the key that opens locked managers';

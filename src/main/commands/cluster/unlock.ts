@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { unlockKeyOf } from '../../cli/syntax/unlock-key.ts';
+import { unlockKeyOf } from '../../cli/unlock-key.ts';
 
 export class ClusterUnlockCommand extends ClientCommand {
   static override summary = 'Open a locked manager that was restarted';

@@ -9,9 +9,9 @@ import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { EXTERNAL_CA, externalCasOf } from '../../cli/external-cas.ts';
 import { theCluster } from '../../cli/lookup.ts';
-import { mapOf } from '../../cli/syntax/fields.ts';
-import { integerOf, wordOf } from '../../cli/syntax/problem.ts';
-import { durationOf } from '../../cli/syntax/quantities.ts';
+import { mapOf } from '../../spec/syntax/fields.ts';
+import { integerOf, wordOf } from '../../spec/syntax/problem.ts';
+import { durationOf } from '../../spec/syntax/quantities.ts';
 
 const ON_OR_OFF = { true: true, false: false };
 const PERMISSION = { allowed: true, refused: false };

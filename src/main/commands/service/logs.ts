@@ -14,8 +14,8 @@ import { type Line, LogLines } from '../../cli/log-lines.ts';
 import { PatientLogs } from '../../cli/patient-logs.ts';
 import { timeText } from '../../cli/present/message-json.ts';
 import { slotName } from '../../cli/present/tasks.ts';
-import { integerOf, SyntaxProblem } from '../../cli/syntax/problem.ts';
-import { durationOf } from '../../cli/syntax/quantities.ts';
+import { integerOf, SyntaxProblem } from '../../spec/syntax/problem.ts';
+import { durationOf } from '../../spec/syntax/quantities.ts';
 import { realEnv } from '../../env.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 

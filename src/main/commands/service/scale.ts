@@ -6,7 +6,7 @@ import { findService } from '../../cli/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { withReplicas } from '../../cli/service/settings.ts';
-import { SyntaxProblem } from '../../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
 
 type Wish = { readonly reference: string; readonly replicas: string };

@@ -8,14 +8,14 @@ import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../cli/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
-import { withContainer, withTask } from '../../cli/service/edit.ts';
+import { withContainer, withTask } from '../../spec/edit.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { updateFlags, waitFlags } from '../../cli/service/flags.ts';
 import { meshWarnings } from '../../cli/service/port-mesh.ts';
 import { networksByName, withNetworkNames, withReferences } from '../../cli/service/references.ts';
 import { withRegistryAuth } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
-import { shellWords } from '../../cli/syntax/words.ts';
+import { shellWords } from '../../spec/syntax/words.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 
 export class ServiceUpdateCommand extends ClientCommand {

@@ -1,7 +1,7 @@
 /** Compose files as people type and save them: they mean what a clean one means, or are refused with the cause. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { containerOf } from '../../cli/service/edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import type { ClusterWish } from '../cluster-file.ts';
 import { ConfigError } from '../problems.ts';
 import { FOLDER, one, readCompose, withFiles } from '../testing/compose.ts';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { MountType } from '../../../shared/wire/gen/types.ts';
 import { Privileges } from '../../../shared/wire/gen/types.ts';
-import { containerOf } from '../../cli/service/edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import type { ClusterWish } from '../cluster-file.ts';
 import { clusterName } from '../cluster-name.ts';
 import { ConfigError, problemLines } from '../problems.ts';

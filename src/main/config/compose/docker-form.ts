@@ -18,7 +18,7 @@ import {
   ResourceRequirements,
   type UpdateConfig,
 } from '../../../shared/wire/gen/types.ts';
-import { containerOf, withContainer, withTask } from '../../cli/service/edit.ts';
+import { containerOf, withContainer, withTask } from '../../spec/edit.ts';
 import { type Path, type Tree, treeAt } from '../source/tree.ts';
 
 const byText = (a: string, b: string): number => (a < b ? -1 : Number(a > b));

@@ -1,5 +1,5 @@
 /** A cluster file as a Compose file that means the same, with its variables as they are written. */
-import { SyntaxProblem } from '../../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { nameFrom } from '../cluster-name.ts';
 import { configTextsIn, scriptsIn } from '../scripts.ts';
 import { interpolated } from '../source/interpolation.ts';

@@ -6,7 +6,7 @@
 import { IMAGE_LABEL } from '../../cli/stacks.ts';
 import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
-import { SECURITY_OPTION } from '../privileges.ts';
+import { SECURITY_OPTION } from '../../spec/privileges.ts';
 import { isAbove, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
 import { longLabels, Objects, PREDEFINED } from './objects.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { containerOf } from '../../cli/service/edit.ts';
+import { containerOf } from '../../spec/edit.ts';
 import type { ClusterWish } from '../cluster-file.ts';
 import { problemLines } from '../problems.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';

@@ -3,7 +3,7 @@
  * without the services of profiles that nobody asked for.
  */
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { SyntaxProblem } from '../../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import type { Outside } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
 import { textOf as decoded } from '../source/encoding.ts';

@@ -1,5 +1,5 @@
 /** What there is to say about a Compose file, each thing where it stands. */
-import { nearest } from '../../cli/syntax/words.ts';
+import { nearest } from '../../spec/syntax/words.ts';
 import type { Place, Problem, Tree } from '../source/tree.ts';
 import { type Entries, entriesOf } from './trees.ts';
 

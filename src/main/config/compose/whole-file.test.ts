@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { containerOf, withContainer, withTask } from '../../cli/service/edit.ts';
+import { containerOf, withContainer, withTask } from '../../spec/edit.ts';
 import { withoutOwner } from '../../cli/stacks.ts';
 import type { ClusterWish } from '../cluster-file.ts';
 import { readClusterFile } from '../cluster-file.ts';

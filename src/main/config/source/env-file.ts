@@ -2,7 +2,7 @@
  * Files of variables, as the Compose Specification reads them: `NAME=VALUE` or `NAME: VALUE` on a line,
  * with quotes, comments, and `export` in front. A name alone takes the value that it has outside.
  */
-import { SyntaxProblem } from '../../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { interpolated, type Variables } from './interpolation.ts';
 import type { Problem } from './tree.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SyntaxProblem } from '../../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { interpolated, type Variables } from './interpolation.ts';
 
 const SET: Readonly<Record<string, string>> = { A: 'one', EMPTY: '', _b2: 'two' };

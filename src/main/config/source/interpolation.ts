@@ -1,5 +1,5 @@
 /** Variables in the values of a file, as the Compose Specification has them: `${HOST:-localhost}`. */
-import { SyntaxProblem } from '../../cli/syntax/problem.ts';
+import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import type { Problem, Text, Tree } from './tree.ts';
 
 export type Variables = {

@@ -2,7 +2,7 @@
  * Shapes: what a file may say in a place. A shape reads a tree into typed values, and tells everything
  * that is wrong with it at once, each thing where it stands.
  */
-import { nearest } from '../../cli/syntax/words.ts';
+import { nearest } from '../../spec/syntax/words.ts';
 import { needsQuotes } from './syntax.ts';
 import type { Place, Problem, Tree } from './tree.ts';
 

@@ -4,7 +4,7 @@ import {
   EndpointSpec,
   type ServiceSpec,
   type TaskSpec,
-} from '../../../shared/wire/gen/specs.ts';
+} from '../../shared/wire/gen/specs.ts';
 import {
   HealthConfig,
   Placement,
@@ -13,8 +13,8 @@ import {
   RestartPolicy,
   RestartPolicyRestartCondition,
   type UpdateConfig,
-} from '../../../shared/wire/gen/types.ts';
-import { DEFAULT_UPDATE_CONFIG } from '../../../shared/model/service-defaults.ts';
+} from '../../shared/wire/gen/types.ts';
+import { DEFAULT_UPDATE_CONFIG } from '../../shared/model/service-defaults.ts';
 
 export function containerOf(spec: ServiceSpec): ContainerSpec {
   const { runtime } = spec.task;

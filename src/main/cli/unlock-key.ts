@@ -1,5 +1,5 @@
 /** The key that opens locked managers, as Docker writes it. */
-import { CommandError } from '../command-error.ts';
+import { CommandError } from './command-error.ts';
 
 const PREFIX = 'SWMKEY-1-';
 const BYTES = 32;

@@ -8,8 +8,8 @@ import {
   PrivilegesSELinuxContext,
 } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { containerOf, withContainer } from '../cli/service/edit.ts';
-import { SyntaxProblem } from '../cli/syntax/problem.ts';
+import { containerOf, withContainer } from './edit.ts';
+import { SyntaxProblem } from './syntax/problem.ts';
 import { whyOf } from '../kit/why.ts';
 
 /** Those that a service can have: others are the engine's own affair. */
