@@ -126,8 +126,9 @@ export class Nodes {
     await until(`${name} has wiped its log`, PATIENCE_MS, async () => {
       const headers = (await keys.load())?.headers;
       const stays = existsSync(join(this.stateDir(name), 'raft'));
-      // The ids that it has ever had as a member are no use but to know them again.
-      return Object.keys(headers ?? { none: '' }).join() === 'skein-raft-ids' && !stays;
+      // The ids that it has ever had as a member are no use but to know them again; its tasks go on.
+      const kept = Object.keys(headers ?? {}).toSorted();
+      return kept.join() === 'skein-raft-ids,skein-task-key' && !stays;
     });
   }
 }
