@@ -439,7 +439,7 @@ services:
 `);
   assert.deepEqual(problems.split('\n'), [
     '4:31: there is no "dd" under services; did you mean "db"?',
-    '5:32: "db:well" does not say what to wait for; write SERVICE:started, SERVICE:healthy or SERVICE:completed',
+    '5:32: "well" does not say what to wait for; write service_started, service_healthy or service_completed_successfully',
     '6:38: tasks that run are not restarted with the service they waited for; leave it out',
     '7:18: none of these services could ever start: d waits for e, e waits for d',
     '9:31: write "- db", or drop the dash and write db: { condition: ... }',

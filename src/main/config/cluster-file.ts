@@ -6,18 +6,17 @@
  */
 import { networkProblems } from '../../shared/model/checks/network-checks.ts';
 import { serviceProblems } from '../../shared/model/checks/service-checks.ts';
-import { circleOf, circleText } from '../../shared/model/depends-on.ts';
+import { circleOf, circleText, stuckAmong } from '../../shared/model/depends-on.ts';
 import { NetworkSpec, type ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { Driver } from '../../shared/wire/gen/types.ts';
 import { containerOf, withContainer } from '../spec/edit.ts';
-import { LISTS } from '../cli/service/lists.ts';
-import { emptySpec, modeFor } from '../cli/service/spec-of-flags.ts';
+import { emptySpec, modeFor } from '../spec/modes.ts';
 import { offeredResourcesOf } from '../spec/syntax/container-settings.ts';
 import { integerOf, SyntaxProblem } from '../spec/syntax/problem.ts';
 import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
 import { nearest } from '../spec/syntax/words.ts';
 import { nameFrom } from './cluster-name.ts';
-import { Outside, type Surroundings, type VariableFile } from './outside.ts';
+import { Outside, type Surroundings } from './outside.ts';
 import { ConfigError } from './problems.ts';
 import {
   CLUSTER,
@@ -29,7 +28,8 @@ import {
   type WorkerShape,
 } from './schema.ts';
 import { configTextsIn, scriptsIn } from './scripts.ts';
-import { stepsOf } from './service-steps.ts';
+import { writeService } from './service-keys.ts';
+import { SpecWriter } from './spec-writer.ts';
 import { textOf } from './source/encoding.ts';
 import { shortFormsIn, withVariables } from './source/interpolation.ts';
 import { isNames } from './source/shapes.ts';
@@ -158,12 +158,6 @@ const WORKERS_MAX = 200;
 
 /** Stands in for an image that is missing, so that the rest of the service is checked all the same. */
 const UNKNOWN_IMAGE = 'unknown';
-
-/** Keys that name files of pairs, and the lists that these go to before what the file itself says. */
-const FILES_OF_PAIRS = [
-  ['env_file', 'env'],
-  ['label_file', 'container-label'],
-] as const;
 
 const isList = (value: unknown): value is readonly unknown[] => Array.isArray(value);
 
@@ -388,26 +382,14 @@ class Reader {
   #service(name: string, shape: ServiceShape, cluster: ClusterShape): ServiceSpec {
     const above = ['services', name];
     const mode = shape.mode ?? modeFor(shape.schedule);
-    const empty = emptySpec(name, 'replicated');
-    let spec = this.#at([...above, 'mode'], () => emptySpec(name, mode), empty);
-    spec = withContainer(spec, { image: shape.image ?? UNKNOWN_IMAGE });
-    for (const [key, list] of FILES_OF_PAIRS) {
-      for (const file of variableFilesOf(shape[key])) {
-        spec = this.#pairsOf(file, list, spec, [...above, key]);
-      }
-    }
-    const { environment: pairs = [] } = shape;
-    const environment = this.#at(
-      [...above, 'environment'],
-      () => this.#outside.withValues(pairs),
-      [],
+    const writer = new SpecWriter(emptySpec(name, 'replicated'), (path, text) =>
+      this.#problem([...above, ...path], text),
     );
+    writer.edit(['mode'], () => emptySpec(name, mode));
+    writer.edit(['image'], (spec) => withContainer(spec, { image: shape.image ?? UNKNOWN_IMAGE }));
     const needs = this.#needs(shape, cluster, [...above, 'depends_on']);
-    const whole = { ...shape, environment, depends_on: needs };
-    for (const { path, edit } of stepsOf(whole, this.#outside)) {
-      const before = spec;
-      spec = this.#at([...above, ...path], () => edit(before), before);
-    }
+    writeService(writer, { ...shape, depends_on: needs }, this.#outside);
+    const { spec } = writer;
     this.#references(spec, cluster, above);
     for (const { path, text } of serviceProblems(withPlaceholders(spec))) {
       const key = path.map((part) => KEYS[part]).find((each) => each !== undefined);
@@ -423,9 +405,9 @@ class Reader {
     path: Path,
   ): ServiceShape['depends_on'] {
     if (needs === undefined) return undefined;
-    const known = [...(services?.keys() ?? [])];
+    const known = services ?? new Map<string, never>();
     const refuse = (name: string, at: number | string): void => {
-      const meant = nearest(name, known);
+      const meant = nearest(name, [...known.keys()]);
       const hint =
         meant === undefined
           ? `for one that the cluster has already write the label com.skein.depends-on.${name}: healthy`
@@ -435,12 +417,12 @@ class Reader {
     if (!isNames(needs)) {
       for (const [at, text = ''] of needs.entries()) {
         const [name = ''] = text.split(':');
-        if (name !== '' && !known.includes(name)) refuse(name, at);
+        if (name !== '' && !known.has(name)) refuse(name, at);
       }
       return needs;
     }
     const kept = [...needs].filter(([name, need]) => {
-      if (known.includes(name)) return true;
+      if (known.has(name)) return true;
       if (need?.required !== false) refuse(name, name);
       return false;
     });
@@ -450,7 +432,7 @@ class Reader {
   /** Tells of services that wait for each other, each circle once. */
   #circles(services: readonly ServiceSpec[]): void {
     const told = new Set<string>();
-    const byName = new Map(services.map(({ annotations }) => [annotations.name, annotations]));
+    const byName = stuckAmong(services.map(({ annotations }) => annotations));
     for (const [name, annotations] of byName) {
       const circle = told.has(name)
         ? undefined
@@ -462,16 +444,6 @@ class Reader {
     }
   }
 
-  #pairsOf(file: VariableFile, list: string, spec: ServiceSpec, path: Path): ServiceSpec {
-    const variables = this.#at(
-      path,
-      () => this.#outside.variablesIn(file),
-      new Map<string, string>(),
-    );
-    const texts = [...variables].map(([name, value]) => `${name}=${value}`);
-    return LISTS[list]?.add(spec, texts) ?? spec;
-  }
-
   #references(spec: ServiceSpec, cluster: ClusterShape, above: Path): void {
     const { secrets, configs } = containerOf(spec);
     const used = {
@@ -480,11 +452,11 @@ class Reader {
       configs: configs.map(({ configName }) => configName),
     };
     for (const kind of ['networks', 'secrets', 'configs'] as const) {
-      const known = [...(cluster[kind]?.keys() ?? [])];
+      const known = cluster[kind] ?? new Map<string, never>();
       for (const [at, name] of used[kind].entries()) {
-        if (known.includes(name) || (kind === 'networks' && PREDEFINED_NETWORKS.includes(name)))
+        if (known.has(name) || (kind === 'networks' && PREDEFINED_NETWORKS.includes(name)))
           continue;
-        const meant = nearest(name, known);
+        const meant = nearest(name, [...known.keys()]);
         const hint =
           meant === undefined
             ? `declare it under ${kind} (with "external: true" if the cluster has it already)`
@@ -493,15 +465,6 @@ class Reader {
       }
     }
   }
-}
-
-function variableFilesOf(files: ServiceShape['env_file'] = []): readonly VariableFile[] {
-  return (typeof files === 'string' ? [files] : files).flatMap((file) => {
-    if (file === undefined) return [];
-    if (typeof file === 'string') return [{ path: file, isRequired: true, isRaw: false }];
-    const { path = '', required = true, format } = file;
-    return [{ path, isRequired: required, isRaw: format === 'raw' }];
-  });
 }
 
 /** With ids, so that only what the file itself has wrong is found. */

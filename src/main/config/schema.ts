@@ -52,18 +52,19 @@ const portKeys = keys(
   },
   ['target'],
 );
+export type PortKeys = Output<typeof portKeys>;
 const port = either(
   { text: text(), entries: portKeys },
   'a port such as "8080:80", or target, published, protocol, mode, name, host_ip, balance, hold, proxy_protocol',
 );
 
+const referenceKeys = keys(
+  { source: text(), target: text(), uid: text(), gid: text(), mode: text() },
+  ['source'],
+);
+export type ReferenceKeys = Output<typeof referenceKeys>;
 const reference = either(
-  {
-    text: text(),
-    entries: keys({ source: text(), target: text(), uid: text(), gid: text(), mode: text() }, [
-      'source',
-    ]),
-  },
+  { text: text(), entries: referenceKeys },
   'a name, or source, target, uid, gid, mode',
 );
 
@@ -86,6 +87,7 @@ const mountKeys = keys(
   },
   ['target'],
 );
+export type MountKeys = Output<typeof mountKeys>;
 const mount = either(
   { text: text(), entries: mountKeys },
   'a mount such as "data:/data:ro", or type, source, target, read_only',
@@ -108,11 +110,10 @@ const variableFiles = either(
   'a file, or a list of files',
 );
 
+const attachmentKeys = keys({ aliases: texts, driver_opts: names(text()) });
+export type AttachmentKeys = Output<typeof attachmentKeys>;
 const attachments = either(
-  {
-    list: texts,
-    entries: names(keys({ aliases: texts, driver_opts: names(text()) })),
-  },
+  { list: texts, entries: names(attachmentKeys) },
   'a list of networks, or NETWORK: { aliases: [...] }',
 );
 
@@ -152,6 +153,7 @@ const ulimit = either(
   { text: amount, entries: keys({ soft: amount, hard: amount }, ['soft', 'hard']) },
   'a number, or soft and hard',
 );
+export type UlimitShape = Output<typeof ulimit>;
 
 export const SERVICE = keys(
   {

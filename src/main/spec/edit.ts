@@ -47,14 +47,21 @@ export function withPlacement(spec: ServiceSpec, change: Partial<Placement>): Se
   });
 }
 
+export function withRequirements(
+  spec: ServiceSpec,
+  change: Partial<ResourceRequirements>,
+): ServiceSpec {
+  const resources = spec.task.resources ?? ResourceRequirements.create();
+  return withTask(spec, { resources: { ...resources, ...change } });
+}
+
 export function withResources(
   spec: ServiceSpec,
   part: 'limits' | 'reservations',
   change: Partial<Resources>,
 ): ServiceSpec {
-  const resources = spec.task.resources ?? ResourceRequirements.create();
-  const changed = { ...(resources[part] ?? Resources.create()), ...change };
-  return withTask(spec, { resources: { ...resources, [part]: changed } });
+  const before = spec.task.resources?.[part] ?? Resources.create();
+  return withRequirements(spec, { [part]: { ...before, ...change } });
 }
 
 export function withUpdate(

@@ -68,16 +68,43 @@ export function circleOf(
   const labelsOf = (name: string): Labels =>
     (same(name, service) ? labels : find(name)?.labels) ?? {};
   const seen = new Set<string>();
-  const open = [[service]];
+  const open: Way[] = [{ name: service, before: undefined }];
   for (let way = open.pop(); way !== undefined; way = open.pop()) {
-    for (const { name } of needsOf(labelsOf(way.at(-1) ?? ''))) {
-      if (same(name, service)) return [...way, service];
+    for (const { name } of needsOf(labelsOf(way.name))) {
+      if (same(name, service)) return [...namesOn(way), service];
       if (seen.has(name.toLowerCase())) continue;
       seen.add(name.toLowerCase());
-      open.push([...way, name]);
+      open.push({ name, before: way });
     }
   }
   return undefined;
+}
+
+type Way = { readonly name: string; readonly before: Way | undefined };
+
+function namesOn(last: Way): readonly string[] {
+  const names: string[] = [];
+  for (let way: Way | undefined = last; way !== undefined; way = way.before) names.push(way.name);
+  return names.toReversed();
+}
+
+/** Those of the services that stand in a circle or wait for one, by name: what is left when all start that can. */
+export function stuckAmong(services: readonly Annotated[]): ReadonlyMap<string, Annotated> {
+  const stuck = new Map(services.map((service) => [service.name, service]));
+  const waits = services.map(({ name, labels }) => {
+    const needed = needsOf(labels).map((need) => need.name);
+    return { name, open: new Set(needed.filter((other) => stuck.has(other))) };
+  });
+  const edges = waits.flatMap((waiter) => [...waiter.open].map((needed) => ({ needed, waiter })));
+  const byNeeded = Map.groupBy(edges, ({ needed }) => needed);
+  const started = waits.filter(({ open }) => open.size === 0);
+  for (const { name } of started) {
+    stuck.delete(name);
+    for (const { waiter } of byNeeded.get(name) ?? []) {
+      if (waiter.open.delete(name) && waiter.open.size === 0) started.push(waiter);
+    }
+  }
+  return stuck;
 }
 
 /** `a waits for b, b waits for a`. */

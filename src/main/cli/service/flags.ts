@@ -1,8 +1,8 @@
 /** The flags of `service create` and `service update`, from the tables of settings and lists. */
 import { Flags } from '@oclif/core';
-import { LISTS } from './lists.ts';
+import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
-import { SERVICE_MODES } from './spec-of-flags.ts';
+import { SERVICE_MODES } from '../../spec/modes.ts';
 
 const many = (description: string, char?: 'e' | 'p' | 'l') =>
   Flags.string({
@@ -29,11 +29,11 @@ const settingFlags = Object.fromEntries(
 );
 
 const createdLists = Object.fromEntries(
-  Object.entries(LISTS).map(([name, { about, char }]) => [name, many(about, char)]),
+  Object.entries(LIST_FLAGS).map(([name, { about, char }]) => [name, many(about, char)]),
 );
 
 const updatedLists = Object.fromEntries(
-  Object.entries(LISTS).flatMap(([name, { about }]) => [
+  Object.entries(LIST_FLAGS).flatMap(([name, { about }]) => [
     // What create calls it means the same here.
     [name, { ...many(`add: ${about}`), hidden: true }],
     [`${name}-add`, many(`add: ${about}`)],
@@ -72,6 +72,6 @@ export const updateFlags = {
   rollback: Flags.boolean({ description: 'go back to the spec before the last update' }),
   ...sharedFlags,
   ...updatedLists,
-  'depends-on': many(LISTS['depends-on']?.about ?? ''),
+  'depends-on': many(LIST_FLAGS['depends-on']?.about ?? ''),
   ...settingFlags,
 };

@@ -3,12 +3,12 @@
  * configs are still named, to be found later. Every problem names its flag.
  */
 import { forFlag } from '../flag-map.ts';
-import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { environmentFileOf } from '../../spec/syntax/container-settings.ts';
-import { wordOf } from '../../spec/syntax/problem.ts';
-import { withContainer, withRestart } from '../../spec/edit.ts';
-import { LISTS } from './lists.ts';
+import { LISTS, withItems } from '../../spec/lists.ts';
+import { emptySpec, modeFor } from '../../spec/modes.ts';
+import { withContainer } from '../../spec/edit.ts';
+import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
 
 /** Flags as parsed: a switch is a boolean, a list flag has many values. */
@@ -30,33 +30,6 @@ function withSettings(spec: ServiceSpec, flags: RawFlags): ServiceSpec {
   return edited;
 }
 
-const MODES = {
-  replicated: (): ServiceSpec['mode'] => ({ case: 'replicated', value: { replicas: 1n } }),
-  global: (): ServiceSpec['mode'] => ({ case: 'global', value: {} }),
-  'replicated-job': (): ServiceSpec['mode'] => ({
-    case: 'replicatedJob',
-    value: { maxConcurrent: 1n, totalCompletions: 1n },
-  }),
-  'global-job': (): ServiceSpec['mode'] => ({ case: 'globalJob', value: {} }),
-} as const;
-
-export const SERVICE_MODES = Object.keys(MODES);
-
-/** What has a schedule is a job. */
-export const modeFor = (schedule: unknown): string =>
-  schedule === undefined ? 'replicated' : 'replicated-job';
-
-/** A service of that mode with nothing in it; its restart condition is explicit. */
-export function emptySpec(name: string, mode: string): ServiceSpec {
-  const spec = ServiceSpec.create({
-    annotations: { name },
-    mode: wordOf(MODES, mode, 'a service mode')(),
-    task: { runtime: { case: 'container', value: {} } },
-  });
-  const { ANY, ON_FAILURE } = RestartPolicyRestartCondition;
-  return withRestart(spec, { condition: mode.endsWith('-job') ? ON_FAILURE : ANY });
-}
-
 /** `environmentFiles` are the contents of the files that `--env-file` names. */
 export function createdSpec(
   flags: RawFlags,
@@ -76,7 +49,7 @@ export function createdSpec(
     emptySpec(name, textOf(flags['mode'] ?? modeFor(flags['schedule']))),
   );
   spec = withEnvironmentFiles(withContainer(spec, { image, args }), environmentFiles);
-  for (const [flag, list] of Object.entries(LISTS)) {
+  for (const [flag, list] of Object.entries(LIST_FLAGS)) {
     const texts = textsOf(flags[flag]);
     if (texts.length > 0) spec = forFlag(flag, () => list.add(spec, texts));
   }
@@ -87,7 +60,7 @@ function withEnvironmentFiles(spec: ServiceSpec, files: readonly string[]): Serv
   const variables = forFlag('env-file', () =>
     files.flatMap((text) => environmentFileOf(text, process.env)),
   );
-  return LISTS['env']?.add(spec, variables) ?? spec;
+  return withItems(LISTS.env, spec, variables);
 }
 
 /** All tasks of a job run at once unless it says otherwise. */
@@ -108,7 +81,7 @@ export function updatedSpec(
 ): ServiceSpec {
   let spec =
     environmentFiles.length === 0 ? stored : withEnvironmentFiles(stored, environmentFiles);
-  for (const [flag, list] of Object.entries(LISTS)) {
+  for (const [flag, list] of Object.entries(LIST_FLAGS)) {
     const gone = textsOf(flags[`${flag}-rm`]);
     if (gone.length > 0) spec = forFlag(`${flag}-rm`, () => list.remove(spec, gone));
     const added = [...textsOf(flags[flag]), ...textsOf(flags[`${flag}-add`])];

@@ -5,7 +5,8 @@ import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../cli/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
-import { withReplicas } from '../../cli/service/settings.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { VALUES } from '../../spec/values.ts';
 import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
 
@@ -56,9 +57,9 @@ export class ServiceScaleCommand extends ClientCommand {
   }
 }
 
-function scaled(...[spec, replicas, name]: [...Parameters<typeof withReplicas>, string]) {
+function scaled(spec: ServiceSpec, replicas: string, name: string): ServiceSpec {
   try {
-    return withReplicas(spec, replicas);
+    return VALUES.replicas.set(spec, VALUES.replicas.read(replicas));
   } catch (error) {
     if (error instanceof SyntaxProblem) throw new CommandError(`${name}: ${error.message}`);
     throw error;

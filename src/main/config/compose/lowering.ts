@@ -1,7 +1,6 @@
 /**
- * A Compose file in the words of the cluster file, whose reader then checks and reads it: that is the one
- * model of a service between any file and the store. Every part keeps its place, so problems stand where
- * their author wrote them.
+ * A Compose file in the words of the cluster file, whose reader then checks and reads it. Every part keeps its
+ * place, so problems stand where their author wrote them.
  */
 import { IMAGE_LABEL } from '../../cli/stacks.ts';
 import { colonHint } from '../source/shapes.ts';
@@ -32,15 +31,29 @@ export function lowered(file: Tree, stack: string, said: Said): Tree {
   return new Lowering(file, stack, said).file();
 }
 
+type Link = { readonly to: string; readonly alias: Tree };
+
+/** Those that give a service another name. */
+const linksIn = (file: Tree): readonly Link[] =>
+  [...entriesOf(entriesOf(file).get('services')?.value).values()]
+    .flatMap(({ value }) => itemsOf(entriesOf(value).get('links')?.value))
+    .flatMap((item) => {
+      const [to = '', alias] = (wordOf(item) ?? '').split(':');
+      return alias === undefined ? [] : [{ to, alias: textAt(item.place, alias) }];
+    });
+
 class Lowering {
   readonly #file: Tree;
   readonly #said: Said;
   readonly #objects: Objects;
+  /** By the service that they lead to. */
+  readonly #links: ReadonlyMap<string, readonly Link[]>;
 
   constructor(file: Tree, stack: string, said: Said) {
     this.#file = file;
     this.#said = said;
     this.#objects = new Objects(file, stack, said);
+    this.#links = Map.groupBy(linksIn(file), ({ to }) => to);
   }
 
   file(): Tree {
@@ -225,13 +238,7 @@ class Lowering {
     const services = entriesOf(entriesOf(this.#file).get('services')?.value);
     const ofContainer = entriesOf(services.get(name)?.value).get('container_name')?.value;
     const called = wordOf(ofContainer) === name ? [] : itemsOf(ofContainer);
-    const linked = [...services.values()]
-      .flatMap(({ value }) => itemsOf(entriesOf(value).get('links')?.value))
-      .flatMap((item) => {
-        const [meant, alias] = (wordOf(item) ?? '').split(':');
-        return meant === name && alias !== undefined ? [textAt(item.place, alias)] : [];
-      });
-    return [...called, ...linked];
+    return [...called, ...(this.#links.get(name) ?? []).map(({ alias }) => alias)];
   }
 
   #needs(needs: Tree): Tree {

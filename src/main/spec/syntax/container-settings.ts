@@ -6,13 +6,16 @@ import { notA, SyntaxProblem } from './problem.ts';
 
 /** `nofile=1024:2048`, or one number for both. */
 export function ulimitOf(text: string): ContainerSpecUlimit {
-  const match = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(text);
-  const soft = Number(match?.[2]);
-  const hard = Number(match?.[3] ?? match?.[2]);
-  if (match === null || (hard !== -1 && soft > hard)) {
-    throw notA(text, 'a ulimit', 'nofile=1024:2048');
-  }
-  return { name: match[1] ?? '', soft, hard };
+  const [, name, soft = '', hard = soft] = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(text) ?? [];
+  if (name === undefined) throw notA(text, 'a ulimit', 'nofile=1024:2048');
+  return ulimit(name, Number(soft), Number(hard));
+}
+
+/** A hard limit of -1 is none. */
+export function ulimit(name: string, soft: number, hard: number): ContainerSpecUlimit {
+  if (!/^[a-z]+$/.test(name)) throw notA(name, 'a ulimit', 'nofile');
+  if (hard === -1 || soft <= hard) return { name, soft, hard };
+  throw new SyntaxProblem(`the soft ulimit of ${name}, ${soft}, is above the hard one, ${hard}`);
 }
 
 /** `spread=node.labels.zone`, `affinity=node.labels.disk==ssd` or `pack`. */
@@ -31,11 +34,13 @@ export function preferenceOf(text: string): PlacementPreference {
 export function reservedResourceOf(text: string): GenericResource {
   const match = /^([A-Za-z0-9_.-]+)=(\d{1,15})$/.exec(text);
   if (match === null) throw notA(text, 'a generic resource', 'gpu=2');
+  return reservedResource(match[1] ?? '', Number(match[2]));
+}
+
+export function reservedResource(kind: string, value: number): GenericResource {
+  if (!/^[A-Za-z0-9_.-]+$/.test(kind)) throw notA(kind, 'a kind of generic resource', 'gpu');
   return GenericResource.create({
-    resource: {
-      case: 'discreteResourceSpec',
-      value: { kind: match[1] ?? '', value: Number(match[2]) },
-    },
+    resource: { case: 'discreteResourceSpec', value: { kind, value } },
   });
 }
 

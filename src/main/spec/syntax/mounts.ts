@@ -1,6 +1,7 @@
 /** Mounts: `type=volume,source=data,target=/data,readonly`, and the short `data:/data:ro` of files. */
 import {
   Mount,
+  type MountBindOptions,
   MountBindOptionsPropagation,
   MountConsistency,
   MountType,
@@ -40,6 +41,23 @@ const CONSISTENCIES = {
 } as const;
 const EXAMPLE = 'type=volume,source=data,target=/data';
 
+export const mountTypeOf = (text: string): MountType => wordOf(MOUNT_TYPES, text, 'a mount type');
+
+export const propagationOf = (text: string): MountBindOptionsPropagation =>
+  wordOf(PROPAGATIONS, text, 'a propagation');
+
+export const recursionOf = (text: string): Init<MountBindOptions> =>
+  wordOf(RECURSIONS, text, 'a way to bind');
+
+export function tmpfsModeOf(text: string): number {
+  if (/^[0-7]{1,5}$/.test(text)) return Number.parseInt(text, 8);
+  throw new SyntaxProblem(`"${text}" is not a file mode; write e.g. 1777`);
+}
+
+/** A source that is a path is bound, another is a volume. */
+export const mountTypeFor = (source: string): MountType =>
+  /^[./~]/.test(source) ? MountType.BIND : MountType.VOLUME;
+
 type Draft = {
   -readonly [K in keyof Init<Mount>]: Init<Mount>[K];
 };
@@ -55,10 +73,10 @@ export function mountOf(text: string): Mount {
   const source = (value: string): void => set({ source: value });
   const target = (value: string): void => set({ target: value });
   const readonly = (value: string): void => set({ readonly: booleanOf(value) });
-  const bind = (change: Init<NonNullable<Mount['bindOptions']>>): void =>
+  const bind = (change: Init<MountBindOptions>): void =>
     set({ bindOptions: { ...mount.bindOptions, ...change } });
   const readers = {
-    type: (value: string) => set({ type: wordOf(MOUNT_TYPES, value, 'a mount type') }),
+    type: (value: string) => set({ type: mountTypeOf(value) }),
     source,
     src: source,
     target,
@@ -68,10 +86,9 @@ export function mountOf(text: string): Mount {
     ro: readonly,
     consistency: (value: string) =>
       set({ consistency: wordOf(CONSISTENCIES, value, 'a consistency') }),
-    'bind-propagation': (value: string) =>
-      bind({ propagation: wordOf(PROPAGATIONS, value, 'a propagation') }),
+    'bind-propagation': (value: string) => bind({ propagation: propagationOf(value) }),
     'bind-nonrecursive': (value: string) => bind({ nonrecursive: booleanOf(value) }),
-    'bind-recursive': (value: string) => bind(wordOf(RECURSIONS, value, 'a way to bind')),
+    'bind-recursive': (value: string) => bind(recursionOf(value)),
     'bind-create-src': (value: string) => bind({ createmountpoint: booleanOf(value) }),
     'volume-nocopy': (value: string) => volume({ nocopy: booleanOf(value) }),
     'volume-subpath': (value: string) => volume({ subpath: value }),
@@ -87,19 +104,15 @@ export function mountOf(text: string): Mount {
     },
     'tmpfs-size': (value: string) =>
       set({ tmpfsOptions: { ...mount.tmpfsOptions, sizeBytes: bytesOf(value) } }),
-    'tmpfs-mode': (value: string) => {
-      if (!/^[0-7]{1,5}$/.test(value)) {
-        throw new SyntaxProblem(`"${value}" is not a file mode; write e.g. 1777`);
-      }
-      set({ tmpfsOptions: { ...mount.tmpfsOptions, mode: Number.parseInt(value, 8) } });
-    },
+    'tmpfs-mode': (value: string) =>
+      set({ tmpfsOptions: { ...mount.tmpfsOptions, mode: tmpfsModeOf(value) } }),
   };
   const bare = ['readonly', 'ro', 'volume-nocopy', 'bind-nonrecursive', 'bind-create-src'];
   readFields(text, readers, { bare, example: EXAMPLE });
   return checked(Mount.create(mount), text);
 }
 
-/** `SOURCE:TARGET[:ro]` or a target alone; a source that is a path is bound, another is a volume. */
+/** `SOURCE:TARGET[:ro]` or a target alone. */
 export function shortMountOf(text: string): Mount {
   if (/^[a-z-]+=/.test(text)) return mountOf(text);
   const parts = text.split(':');
@@ -107,7 +120,7 @@ export function shortMountOf(text: string): Mount {
   if (parts.length > 3 || !['', 'ro', 'rw'].includes(options)) {
     throw new SyntaxProblem(`"${text}" is not a mount; write e.g. data:/data or ./web:/web:ro`);
   }
-  const type = /^[./~]/.test(source) ? MountType.BIND : MountType.VOLUME;
+  const type = mountTypeFor(source);
   if (type === MountType.VOLUME && source.includes('/')) {
     const meant = source.startsWith('$') ? source.replace(/^\$(\w+)/, '${$1}') : `./${source}`;
     throw new SyntaxProblem(
@@ -117,12 +130,15 @@ export function shortMountOf(text: string): Mount {
   return checked(Mount.create({ type, source, target, readonly: options === 'ro' }), text);
 }
 
+/** What is wrong with a mount, as the end of a sentence about it. */
+export function mountFlaw({ type, source, target }: Mount): string | undefined {
+  if (target === '') return 'has no target';
+  if (type === MountType.BIND && source === '') return 'binds no source';
+  return type === MountType.TMPFS && source !== '' ? 'is a tmpfs with a source' : undefined;
+}
+
 function checked(mount: Mount, text: string): Mount {
-  const wrong = (what: string): SyntaxProblem =>
-    new SyntaxProblem(`"${text}" ${what}, e.g. ${EXAMPLE}`);
-  if (mount.target === '') throw wrong('has no target');
-  if (mount.type === MountType.BIND && mount.source === '') throw wrong('binds no source');
-  if (mount.type === MountType.TMPFS && mount.source !== '')
-    throw wrong('is a tmpfs with a source');
+  const flaw = mountFlaw(mount);
+  if (flaw !== undefined) throw new SyntaxProblem(`"${text}" ${flaw}, e.g. ${EXAMPLE}`);
   return mount;
 }

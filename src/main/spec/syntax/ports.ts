@@ -34,6 +34,17 @@ const PORT_MAX = 65_535;
 /** A port, and how it is served beyond what SwarmKit's configuration says. */
 export type Publication = { readonly port: PortConfig; readonly options: PortOptions };
 
+/** The parts of a port, each from the text that is written for it. */
+export const PORT_PARTS = {
+  target: (text: string) => integerOf(text, 1, PORT_MAX),
+  published: (text: string) => integerOf(text, 0, PORT_MAX),
+  protocol: (text: string) => wordOf(PROTOCOLS, text.toLowerCase(), 'a protocol'),
+  mode: (text: string) => wordOf(PUBLISH_MODES, text, 'a publish mode'),
+  address: checkedAddress,
+  isLocalFirst: (text: string) => wordOf({ all: false, local: true }, text, 'a balance'),
+  holdSeconds: (text: string) => Math.ceil(durationMs(durationOf(text)) / 1000),
+} as const;
+
 type Range = { readonly first: number; readonly count: number };
 
 function rangeOf(text: string, whole: string): Range {
@@ -60,8 +71,13 @@ function addressOf(text: string): readonly [address: string, rest: string] {
     : [checkedAddress(address, text), match[3] ?? ''];
 }
 
-function checkedAddress(address: string, text: string): string {
-  if (isIP(address) === 0) throw notA(`${address}" in "${text}`, 'an address of a node', EXAMPLE);
+/** @param text of the whole port, where the address is a part of one */
+function checkedAddress(address: string, text?: string): string {
+  if (isIP(address) === 0) {
+    const [said, example] =
+      text === undefined ? [address, '127.0.0.1'] : [`${address}" in "${text}`, EXAMPLE];
+    throw notA(said, 'an address of a node', example);
+  }
   // Docker's words for all of them.
   return address === '0.0.0.0' || address === '::' ? '' : address;
 }
@@ -77,7 +93,7 @@ function withNumber(publication: Publication, text: string): Publication {
 
 function shortPorts(text: string): readonly Publication[] {
   const [whole = '', word] = text.split('/', 2);
-  const protocol = wordOf(PROTOCOLS, (word ?? 'tcp').toLowerCase(), 'a protocol');
+  const protocol = PORT_PARTS.protocol(word ?? 'tcp');
   const [address, numbers] = addressOf(whole);
   const parts = numbers.split(':');
   if (parts.length > 2) throw notA(text, 'a published port', EXAMPLE);
@@ -98,8 +114,6 @@ function shortPorts(text: string): readonly Publication[] {
   });
 }
 
-const BALANCES = { all: false, local: true } as const;
-
 function longPort(text: string): Publication {
   const { port: fields, options } = longFields(text);
   const port = PortConfig.create(fields);
@@ -116,11 +130,11 @@ function longFields(text: string): Fields {
   let port: Partial<PortConfig> = {};
   let options = NO_PORT_OPTIONS;
   const address = (value: string): void =>
-    void (options = { ...options, address: checkedAddress(value, text) });
+    void (options = { ...options, address: PORT_PARTS.address(value, text) });
   const published = (value: string): void =>
-    void (port = { ...port, publishedPort: integerOf(value, 0, PORT_MAX) });
+    void (port = { ...port, publishedPort: PORT_PARTS.published(value) });
   const target = (value: string): void =>
-    void (port = { ...port, targetPort: integerOf(value, 1, PORT_MAX) });
+    void (port = { ...port, targetPort: PORT_PARTS.target(value) });
   const proxyProtocol = (value: string): void =>
     void (options = { ...options, proxyProtocol: booleanOf(value) });
   readFields(
@@ -128,20 +142,14 @@ function longFields(text: string): Fields {
     {
       published,
       target,
-      protocol: (value) =>
-        void (port = { ...port, protocol: wordOf(PROTOCOLS, value.toLowerCase(), 'a protocol') }),
-      mode: (value) =>
-        void (port = { ...port, publishMode: wordOf(PUBLISH_MODES, value, 'a publish mode') }),
+      protocol: (value) => void (port = { ...port, protocol: PORT_PARTS.protocol(value) }),
+      mode: (value) => void (port = { ...port, publishMode: PORT_PARTS.mode(value) }),
       name: (value) => void (port = { ...port, name: value }),
       address,
       host_ip: address,
       balance: (value) =>
-        void (options = { ...options, localFirst: wordOf(BALANCES, value, 'a balance') }),
-      hold: (value) =>
-        void (options = {
-          ...options,
-          holdSeconds: Math.ceil(durationMs(durationOf(value)) / 1000),
-        }),
+        void (options = { ...options, localFirst: PORT_PARTS.isLocalFirst(value) }),
+      hold: (value) => void (options = { ...options, holdSeconds: PORT_PARTS.holdSeconds(value) }),
       'proxy-protocol': proxyProtocol,
       proxy_protocol: proxyProtocol,
     },

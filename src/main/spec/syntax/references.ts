@@ -1,14 +1,17 @@
-/** Where a task finds a secret, a config or a network: `NAME`, `source=NAME,target=FILE,mode=0400`. */
+/** How a service names a secret, a config, a network or another service: `NAME`, `source=NAME,target=FILE,mode=0400`. */
+import { conditionOf, type Need } from '../../../shared/model/depends-on.ts';
 import {
   ConfigReference,
   type FileTarget,
   NetworkAttachmentConfig,
   SecretReference,
 } from '../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
 import { pairOf, readFields } from './fields.ts';
 import { SyntaxProblem } from './problem.ts';
 
-type Reference = { readonly source: string; readonly file: FileTarget };
+/** A secret or a config by name, its id still to be found, and what is said of its file. */
+export type Reference = { readonly source: string; readonly file: Init<FileTarget> };
 
 /** Everybody in the container may read it. */
 const DEFAULT_MODE = 0o444;
@@ -21,15 +24,11 @@ export function modeOf(text: string): number {
   return Number.parseInt(text.replace('o', ''), 8);
 }
 
-function referenceOf(
-  text: string,
-  kind: 'secret' | 'config',
-  target: (name: string) => string,
-): Reference {
+function referenceOf(text: string, kind: 'secret' | 'config'): Reference {
   if (!text.includes('=')) {
     const [source = '', name] = text.split(':', 2);
     if (source === '') throw new SyntaxProblem(`"${text}" names no ${kind}`);
-    return { source, file: fileOf(name ?? target(source)) };
+    return { source, file: { name } };
   }
   let source = '';
   let file: Partial<FileTarget> = {};
@@ -48,22 +47,27 @@ function referenceOf(
     { example: `source=my-${kind},target=/run/my-${kind},mode=0400` },
   );
   if (source === '') throw new SyntaxProblem(`"${text}" has no source: which ${kind} is it?`);
-  return { source, file: { ...fileOf(target(source)), ...file } };
+  return { source, file };
 }
 
-const fileOf = (name: string): FileTarget => ({ name, uid: '0', gid: '0', mode: DEFAULT_MODE });
-
-/** A secret by name, its id still to be found; it stands below `/run/secrets` unless its target is a path. */
-export function secretReferenceOf(text: string): SecretReference {
-  const { source, file } = referenceOf(text, 'secret', (name) => name);
-  return SecretReference.create({ secretName: source, target: { case: 'file', value: file } });
+function targetOf(file: Init<FileTarget>, defaultName: string) {
+  const { name = defaultName, uid = '0', gid = '0', mode = DEFAULT_MODE } = file;
+  return { case: 'file', value: { name, uid, gid, mode } } as const;
 }
 
-/** A config by name, its id still to be found; it stands at the root unless its target says otherwise. */
-export function configReferenceOf(text: string): ConfigReference {
-  const { source, file } = referenceOf(text, 'config', (name) => `/${name}`);
-  return ConfigReference.create({ configName: source, target: { case: 'file', value: file } });
-}
+/** It stands below `/run/secrets` unless its target is a path. */
+export const secretReference = ({ source, file }: Reference): SecretReference =>
+  SecretReference.create({ secretName: source, target: targetOf(file, source) });
+
+/** It stands at the root unless its target says otherwise. */
+export const configReference = ({ source, file }: Reference): ConfigReference =>
+  ConfigReference.create({ configName: source, target: targetOf(file, `/${source}`) });
+
+export const secretReferenceOf = (text: string): SecretReference =>
+  secretReference(referenceOf(text, 'secret'));
+
+export const configReferenceOf = (text: string): ConfigReference =>
+  configReference(referenceOf(text, 'config'));
 
 /** A network by name or id, `name=front,alias=web,driver-opt=k=v` or the name alone. */
 export function networkReferenceOf(text: string): NetworkAttachmentConfig {
@@ -88,4 +92,16 @@ export function networkReferenceOf(text: string): NetworkAttachmentConfig {
   );
   if (target === '') throw new SyntaxProblem(`"${text}" names no network; write e.g. name=front`);
   return NetworkAttachmentConfig.create({ target, aliases, driverAttachmentOpts: options });
+}
+
+/** `db:healthy`; a name alone waits until it has started, as in Compose. */
+export function needOf(text: string): Need {
+  const [name = '', word = 'started', ...rest] = text.split(':');
+  const condition = conditionOf(word);
+  if (name === '' || condition === undefined || rest.length > 0) {
+    throw new SyntaxProblem(
+      `"${text}" does not say what to wait for; write SERVICE:started, SERVICE:healthy or SERVICE:completed`,
+    );
+  }
+  return { name, condition };
 }

@@ -196,7 +196,7 @@ test('references to secrets, configs and networks', () => {
 
 test('small settings', () => {
   assert.deepEqual(ulimitOf('nofile=1024:2048'), { name: 'nofile', soft: 1024, hard: 2048 });
-  assert.throws(() => ulimitOf('nofile=3:2'), /is not a ulimit/);
+  assert.throws(() => ulimitOf('nofile=3:2'), /soft ulimit of nofile, 3, is above the hard one, 2/);
   assert.equal(
     preferenceOf('spread=node.labels.zone').preference?.value.spreadDescriptor,
     'node.labels.zone',
