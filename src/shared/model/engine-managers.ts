@@ -5,6 +5,7 @@
  * seconds and more, so somebody has to want it. And which of them managed before Skein did, for the way back.
  */
 import type { ClusterSpec } from '../wire/gen/specs.ts';
+import { withLabel } from './cluster-labels.ts';
 
 const LABEL = 'com.skein.engine-managers';
 const ALLOWED = 'allowed';
@@ -15,12 +16,6 @@ export const HOW_TO_ALLOW = 'skein cluster update --engine-managers allowed';
 
 export function allowsEngineManagers(spec: ClusterSpec | undefined): boolean {
   return spec?.annotations.labels[LABEL] === ALLOWED;
-}
-
-function withLabel(spec: ClusterSpec, name: string, value: string | undefined): ClusterSpec {
-  const { [name]: _, ...others } = spec.annotations.labels;
-  const labels = value === undefined ? others : { ...others, [name]: value };
-  return { ...spec, annotations: { ...spec.annotations, labels } };
 }
 
 export const withEngineManagers = (spec: ClusterSpec, allowed: boolean): ClusterSpec =>

@@ -2,6 +2,7 @@
 import { forFlag } from '../../cli/flag-map.ts';
 import { Flags } from '@oclif/core';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { ROTATE_NETWORK_KEYS, withLabel } from '../../../shared/model/cluster-labels.ts';
 import { withEngineManagers } from '../../../shared/model/engine-managers.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
@@ -75,6 +76,10 @@ export class ClusterUpdateCommand extends ClientCommand {
         Flags.string({ description: about }),
       ]),
     ),
+    'rotate-network-keys': Flags.boolean({
+      description:
+        "replace the oldest of the keys that seal Docker Engines' networks, as happens every 12 hours",
+    }),
     'external-ca': Flags.string(EXTERNAL_CA),
     'log-opt': Flags.string({
       description: 'option of that log driver, as max-size=10m',
@@ -93,6 +98,7 @@ export class ClusterUpdateCommand extends ClientCommand {
         const value = values[flag];
         if (typeof value === 'string') wanted = forFlag(flag, () => edit(wanted, value));
       }
+      if (flags['rotate-network-keys']) wanted = withLabel(wanted, ROTATE_NETWORK_KEYS, 'now');
       const outside = flags['external-ca'];
       if (Array.isArray(outside)) {
         const externalCas = externalCasOf(outside);

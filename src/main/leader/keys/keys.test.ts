@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ROTATE_NETWORK_KEYS } from '../../../shared/model/cluster-labels.ts';
 import { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { LeaderLab } from '../testing/lab.ts';
 import { Keys, NETWORK_KEYS, newNetworkKeys, rotatedKeys } from './keys.ts';
@@ -45,4 +46,17 @@ test('[KEY2] the oldest key of each kind is replaced every twelve hours, while t
   lab.depose();
   await lab.pass(2 * NETWORK_KEYS.rotationMs);
   assert.deepEqual(times(), [3, 7, 9, 6, 8, 10]);
+});
+
+test('[KEY3] keys are replaced once when that is asked for, also of the leader before', async () => {
+  const lab = new LeaderLab();
+  const spec = { annotations: { labels: { [ROTATE_NETWORK_KEYS]: 'now', kept: 'yes' } } };
+  await lab.write((tx) =>
+    tx.clusters.create(Cluster.create({ id: 'c', spec, ...newNetworkKeys(() => 0) })),
+  );
+  lab.lead((leading) => [new Keys(leading)]);
+  await lab.pass(60_000);
+  const cluster = lab.store.view((view) => view.clusters.get('c')) ?? assert.fail();
+  assert.equal(cluster.encryptionKeyLamportClock, 8);
+  assert.deepEqual(cluster.spec.annotations.labels, { kept: 'yes' });
 });

@@ -1,8 +1,9 @@
 /**
  * The keys with which engines seal their gossip and overlay traffic: three for each of two uses, told
- * apart by their Lamport times; one of each is replaced every twelve hours (behaviour chapter 10).
+ * apart by their Lamport times; one of each is replaced every twelve hours, or on request.
  */
 import { randomBytes } from 'node:crypto';
+import { ROTATE_NETWORK_KEYS, withLabel } from '../../../shared/model/cluster-labels.ts';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { EncryptionKeyAlgorithm, type EncryptionKey } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
@@ -54,7 +55,10 @@ export function rotatedKeys(keys: KeySet): KeySet {
 export class Keys implements Controller {
   readonly name = 'keys';
   readonly #leading: Leading;
+  /** Of the newest keys that are committed. */
+  #clock = -1;
   #sinceMs = 0;
+  #isAsked = false;
 
   constructor(leading: Leading) {
     this.#leading = leading;
@@ -63,19 +67,23 @@ export class Keys implements Controller {
   hear(changes: readonly Change[], mark: Mark): void {
     for (const change of changes) {
       if (change.kind !== 'cluster' || change.action === 'remove') continue;
-      const { id, encryptionKeyLamportClock: clock } = change.object;
-      if (change.action === 'update' && change.old.encryptionKeyLamportClock === clock) continue;
-      this.#sinceMs = this.#leading.env.nowMs();
+      const { id, spec, encryptionKeyLamportClock: clock } = change.object;
+      if (clock !== this.#clock) this.#sinceMs = this.#leading.env.nowMs();
+      this.#clock = clock;
+      this.#isAsked = ROTATE_NETWORK_KEYS in spec.annotations.labels;
       mark(id);
     }
   }
 
   *look(clusterId: string): Look {
     const dueMs = this.#sinceMs + NETWORK_KEYS.rotationMs;
-    if (this.#leading.env.nowMs() < dueMs) return dueMs;
+    if (!this.#isAsked && this.#leading.env.nowMs() < dueMs) return dueMs;
     yield (tx) => {
       const cluster = tx.clusters.get(clusterId);
-      if (cluster !== undefined) tx.clusters.update({ ...cluster, ...rotatedKeys(cluster) });
+      // Engines follow one step at a time: none is made on top of one that is not heard of yet.
+      if (cluster?.encryptionKeyLamportClock !== this.#clock) return;
+      const spec = withLabel(cluster.spec, ROTATE_NETWORK_KEYS, undefined);
+      tx.clusters.update({ ...cluster, spec, ...rotatedKeys(cluster) });
     };
     return undefined; // the new ones are heard of
   }

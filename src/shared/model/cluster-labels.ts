@@ -1,0 +1,12 @@
+/** What SwarmKit's spec of a cluster has no field for stands in its labels, which stock clients keep. */
+import type { ClusterSpec } from '../wire/gen/specs.ts';
+
+/** Asks the leader for new network keys; it goes in the write that brings them. */
+export const ROTATE_NETWORK_KEYS = 'com.skein.rotate-network-keys';
+
+/** Without it where `value` is undefined. */
+export function withLabel(spec: ClusterSpec, name: string, value: string | undefined): ClusterSpec {
+  const { [name]: _, ...others } = spec.annotations.labels;
+  const labels = value === undefined ? others : { ...others, [name]: value };
+  return { ...spec, annotations: { ...spec.annotations, labels } };
+}
