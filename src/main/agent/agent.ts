@@ -1,6 +1,6 @@
 /**
- * The agent of a node: keeps a session with a manager, runs what it is assigned, and reports
- * (behaviour chapter 11). It goes on with its tasks while no manager can be reached.
+ * The agent of a node: keeps a session with a manager, runs what it is assigned, and reports.
+ * It goes on with its tasks while no manager can be reached.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Env } from '../../shared/kit/env.ts';

@@ -1,6 +1,6 @@
 /**
  * The Dispatcher service of the leader: all that workers say and are told, in their sessions and heartbeats,
- * the streams of what they are assigned, and their reports (behaviour chapter 5). Which nodes are here, and
+ * the streams of what they are assigned, and their reports. Which nodes are here, and
  * what becomes of silent ones, is for the nodes' controller to say.
  */
 import { isIP } from 'node:net';

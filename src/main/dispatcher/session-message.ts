@@ -8,7 +8,7 @@ export const MANAGER_WEIGHT = 10;
 
 /**
  * The full message. `managers` must list every manager each time: a node forgets those that are not
- * named (interop, section 3.4).
+ * named.
  */
 export function sessionMessage(
   view: View,

@@ -1,5 +1,5 @@
 /**
- * Carries the output of tasks from the nodes that run them to a client (behaviour chapter 10).
+ * Carries the output of tasks from the nodes that run them to a client.
  *
  * Nodes keep a stream open on which they are told what to send; they send it on calls of their own.
  * Nothing is buffered here: a slow client slows the publishing nodes down.

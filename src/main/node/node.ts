@@ -1,5 +1,5 @@
 /**
- * A node: its identity, its agent, and on a manager also the manager (behaviour chapter 12).
+ * A node: its identity, its agent, and on a manager also the manager.
  *
  * `start` brings it up: with an identity on its disk it goes on as who it is; without one it joins the
  * cluster that `join` names, or founds one.

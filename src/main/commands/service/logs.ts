@@ -21,7 +21,7 @@ import { Code, hasCode } from '../../rpc/errors.ts';
 
 type Selector = { readonly serviceIds?: readonly string[]; readonly taskIds?: readonly string[] };
 
-/** Lines as the log broker counts them: -(n + 1) for the last n, 0 for all (interoperability, logs). */
+/** Lines as the log broker counts them: -(n + 1) for the last n, 0 for all. */
 export function tailOf(text: string): number {
   return text === 'all' ? 0 : -(integerOf(text, 0, 1_000_000_000) + 1);
 }

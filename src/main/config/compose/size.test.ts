@@ -11,16 +11,19 @@ const LONG: Readonly<Record<string, readonly [head: string, line: (at: number) =
   'services in a row': [ONE, (at) => `  s${at + 1}: { image: x, depends_on: [s${at}] }`],
 };
 
+function costOf(text: string, times: number): number {
+  const before = process.threadCpuUsage();
+  for (let time = 0; time < times; time += 1) readCompose([text], withFiles({}));
+  const { user, system } = process.threadCpuUsage(before);
+  return user + system;
+}
+
 for (const [what, [head, line]] of Object.entries(LONG)) {
   test(`one file of 4,000 ${what} costs about as much as 16 files of 250`, () => {
-    const costOf = (files: number, length: number): number => {
-      const text = head + Array.from({ length }, (_, at) => line(at)).join('\n');
-      const before = process.threadCpuUsage();
-      for (let file = 0; file < files; file += 1) readCompose([text], withFiles({}));
-      const { user, system } = process.threadCpuUsage(before);
-      return user + system;
-    };
-    const [many, one] = [costOf(16, 250), costOf(1, 4000)];
+    const [short = '', long = ''] = [250, 4000].map(
+      (length) => head + Array.from({ length }, (_, at) => line(at)).join('\n'),
+    );
+    const [many, one] = [costOf(short, 16), costOf(long, 1)];
     assert.ok(one < 4 * many, `${one} µs against ${many}`);
   });
 }

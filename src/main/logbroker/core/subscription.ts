@@ -1,6 +1,6 @@
 /**
- * One client's wish to read logs: which nodes hold what it asked for, and when it has all of it
- * (behaviour chapter 10, log broker). Pure: it is told what tasks and nodes do.
+ * One client's wish to read logs: which nodes hold what it asked for, and when it has all of it.
+ * Pure: it is told what tasks and nodes do.
  */
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { LogSelector } from '../../../shared/wire/gen/logbroker.ts';
