@@ -18,6 +18,7 @@ import { type CallOptions, Channel } from '../src/main/rpc/client.ts';
 import { Code, RpcError } from '../src/main/rpc/errors.ts';
 import type { Method, ServiceName } from '../src/main/rpc/service.ts';
 import { SERVICES } from '../src/shared/wire/gen/services.ts';
+import { TaskState } from '../src/shared/wire/gen/types.ts';
 import { CALL, Nodes } from './support/nodes.ts';
 
 const PAGE = 'SECURITY.md';
@@ -90,11 +91,21 @@ async function cellOf(
   }
 }
 
+/** The stream stays open until its channel is closed. */
+async function firstOf<T>(answers: AsyncIterable<T>): Promise<T> {
+  const first = await answers[Symbol.asyncIterator]().next();
+  return first.done === true ? assert.fail('no answer') : first.value;
+}
+
+const sessionAt = async (channel: Channel, sessionId = ''): Promise<string> =>
+  (await firstOf(channel.service('Dispatcher').Session({ sessionId }))).sessionId;
+
 describe('who may call what', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-security-'));
   const nodes = new Nodes(directory);
   const askers: Asker[] = [];
   let manager: Node;
+  let otherWorker: Channel;
 
   /** Somebody with a certificate of the cluster. */
   async function member(name: string, role: 'worker' | 'manager'): Promise<SecurityContext> {
@@ -117,6 +128,7 @@ describe('who may call what', () => {
       const target = { to: 'manager', address, rootPem, ...(identity && { identity }) } as const;
       return { title, channel: new Channel(target), ...(metadata && { metadata }) };
     };
+    otherWorker = as('another worker', await member('w2', 'worker')).channel;
     askers.push(
       as('nobody'),
       as('worker', worker),
@@ -137,6 +149,7 @@ describe('who may call what', () => {
 
   after(async () => {
     for (const { channel } of askers) channel.close();
+    otherWorker.close();
     await nodes.stop('one');
     rmSync(directory, { recursive: true, force: true });
   });
@@ -175,6 +188,36 @@ describe('who may call what', () => {
     if (process.env['UPDATE'] === '1') {
       writeFileSync(PAGE, page.slice(0, from) + table + page.slice(to));
     } else assert.equal(page.slice(from, to), table, `run this test with UPDATE=1 to mend ${PAGE}`);
+  });
+
+  test("another node's worker can use neither a worker's session nor its tasks", async (t) => {
+    const { channel: owner } = askers.find(({ title }) => title === 'worker') ?? assert.fail();
+    const [sessionId, ownSession] = [await sessionAt(owner), await sessionAt(otherWorker)];
+    const spec = { annotations: { name: 'open' }, attachable: true };
+    await nodes.ask((control) => control.CreateNetwork({ spec }, CALL));
+    const { attachmentId } = await owner
+      .service('ResourceAllocator')
+      .AttachNetwork({ config: { target: 'open' }, containerId: 'c' }, CALL);
+    const updates = [{ taskId: attachmentId, status: { state: TaskState.FAILED } }];
+    const dispatcher = otherWorker.service('Dispatcher');
+    const withItsSession = [
+      () => dispatcher.Heartbeat({ sessionId }, CALL),
+      () => dispatcher.UpdateTaskStatus({ sessionId, updates }, CALL),
+      () => dispatcher.UpdateVolumeStatus({ sessionId }, CALL),
+      () => firstOf(dispatcher.Tasks({ sessionId }, CALL)),
+      () => firstOf(dispatcher.Assignments({ sessionId }, CALL)),
+      () => otherWorker.service('Nodes').Depart({ sessionId }, CALL),
+    ];
+    const withItsTask = [
+      () => dispatcher.UpdateTaskStatus({ sessionId: ownSession, updates }, CALL),
+      () => otherWorker.service('ResourceAllocator').DetachNetwork({ attachmentId }, CALL),
+    ];
+    for (const call of withItsSession) await assert.rejects(call, /session invalid/);
+    for (const call of withItsTask) await assert.rejects(call, { code: Code.PERMISSION_DENIED });
+    assert.notEqual(await sessionAt(otherWorker, sessionId), sessionId);
+    await owner.service('Dispatcher').Heartbeat({ sessionId }, CALL);
+    await owner.service('ResourceAllocator').DetachNetwork({ attachmentId }, CALL);
+    t.diagnostic(`${withItsSession.length + withItsTask.length + 1} cells were tried`);
   });
 });
 

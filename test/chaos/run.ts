@@ -149,8 +149,11 @@ class Run {
   async #load(): Promise<void> {
     const load = new Load(this.#managers.all, this.#history, this.#random);
     const isOver = (): boolean => this.#isOver;
-    await Promise.all([this.#workload.change(isOver), this.#workload.watch(isOver)]);
-    await load.stop();
+    try {
+      await Promise.all([this.#workload.change(isOver), this.#workload.watch(isOver)]);
+    } finally {
+      await load.stop();
+    }
   }
 
   async #phase(name: string, play: () => Promise<void>): Promise<Gauges> {

@@ -5,11 +5,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { type Finished, missingCommands, run, tryRun } from '../support/run.ts';
+import { freePort } from '../support/cluster.ts';
+import { endProcess, type Finished, missingCommands, run, tryRun } from '../support/run.ts';
 import { timedRun } from '../support/timed-run.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const LIBRARIES = /^(?:ld-linux.*|lib(?:c|m|dl|pthread|stdc\+\+|gcc_s|atomic))\.so\.\d$/;
+
+const PORT = await freePort();
+const PAGE = 'alone, and well';
+const page = async (): Promise<string> => (await fetch(`http://127.0.0.1:${PORT}/`)).text();
 
 const FILE = (replicas: number): string => `
 name: alone
@@ -17,7 +22,8 @@ workers: { count: 1, executor: process }
 services:
   web:
     image: none
-    command: [/busybox, sh, -c, 'trap "exit 0" TERM; while true; do /busybox sleep 1 & wait $!; done']
+    command: [/busybox, sh, -c, 'exec /busybox httpd -f -p $SKEIN_ADDR_80 -h /www']
+    ports: ['${PORT}:80']
     replicas: ${replicas}
 `;
 
@@ -75,10 +81,16 @@ describe('the single file', { timeout: 300_000, skip: whyNot ?? false }, () => {
     cpSync(file, join(root, 'skein'));
     // What the service runs.
     cpSync(realpathSync(run('which', 'busybox').trim()), join(root, 'busybox'));
-    for (const folder of ['proc', 'dev']) mkdirSync(join(root, folder));
+    for (const folder of ['proc', 'dev', 'www']) mkdirSync(join(root, folder));
+    await writeFile(join(root, 'www/index.html'), PAGE);
     await writeFile(join(root, 'cluster.yaml'), FILE(3));
   });
-  after(() => rm(root, { recursive: true, force: true }));
+  after(async () => {
+    for (const name of ['/skein', '/busybox']) {
+      for (const pid of processesIn(root, name)) endProcess(pid, 0);
+    }
+    await rm(root, { recursive: true, force: true });
+  });
 
   /** As a user of that machine, without any environment. */
   const skein = (...words: readonly string[]): Promise<Finished> => {
@@ -93,10 +105,11 @@ describe('the single file', { timeout: 300_000, skip: whyNot ?? false }, () => {
     return stdout;
   }
 
-  test('runs a cluster: up, scaled, its manager killed, up again, down', async () => {
+  test('serves a page: up, scaled, its manager killed, up again, down', async () => {
     const socket = ['--socket', '/.skein/alone/control.sock'];
     const up = await succeeds('up', '--detach');
     assert.match(up, /web +replicated +3\/3[^]*\/skein service ls/);
+    assert.equal(await page(), PAGE);
     assert.match(await succeeds('service', 'scale', 'web=5', ...socket), /web scaled to 5/);
     const list = [
       join(ROOT, 'out/skein'),
@@ -105,7 +118,8 @@ describe('the single file', { timeout: 300_000, skip: whyNot ?? false }, () => {
       '--socket',
       join(root, socket[1] ?? ''),
     ];
-    assert.ok(timesAnEmptyNode(list) < TIMES_MAX);
+    const times = timesAnEmptyNode(list);
+    assert.ok(times < TIMES_MAX, `service ls takes ${times} times an empty Node`);
     const tasks = processesIn(root, '/busybox');
     const [manager = 0, ...others] = processesIn(root, 'manager');
     assert.deepEqual(others, []);
@@ -114,7 +128,9 @@ describe('the single file', { timeout: 300_000, skip: whyNot ?? false }, () => {
     const again = await skein('up', '--detach');
     assert.match(again.stderr, /nothing to change: the cluster is as the file says/);
     assert.match(again.stdout, /web +replicated +5\/5/);
-    assert.ok(tasks.length >= 5);
+    assert.equal(tasks.length, 5);
+    assert.deepEqual(processesIn(root, '/busybox'), tasks);
+    assert.equal(await page(), PAGE);
     assert.deepEqual(await succeeds('down'), '');
     assert.deepEqual(processesIn(root, '/skein'), []);
     assert.deepEqual(processesIn(root, '/busybox'), []);

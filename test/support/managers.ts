@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { Channel, type ServiceClient } from '../../src/main/rpc/client.ts';
 import type { Cluster, Node } from '../../src/shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
@@ -15,6 +16,7 @@ import type { ClusterSpec } from '../../src/shared/wire/gen/specs.ts';
 import { freePort, PATIENCE_MS } from './cluster.ts';
 import { Daemon } from './daemon.ts';
 import type { LabNetwork, Namespace } from './lab-network.ts';
+import type { Finished } from './run.ts';
 import type { Undo } from './undo.ts';
 import { until } from './until.ts';
 
@@ -78,6 +80,19 @@ export class ManagerProcess {
 
   get stateDir(): string {
     return join(this.place.directory, this.name);
+  }
+
+  /** Runs `skein …` on this node; what it prints is trimmed. */
+  async skein(words: readonly string[], input = ''): Promise<Finished> {
+    const env = { ...process.env, SKEIN_SOCKET: this.socketPath };
+    const child = spawn(process.execPath, ['bin/skein.ts', ...words], { env });
+    child.stdin.end(input);
+    const [stdout, stderr] = await Promise.all([
+      text(child.stdout),
+      text(child.stderr),
+      once(child, 'exit'),
+    ]);
+    return { code: child.exitCode ?? 1, stdout: stdout.trim(), stderr };
   }
 }
 
@@ -273,8 +288,8 @@ export class Managers {
     } catch (error) {
       const tails = this.all.map(({ daemon }) => daemon.tail());
       const told = typeof what === 'string' ? what : what();
-      const text = [`not in time: ${told}; last failure: ${String(last)}`, ...tails].join('\n');
-      throw new Error(text, { cause: error });
+      const message = [`not in time: ${told}; last failure: ${String(last)}`, ...tails].join('\n');
+      throw new Error(message, { cause: error });
     }
   }
 }
