@@ -15,6 +15,7 @@ import { ENTRY_BYTES_MAX } from './proposals.ts';
 import { clock, manual, open, secret, turn } from './testing/store-kit.ts';
 import type { Commit, Transaction } from './transaction.ts';
 import type { TaskRow } from './view.ts';
+import { refusal } from './refusals.ts';
 
 const resource = (id: string, name: string, kind = 'widget'): Resource =>
   Resource.create({ id, kind, annotations: { name } });
@@ -305,6 +306,28 @@ test('[STO10] what is in flight is lost with leadership, and may come back', asy
   assert.equal(node(), 'n2');
   await turn();
   assert.equal(log.pending.length, 0);
+});
+
+test('[STO10] a log that refuses before it says that it leads no more still commits what it has', async (t) => {
+  const { store, log } = manual();
+  const lost = (name: string): Promise<void> =>
+    assert.rejects(
+      store.update((tx) => tx.secrets.create(secret(name))),
+      { code: 'LEADERSHIP_LOST' },
+    );
+  const proposed = lost('a');
+  await turn();
+  t.mock.method(log, 'propose', () => {
+    throw refusal('NOT_LEADER');
+  });
+  await Promise.all([proposed, lost('b')]);
+  const packed = lost('c');
+  log.commitAll();
+  await packed;
+  const kept = store.head(({ secrets }) =>
+    ['a', 'b', 'c'].filter((name) => secrets.get(secret(name).id)),
+  );
+  assert.deepEqual(kept, ['a']);
 });
 
 test('[STO10] whoever waits for what is in flight hears of its loss', async () => {

@@ -209,6 +209,9 @@ export class ReplicatedStore implements Store, LogFollower {
 
   #applyForeign(index: number, bytes: Uint8Array | undefined): void {
     if (bytes === undefined || bytes.length === 0) return;
+    // A log refuses entries a moment before it says that it leads no more. What was given up then comes back
+    // here, and what was written since is to be refused as well.
+    this.#pipeline.flush();
     assert(this.#pipeline.idle, `entry ${index} came from elsewhere while own ones were in flight`);
     const changes: Change[] = [];
     for (const change of readEntry(bytes)) {
