@@ -1,7 +1,7 @@
 /** Why a port cannot be had, in words for whoever published it (MSH6). */
 
 /** What the cluster itself listens on: managers, gossip, the mesh, and the engines' networks. */
-const RESERVED = new Set(['0/2377', '0/7946', '0/7947', '1/7946', '1/4789']);
+const RESERVED = new Set(['0/2377', '0/7946', '0/7947', '1/7946', '1/7947', '1/4789']);
 
 export function reservedProblem(protocol: number, port: number): string {
   return RESERVED.has(`${protocol}/${port}`) ? 'kept for the cluster itself: publish another' : '';
