@@ -73,7 +73,8 @@ class Stage {
     await this.managers.until(`${name} has wiped its log`, async () => {
       const stored = await keys.load();
       const gone = !existsSync(join(stateDir, 'raft'));
-      return gone && Object.keys(stored?.headers ?? {}).join() === 'skein-raft-ids';
+      const kept = Object.keys(stored?.headers ?? {}).toSorted();
+      return gone && kept.join() === 'skein-raft-ids,skein-task-key';
     });
     const text = readFileSync(join(stateDir, 'certificates', 'swarm-node.key'), 'utf8');
     assert.doesNotMatch(text, /raft-dek/);
