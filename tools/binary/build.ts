@@ -121,6 +121,8 @@ async function makeExecutable(output: string): Promise<void> {
     execArgv: [
       // node:ffi, which opens the add-ons.
       '--disable-warning=ExperimentalWarning',
+      // The machine's authorities, read when one is needed: Node parses all of its own in every command.
+      '--use-openssl-ca',
       // Else 4 GB at most, whatever the machine has; nobody can say otherwise, see below.
       '--max-old-space-size-percentage=50',
     ],

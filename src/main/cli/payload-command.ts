@@ -15,6 +15,7 @@ import type { Annotations, Driver } from '../../shared/wire/gen/types.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { realEnv } from '../env.ts';
 import { whyOf } from '../kit/why.ts';
+import { byAlphabet } from './present/alphabet.ts';
 
 export const payloadArguments = {
   name: argument('name'),
@@ -132,7 +133,7 @@ export abstract class PayloadLsCommand extends ClientCommand {
       const age = ({ createdAt }: Meta): string => `${ageText(nowMs - millisOf(createdAt))} ago`;
       this.list(flags, {
         rows: objects.toSorted((a, b) =>
-          a.spec.annotations.name.localeCompare(b.spec.annotations.name),
+          byAlphabet(a.spec.annotations.name, b.spec.annotations.name),
         ),
         id: ({ id }) => id,
         columns: (short) => [

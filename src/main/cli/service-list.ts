@@ -4,6 +4,7 @@ import type { Cluster } from './connection.ts';
 import type { ServiceRow } from './present/services.ts';
 import { PortMesh } from './service/port-mesh.ts';
 import { waitsOf } from './service/waits.ts';
+import { byAlphabet } from './present/alphabet.ts';
 
 /** By name. */
 export async function serviceRows(
@@ -25,6 +26,6 @@ export async function serviceRows(
       waits: waits.get(service.id) ?? '',
     }))
     .toSorted((a, b) =>
-      a.service.spec.annotations.name.localeCompare(b.service.spec.annotations.name),
+      byAlphabet(a.service.spec.annotations.name, b.service.spec.annotations.name),
     );
 }

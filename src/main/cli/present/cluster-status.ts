@@ -7,6 +7,7 @@ import type {
 import { bytesText } from '../../spec/syntax/quantities.ts';
 import type { Json } from './message-json.ts';
 import { type Column, tableOf } from './table.ts';
+import { byAlphabet } from './alphabet.ts';
 
 /** A member of the group, with what is known of it. */
 type MemberRow = {
@@ -94,7 +95,7 @@ export function clusterStatus({ manager: own, peers }: StatusResponse): ClusterS
       leads: leading !== undefined && row.raftId === leading.raftId,
       lag: lagOf(row, leading?.report),
     }))
-    .toSorted((a, b) => a.name.localeCompare(b.name) || a.address.localeCompare(b.address));
+    .toSorted((a, b) => byAlphabet(a.name, b.name) || byAlphabet(a.address, b.address));
   const status = {
     clusterId: own.clusterId,
     term: Math.max(own.term, ...known.map(({ report }) => report?.term ?? 0)),

@@ -10,6 +10,7 @@ import { realEnv } from '../../env.ts';
 import { certificateNotice } from './certificate-notice.ts';
 import { type Json, wordFor } from './message-json.ts';
 import type { Column } from './table.ts';
+import { byAlphabet } from './alphabet.ts';
 
 export const statusWord = ({ status }: Node): string => wordFor(NodeStatusState, status.state);
 export const availabilityWord = ({ spec }: Node): string =>
@@ -18,7 +19,7 @@ export const availabilityWord = ({ spec }: Node): string =>
 /** By host name. */
 export function nodesInOrder(nodes: readonly Node[]): readonly Node[] {
   return nodes.toSorted((a, b) =>
-    (a.description?.hostname ?? '').localeCompare(b.description?.hostname ?? ''),
+    byAlphabet(a.description?.hostname ?? '', b.description?.hostname ?? ''),
   );
 }
 

@@ -1,4 +1,5 @@
 /** Text as Docker's `inspect --pretty` lays it out: names, tabs to where values stand, a space for each level. */
+import { byAlphabet } from './alphabet.ts';
 
 /** What stands after a name; nothing is said of a name without any. */
 export type Value = string | number | boolean | undefined;
@@ -26,7 +27,7 @@ export const labelLines = (
   section(
     title,
     Object.entries(labels)
-      .toSorted(([a], [b]) => a.localeCompare(b))
+      .toSorted(([a], [b]) => byAlphabet(a, b))
       .map(([key, value]) => ` ${key}${value === '' ? '' : `=${value}`}`),
   );
 

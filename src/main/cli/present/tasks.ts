@@ -14,6 +14,7 @@ import { ageText } from './age.ts';
 import { type Json, messageJson, timeText, wordFor } from './message-json.ts';
 import { statusWord } from './nodes.ts';
 import type { Column } from './table.ts';
+import { byAlphabet } from './alphabet.ts';
 
 export type TaskRow = { readonly task: Task; readonly node: Node | undefined };
 
@@ -48,9 +49,9 @@ export function inOrder<Row extends { readonly task: Place }>(
 ): readonly Row[] {
   return rows.toSorted(
     ({ task: a }, { task: b }) =>
-      a.serviceAnnotations.name.localeCompare(b.serviceAnnotations.name) ||
+      byAlphabet(a.serviceAnnotations.name, b.serviceAnnotations.name) ||
       a.slot - b.slot ||
-      a.nodeId.localeCompare(b.nodeId) ||
+      byAlphabet(a.nodeId, b.nodeId) ||
       Number(isOver(a)) - Number(isOver(b)) ||
       millisOf(b.meta.createdAt) - millisOf(a.meta.createdAt) ||
       b.meta.version.index - a.meta.version.index,

@@ -4,6 +4,7 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf, nameFilters } from '../../cli/filters.ts';
 import { type Json, timeText } from '../../cli/present/message-json.ts';
+import { byAlphabet } from '../../cli/present/alphabet.ts';
 
 const driverOf = ({ driverState, spec }: Network): string =>
   driverState?.name || (spec.driverConfig?.name ?? '');
@@ -39,7 +40,7 @@ export class NetworkLsCommand extends ClientCommand {
       this.list(flags, {
         rows: networks
           .filter((network) => drivers?.includes(driverOf(network)) ?? true)
-          .toSorted((a, b) => a.spec.annotations.name.localeCompare(b.spec.annotations.name)),
+          .toSorted((a, b) => byAlphabet(a.spec.annotations.name, b.spec.annotations.name)),
         id: ({ id }) => id,
         columns: (short) => [
           { title: 'id', cell: ({ id }) => short(id) },

@@ -3,6 +3,7 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { stackOf } from '../../cli/stacks.ts';
+import { byAlphabet } from '../../cli/present/alphabet.ts';
 
 export class StackLsCommand extends ClientCommand {
   static override summary = 'List stacks: what cluster files have brought';
@@ -17,7 +18,7 @@ export class StackLsCommand extends ClientCommand {
       const rows = [...Map.groupBy(services, stackOf)]
         .flatMap(([name, { length }]) => (name === undefined ? [] : [{ name, services: length }]))
         .filter(({ name }) => names?.some((word) => name.startsWith(word)) ?? true)
-        .toSorted((a, b) => a.name.localeCompare(b.name));
+        .toSorted((a, b) => byAlphabet(a.name, b.name));
       this.list(flags, {
         rows,
         id: ({ name }) => name,
