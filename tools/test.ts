@@ -27,7 +27,7 @@ function nodeTests(patterns: readonly string[], ...options: string[]): number {
 
 const PACKAGES = ['docker.io', 'iptables', 'busybox-static', 'iproute2'];
 
-/** A Docker Engine for the end-to-end tests, which start it themselves. */
+/** A Docker Engine for the tests, which start it themselves. */
 function ensureDocker(): void {
   const there = ['/usr/sbin/dockerd', '/usr/bin/dockerd', '/usr/local/bin/dockerd'].some(
     existsSync,
@@ -40,7 +40,7 @@ function ensureDocker(): void {
     );
     return;
   }
-  process.stderr.write(`installing ${PACKAGES.join(' ')} for the end-to-end tests ...\n`);
+  process.stderr.write(`installing ${PACKAGES.join(' ')} for the tests ...\n`);
   const env = { DEBIAN_FRONTEND: 'noninteractive' };
   command('apt-get', ['update', '-qq'], env);
   command('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...PACKAGES], env);
@@ -67,20 +67,22 @@ const STAGES: readonly Stage[] = [
   },
   {
     name: 'unit',
-    run: () =>
-      nodeTests(
+    run: () => {
+      ensureDocker();
+      return nodeTests(
         unit,
         '--test-randomize',
         `--test-concurrency=${Math.min(4, availableParallelism())}`,
-      ),
+      );
+    },
   },
   { name: 'sim', run: () => nodeTests(['test/sim/**/*.test.ts'], '--test-concurrency=2') },
   {
     name: 'e2e',
     run: () => {
       ensureDocker();
-      // One after the other: they share this machine's engine and measure what takes how long.
-      return nodeTests(['test/e2e/*.test.ts'], '--test-concurrency=1');
+      // Each has engines, ports and networks of its own, and waits for most of its time.
+      return nodeTests(['test/e2e/*.test.ts'], '--test-concurrency=2');
     },
   },
 ];
