@@ -156,11 +156,13 @@ export class Assignments {
     this.#controllers.remove(ids);
   }
 
-  /** The node leaves: every task ends and is taken away, and no other is taken on. */
+  /** The node leaves: every task ends and is taken away with its secrets, and no other is taken on. */
   leave(): Promise<void> {
     return this.#next(async () => {
       this.#left = true;
       await this.#remove(this.#database.ids());
+      this.#dependencies.clear();
+      this.#controllers.replaceDependencies();
     });
   }
 }

@@ -55,13 +55,17 @@ export class Running {
   }
 
   #giveUp(lostId: string): void {
-    for (const [id, nodeId] of this.#runs) if (nodeId === lostId) this.#toldMs.set(id, -Infinity);
+    this.#store.view((view) => {
+      for (const { id } of view.tasks.byNode(lostId)) this.#toldMs.set(id, -Infinity);
+    });
   }
 
   #checkStart(taskId: string, view: View): void {
     const row = view.tasks.get(taskId);
     const service = view.services.get(row?.serviceId ?? '');
     if (row === undefined || service === undefined) return;
+    // Its node could not be asked, and goes on with what it knew.
+    if (this.#toldMs.get(taskId) === -Infinity) return;
     for (const [otherId, nodeId] of this.#runs) {
       const other = otherId === taskId ? undefined : view.tasks.get(otherId);
       if (other === undefined || !isSameSlot(row, other, service)) continue;

@@ -56,7 +56,10 @@ type Life = {
   readonly dependencies: Dependencies;
   readonly reporter: Reporter;
   sessionId: string;
+  hasSession: boolean;
   isLeaving: boolean;
+  /** The word that it has left is on its way: as an agent does, it opens no other session meanwhile. */
+  saysFarewell: boolean;
   /** Tasks that the machine still has, once the node leaves. */
   readonly left: Set<string>;
   isOver: boolean;
@@ -126,9 +129,11 @@ export class SimulatedWorker {
     for (const id of this.#tasks.ids()) life.left.add(id);
     await life.assignments.leave();
     while (life.left.size > 0 && !life.isOver) await this.#sleep(10);
-    if (life.isOver) return;
+    if (life.isOver || !life.hasSession) return;
+    life.saysFarewell = true;
     await this.#pass('there');
     await this.#world.nodeCalls.ask(this.id, 'Depart', { sessionId: life.sessionId });
+    if (life.isOver) return; // its next life may have registered
     const node = this.#world.store.view((view) => view.nodes.get(this.id));
     this.#check(() =>
       assert.equal(node?.status.state, NodeStatusState.DOWN, `${this.id} has left`),
@@ -208,7 +213,9 @@ export class SimulatedWorker {
       dependencies,
       reporter,
       sessionId: '',
+      hasSession: false,
       isLeaving: false,
+      saysFarewell: false,
       left: new Set(),
       isOver: false,
       endSession: () => undefined,
@@ -259,7 +266,7 @@ export class SimulatedWorker {
   }
 
   async #holdSessions(life: Life): Promise<void> {
-    while (!life.isOver) {
+    while (!life.isOver && !life.saysFarewell) {
       try {
         await this.#holdSession(life);
       } catch (error) {
@@ -284,6 +291,7 @@ export class SimulatedWorker {
       if (!goesOn()) return;
       note(`${this.id} is registered`);
       life.sessionId = sessionId;
+      life.hasSession = true;
       const ended = new Promise<never>((_, reject) => (life.endSession = reject));
       this.#reportAll(life);
       reporter.open((updates) => this.#report(sessionId, updates));
@@ -293,6 +301,7 @@ export class SimulatedWorker {
       await Promise.race([ended, messages.ended, this.#beat(sessionId, goesOn), follow]);
     } finally {
       isOver = true;
+      life.hasSession = false;
       reporter.close();
       for (const end of ends) end();
     }

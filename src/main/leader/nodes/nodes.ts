@@ -190,7 +190,11 @@ export class Nodes implements Controller {
     await reported;
     if (this.isHere(nodeId)) return;
     await store.update((tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.departed));
-    for (const write of this.#orphan(nodeId)) await store.update(write);
+    for (const write of this.#orphan(nodeId)) {
+      // Started again meanwhile, it may have new tasks, and tells of the old ones itself.
+      if (this.isHere(nodeId)) return;
+      await store.update(write);
+    }
   }
 
   /** What nodes have said until now is written before anything that follows. */

@@ -35,6 +35,8 @@ export class Slots {
   readonly records = new Records();
   readonly #rules = new WeakMap<Service, Rules>();
   readonly #waits: Waits;
+  /** Of its first look: by then the leader's clock is past all that is stored. */
+  #ledSinceMs: number | undefined;
 
   constructor(leading: Leading, waits: Waits) {
     this.leading = leading;
@@ -121,6 +123,7 @@ export class Slots {
   /** Corrects what is known of a slot to the update of its service. */
   #note(service: Service, slot: SlotKey, found: Found): void {
     const { plan, gate, isFresh } = found;
+    const ledSinceMs = (this.#ledSinceMs ??= this.leading.env.nowMs());
     const isConcerned = plan.isDue || plan.isPair || isUpdating(service);
     const record = isConcerned ? this.records.open(service) : this.records.get(service);
     if (record === undefined) return;
@@ -150,7 +153,7 @@ export class Slots {
     const { monitorMs } = this.rulesOf(service);
     const { isOver } = plan;
     const sinceMs = millisOf(service.updateStatus.startedAt);
-    const tried = ledger.tryOf(slot, rows, { sinceMs, monitorMs, isFresh, isOver });
+    const tried = ledger.tryOf(slot, rows, { sinceMs, ledSinceMs, monitorMs, isFresh, isOver });
     if (tried !== undefined) ledger.note(slot, tried, monitorMs);
     if (ledger.busy.has(slot) && !plan.isPair && findsNoNode(rows[0])) ledger.stuck.add(slot);
     else ledger.stuck.delete(slot);

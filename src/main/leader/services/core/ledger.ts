@@ -116,11 +116,14 @@ export class Ledger {
   tryOf(
     slot: SlotKey,
     rows: readonly TaskRow[],
-    { sinceMs, monitorMs, isFresh, isOver }: TryRules,
+    { sinceMs, ledSinceMs, monitorMs, isFresh, isOver }: TryRules,
   ): Try | undefined {
     const tries = rows.filter((row) => row.createdAtMs >= sinceMs && isFresh(row));
     const tried = tries.findLast(endedByItself) ?? tries[0];
-    if (tried === undefined || (tries.length === rows.length && !this.has(slot))) return undefined;
+    if (tried === undefined) return undefined;
+    // What another leader began may have lost its old task to a short history: it counts, unless it finds no room.
+    const isInherited = tried.createdAtMs < ledSinceMs && tried.state >= TaskState.ASSIGNED;
+    if (tries.length === rows.length && !this.has(slot) && !isInherited) return undefined;
     const endMs = lastHeardMs(tried);
     const hasEnded = endedByItself(tried);
     const heard = this.#ends.get(slot);
@@ -135,6 +138,8 @@ export class Ledger {
 
 export type TryRules = {
   readonly sinceMs: number;
+  /** When this leader began. */
+  readonly ledSinceMs: number;
   readonly monitorMs: number;
   readonly isFresh: (row: TaskRow) => boolean;
   /** Nothing runs in the slot, and nothing is to follow: its task may have been taken from its node. */
