@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { slotOf } from '../../../src/main/leader/services/core/survey.ts';
 import { isGlobal } from '../../../src/main/leader/services/core/rules.ts';
-import { isWanted, lastHeardMs } from '../../../src/main/leader/services/core/tasks.ts';
+import { endedByItself, isWanted, lastHeardMs } from '../../../src/main/leader/services/core/tasks.ts';
 import { rowsOf } from '../../../src/main/leader/services/rows.ts';
 import type { TaskChange } from '../../../src/main/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
@@ -28,7 +28,9 @@ export class UpdatePace {
     if (!isFirst) return;
     if (change.action === 'create') this.#checkBegin(row, before, service);
     if (change.action !== 'update') return;
-    if (change.old.state >= TaskState.RUNNING || row.state < TaskState.RUNNING) return;
+    // One that was taken from its node has tried nothing.
+    const hasTried = isWanted(row) && (row.state === TaskState.RUNNING || endedByItself(row));
+    if (change.old.state >= TaskState.RUNNING || !hasTried) return;
     this.#settled.set(service.id, { version: row.specVersion, atMs: lastHeardMs(row) });
   }
 

@@ -21,6 +21,8 @@ export class Running {
   readonly #runs = new Map<string, string>();
   /** When tasks were told to stop; -Infinity for those that nobody waits for. */
   readonly #toldMs = new Map<string, number>();
+  /** Tasks that were told to run while their service started first: no later spec can take that back. */
+  readonly #startFirst = new Set<string>();
 
   constructor(store: Store, nowMs: () => number) {
     this.#store = store;
@@ -45,6 +47,7 @@ export class Running {
       if (change.kind === 'node' && isDead(change.object)) this.#giveUp(change.object.id);
       if (change.kind !== 'task') continue;
       const { id, desiredState, state } = change.object;
+      if (desiredState === TaskState.RUNNING) this.#noteOrder(change.object);
       // Whoever removes a task, or its slot, asks for no order; and a node that no longer fits is not waited for.
       const isGivenUp = desiredState === TaskState.REMOVE || state > TaskState.RUNNING;
       if (change.action === 'remove' || isGivenUp) this.#toldMs.set(id, -Infinity);
@@ -52,6 +55,11 @@ export class Running {
         this.#toldMs.set(id, this.#nowMs());
       }
     }
+  }
+
+  #noteOrder({ id, serviceId }: TaskRow): void {
+    const service = this.#store.view((view) => view.services.get(serviceId));
+    if (service !== undefined && startsFirst(service)) this.#startFirst.add(id);
   }
 
   #giveUp(lostId: string): void {
@@ -69,7 +77,7 @@ export class Running {
     for (const [otherId, nodeId] of this.#runs) {
       const other = otherId === taskId ? undefined : view.tasks.get(otherId);
       if (other === undefined || !isSameSlot(row, other, service)) continue;
-      const isBeside: boolean = startsFirst(service) && other.specVersion !== row.specVersion;
+      const isBeside: boolean = (startsFirst(service) || this.#startFirst.has(taskId)) && other.specVersion !== row.specVersion;
       const waitedMs = this.#nowMs() - (this.#toldMs.get(otherId) ?? Infinity);
       const text = `${taskId} starts while ${otherId} runs on ${nodeId}, told to stop ${waitedMs} ms ago`;
       assert.ok(isBeside || waitedMs >= PATIENCE_MS, text);

@@ -152,7 +152,8 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const { over, surplus, old, rules, nowMs } = sorted;
   const runs = fresh.state === TaskState.RUNNING;
   const provenAtMs = runs ? lastHeardMs(fresh) + rules.monitorMs : Infinity;
-  const isHeld = fresh.desiredState < rules.goal && isInTheWay(sorted);
+  const isShutOut = sorted.gate === 'held' && fresh.state < TaskState.ASSIGNED;
+  const isHeld = isShutOut || (fresh.desiredState < rules.goal && isInTheWay(sorted));
   const stays =
     old !== undefined &&
     old.state >= TaskState.STARTING &&
