@@ -94,7 +94,7 @@ export class Looks {
 
   /** Opens the look that has been marked longest, unless there are enough. */
   #begin(): void {
-    if (this.#open.size >= OPEN_MAX) return;
+    if (this.#marked.size === 0 || this.#open.size >= OPEN_MAX) return;
     const keys = this.#take();
     const [first, ...more] = keys;
     if (first === undefined) return;

@@ -59,7 +59,8 @@ export class PrefixShards<S> {
 
   *all(): Generator<S> {
     for (const row of this.#shards) {
-      for (const shard of row ?? []) if (shard !== undefined) yield shard;
+      if (row === undefined) continue;
+      for (const shard of row) if (shard !== undefined) yield shard;
     }
   }
 }

@@ -50,7 +50,8 @@ export function largest(column: Int32Array): number {
 
 /** Whole numbers appended one by one, kept in one typed array. */
 export class Int32List {
-  #values = new Int32Array(64);
+  /** So few stand on V8's own heap, where a list that stays short costs next to nothing. */
+  #values = new Int32Array(16);
   #length = 0;
 
   get length(): number {

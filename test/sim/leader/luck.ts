@@ -26,4 +26,4 @@ export class Luck {
 
 /** The name that a value has in an enumeration. */
 export const nameIn = (values: Readonly<Record<string, number>>, value: number): string =>
-  Object.entries(values).find((entry) => entry[1] === value)?.[0] ?? String(value);
+  Object.keys(values).find((name) => values[name] === value) ?? String(value);

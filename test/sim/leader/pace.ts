@@ -6,7 +6,11 @@
 import assert from 'node:assert/strict';
 import { slotOf } from '../../../src/main/leader/services/core/survey.ts';
 import { isGlobal } from '../../../src/main/leader/services/core/rules.ts';
-import { endedByItself, isWanted, lastHeardMs } from '../../../src/main/leader/services/core/tasks.ts';
+import {
+  endedByItself,
+  isWanted,
+  lastHeardMs,
+} from '../../../src/main/leader/services/core/tasks.ts';
 import { rowsOf } from '../../../src/main/leader/services/rows.ts';
 import type { TaskChange } from '../../../src/main/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';

@@ -77,7 +77,9 @@ export class Running {
     for (const [otherId, nodeId] of this.#runs) {
       const other = otherId === taskId ? undefined : view.tasks.get(otherId);
       if (other === undefined || !isSameSlot(row, other, service)) continue;
-      const isBeside: boolean = (startsFirst(service) || this.#startFirst.has(taskId)) && other.specVersion !== row.specVersion;
+      const isBeside: boolean =
+        (startsFirst(service) || this.#startFirst.has(taskId)) &&
+        other.specVersion !== row.specVersion;
       const waitedMs = this.#nowMs() - (this.#toldMs.get(otherId) ?? Infinity);
       const text = `${taskId} starts while ${otherId} runs on ${nodeId}, told to stop ${waitedMs} ms ago`;
       assert.ok(isBeside || waitedMs >= PATIENCE_MS, text);

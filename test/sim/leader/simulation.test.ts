@@ -25,7 +25,7 @@ test('many seeds: what a leader runs is right under faults, and comes to rest af
 const RARE = {
   'a worker that leaves keeps no secret': 7_712_018n,
   '[SVC10] a new leader keeps the delay after a slot whose old task is deleted': 7_712_527n,
-'[SVC16] a paused node keeps its task when the order changes beside one that waits': 91_000_598n,
+  '[SVC16] a paused node keeps its task when the order changes beside one that waits': 91_000_598n,
 };
 
 for (const [what, seed] of Object.entries(RARE)) {

@@ -27,7 +27,7 @@ export class SerialPool {
   readonly size: number;
   readonly #low: number;
   readonly #high: number;
-  readonly #pages: (Uint32Array | undefined)[];
+  readonly #pages: (Uint32Array | undefined)[] = [];
   readonly #pageCounts: Uint16Array;
   readonly #fullPages: Uint32Array;
   /** Further holders of a number that has more than one. */
@@ -44,7 +44,6 @@ export class SerialPool {
     this.#high = high;
     this.#cursor = low;
     const pages = Math.ceil(size / PAGE_BITS);
-    this.#pages = Array.from({ length: pages }, () => undefined);
     this.#pageCounts = new Uint16Array(pages);
     this.#fullPages = new Uint32Array(Math.ceil(pages / 32));
   }
@@ -178,7 +177,7 @@ export class SerialPool {
       const room = ~(this.#fullPages[word] ?? 0) & (word === index >>> 5 ? -1 << (index & 31) : -1);
       if (room === 0) continue;
       const found = word * 32 + lowestBit(room);
-      return found < this.#pages.length ? found : undefined;
+      return found < this.#pageCounts.length ? found : undefined;
     }
     return undefined;
   }
