@@ -44,6 +44,7 @@ function unrestOf(service: Service, view: View): string | undefined {
   const rules = rulesOf(service);
   const state = service.updateStatus?.state;
   const isUpdating = state === UPDATING || state === ROLLBACK_STARTED;
+  if (isUpdating && waitsForDevice(service, rules, view)) return undefined;
   if (isUpdating && !waitsForRoom(service, rules, view)) return 'is being updated';
   // What waits for their room may run yet.
   if (view.tasks.byService(service.id).some(isToEnd)) return 'has a task that is yet to end';
@@ -73,6 +74,18 @@ function waitsForRoom({ id }: Service, rules: Rules, view: View): boolean {
   const alive = view.tasks.byService(id).filter((row) => isWanted(row) && !hasEnded(row));
   const isFresh = (row: TaskRow): boolean => rules.isFresh(row, view.nodes.get(row.nodeId));
   return alive.every(isFresh) && !alive.every(isPlaced);
+}
+
+/** Whether an update that starts first has to wait: a node has no device free for a new task beside the old one. */
+function waitsForDevice({ id, spec }: Service, rules: Rules, view: View): boolean {
+  const asked = spec.task.resources?.reservations?.generic ?? [];
+  if (!rules.startsFirst || !rules.isGlobal || asked.length === 0) return false;
+  const waiting = view.tasks.byService(id).filter((row) => isWanted(row) && !isPlaced(row));
+  return waiting.some(({ nodeId }) => {
+    const running = view.tasks.byNode(nodeId).filter((row) => isWanted(row) && !hasEnded(row));
+    const held = running.flatMap((row) => row.toTask().assignedGenericResources);
+    return held.length === view.nodes.get(nodeId)?.description?.resources?.generic.length;
+  });
 }
 
 /** Whether a slot has one task that is as the service wants it, or none and may have no other. */

@@ -126,6 +126,9 @@ export class SimulatedWorker {
 
   async #depart(life: Life): Promise<void> {
     life.isLeaving = true;
+    // A process that is killed at this very moment writes nothing more.
+    await this.#sleep(0);
+    if (life.isOver) return;
     for (const id of this.#tasks.ids()) life.left.add(id);
     await life.assignments.leave();
     while (life.left.size > 0 && !life.isOver) await this.#sleep(10);

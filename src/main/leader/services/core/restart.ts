@@ -47,15 +47,16 @@ export function restartOf(
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
   const maxAttempts = policy?.maxAttempts ?? 0;
   const windowMs = durationMs(policy?.window);
-  if (maxAttempts > 0 && attempts(rows, windowMs) > maxAttempts) return NEVER;
+  // The times hold all the same for one that was made before a node that was away told of a further attempt.
+  const again = maxAttempts === 0 || attempts(rows, windowMs) <= maxAttempts;
   const endMs = lastHeardMs(newest);
   const delayMs = durationMs(policy?.delay, RESTART.delayMs);
   if (newest.state === TaskState.REJECTED) {
     const atMs = endMs + pauseMs(rows, delayMs);
-    return { again: true, createAtMs: atMs, startAtMs: atMs };
+    return { again, createAtMs: atMs, startAtMs: atMs };
   }
   // It ran, so the next can't begin to run too soon; it may prepare meanwhile.
-  return { again: true, createAtMs: endMs, startAtMs: endMs + delayMs };
+  return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
 }
 
 /** The newest tasks that are of one version of the spec. */

@@ -29,7 +29,7 @@ export class Survey {
   /** Numbers of slots that have a task which is not to be removed. */
   readonly held = new SlotNumbers();
   readonly #rules: Rules;
-  /** Whether an update is under way: then the history of a slot tells what became of it. */
+  /** Whether an update is under way: then only a look at a slot tells what became of it. */
   readonly #isUpdating: boolean;
   /** Slots with a task that is as it should be. */
   readonly #good = new SlotSet();
@@ -48,8 +48,8 @@ export class Survey {
     const slot = slotOf(row, rules);
     const isStale = rules.isJob && !rules.isFresh(row, node);
     if (typeof slot === 'number' && !isStale) this.held.add(slot);
-    if (isStale) this.#unsure.add(slot);
-    else if (!isWanted(row)) (this.#isUpdating ? this.#unsure : this.#past).add(slot);
+    if (isStale || this.#isUpdating) this.#unsure.add(slot);
+    else if (!isWanted(row)) this.#past.add(slot);
     else if (!this.#isGood(row, node) || !this.#good.add(slot)) this.#unsure.add(slot);
   }
 
