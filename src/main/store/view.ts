@@ -12,6 +12,7 @@
 import type {
   Cluster,
   Config,
+  Endpoint,
   Extension,
   Network,
   Node,
@@ -120,6 +121,8 @@ export interface TaskRow {
   sameBody(other: TaskRow): boolean;
   /** Full status, decoded. */
   status(): TaskStatus;
+  /** What it got of its service's endpoint, decoded. */
+  endpoint(): Endpoint | undefined;
   /** What tasks of one service version share (spec, service annotations, log driver), decoded once for all. */
   shared(): TaskShared;
   /** The whole task, decoded. */

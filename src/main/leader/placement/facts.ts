@@ -92,9 +92,7 @@ export function profileOf(task: Task): Profile {
       preference === undefined ? [] : [preference.value.spreadDescriptor],
     ),
     replicasMax: placement?.maxReplicas ?? 0,
-    hostPorts: (task.endpoint?.ports ?? [])
-      .filter((port) => port.publishMode === PortConfigPublishMode.HOST && port.publishedPort > 0)
-      .map((port) => hostPort(port.protocol, port.publishedPort)),
+    hostPorts: hostPortsOf(task.endpoint),
     plugins: [...volumePlugins(task), ...networkPlugins(task), ...logPlugins(task)],
     runtime: task.serviceAnnotations.labels[RUNTIME_LABEL] ?? '',
   };
@@ -131,3 +129,9 @@ function logPlugins(task: Task): Plugin[] {
   const name = task.spec.logDriver?.name ?? '';
   return name === '' || name === 'none' ? [] : [{ type: 'Log', name }];
 }
+
+/** The ports of its node that a task with this endpoint has for itself. */
+export const hostPortsOf = (endpoint: Task['endpoint']): Profile['hostPorts'] =>
+  (endpoint?.ports ?? [])
+    .filter((port) => port.publishMode === PortConfigPublishMode.HOST && port.publishedPort > 0)
+    .map((port) => hostPort(port.protocol, port.publishedPort));

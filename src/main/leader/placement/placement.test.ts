@@ -5,6 +5,7 @@ import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
+  PortConfigPublishMode,
   TaskState,
   type GenericResource,
 } from '../../../shared/wire/gen/types.ts';
@@ -282,4 +283,20 @@ test('[PL75] after a stop nothing is decided', async () => {
     TaskState.PENDING,
   );
   assert.deepEqual(cluster.errors, []);
+});
+
+test('[PL70] tasks of one version that got different ports are placed each by its own', async () => {
+  await using cluster = new PlacementCluster();
+  await cluster.lead();
+  await cluster.node('a');
+  const service = await cluster.service({});
+  await cluster.assigned(await cluster.tasks(service, 1));
+  const endpoint = { ports: [{ publishedPort: 9000, publishMode: PortConfigPublishMode.HOST }] };
+  await cluster.assigned(await cluster.tasks(service, 1, { endpoint }));
+  const [late = ''] = await cluster.tasks(service, 1, { endpoint });
+  await cluster.until(() => cluster.row(late, ({ nodeId, err }) => nodeId !== '' || err !== ''));
+  assert.match(
+    cluster.row(late, ({ err }) => err),
+    /port already in use/,
+  );
 });

@@ -6,7 +6,7 @@
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { Profile, ToPlacement } from '../../../shared/lanes/placement.ts';
 import type { TaskRow, TaskShared, View } from '../../store/view.ts';
-import { profileOf } from './facts.ts';
+import { hostPortsOf, profileOf } from './facts.ts';
 import { Numbers } from '../mirror/numbers.ts';
 
 type Send = (message: ToPlacement) => void;
@@ -65,7 +65,9 @@ export class PlacementShapes {
   /** The shape of a task, which from now on counts among its users until `release`. */
   take(row: TaskRow): number {
     const version = row.specVersion;
-    const key = version < 0 ? '' : `${row.serviceId} ${version}`;
+    // A task has the ports that its service had when it was allocated, which may be those of a later version.
+    const ports = row.allocated ? hostPortsOf(row.endpoint()).join() : '';
+    const key = version < 0 ? '' : `${row.serviceId} ${version} ${ports}`;
     const shape = (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row);
     shape.tasks++;
     this.#idle.delete(shape);

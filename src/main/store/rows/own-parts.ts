@@ -3,7 +3,7 @@
  * endpoint, generic resources, volumes, as fields of a `Task`. The *runtime* is what an agent adds to
  * a status: container and ports, as fields of a `TaskStatus`.
  */
-import { Endpoint, NetworkAttachment, type Task } from '../../../shared/wire/gen/objects.ts';
+import { Endpoint, NetworkAttachment, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   Annotations,
   ContainerStatus,
@@ -129,6 +129,12 @@ export function bodyFlags(body: Uint8Array): number {
     if (tag === BODY_TAG.endpoint) flags = FLAG.allocated;
   }
   return flags;
+}
+
+/** Decodes nothing else: networks are most of a body. */
+export function endpointIn(body: Uint8Array): Endpoint | undefined {
+  const field = fieldsOf(body).find(({ tag }) => tag === BODY_TAG.endpoint);
+  return field && Task.decode(field.bytes).endpoint;
 }
 
 type Field = { readonly tag: number; readonly bytes: Uint8Array };

@@ -2,14 +2,21 @@
  * The content of rows: tasks taken apart into numbers, shared strings and encoded parts, and put
  * together again. Every row holds what it refers to; `free` lets go of it.
  */
-import { Task } from '../../../shared/wire/gen/objects.ts';
+import { type Endpoint, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskStatus, type TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Timestamp } from '../../../shared/wire/gen/well-known.ts';
 import { Writer } from '../../../shared/wire/runtime.ts';
 import type { TaskPatch } from '../transaction.ts';
 import type { TaskShared } from '../view.ts';
 import { Interner } from './interner.ts';
-import { encodeBody, encodeRuntime, bodyFlags, patchBody, type BodyPatch } from './own-parts.ts';
+import {
+  encodeBody,
+  encodeRuntime,
+  bodyFlags,
+  endpointIn,
+  patchBody,
+  type BodyPatch,
+} from './own-parts.ts';
 import { FLAG, FLOAT, RowPages, WORD } from './row-pages.ts';
 import { SharedParts } from './shared-parts.ts';
 import { Slab } from './slab.ts';
@@ -201,6 +208,10 @@ export class RowContents {
     return (
       body === otherBody || Buffer.compare(this.slab.get(body), this.slab.get(otherBody)) === 0
     );
+  }
+
+  endpoint(row: number): Endpoint | undefined {
+    return endpointIn(this.slab.get(this.rows.get(row, WORD.body)));
   }
 
   status(row: number): TaskStatus {

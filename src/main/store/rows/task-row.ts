@@ -1,6 +1,6 @@
 /** A window onto a row. It is refused once the row has another content, or none. */
 import assert from 'node:assert/strict';
-import type { Task } from '../../../shared/wire/gen/objects.ts';
+import type { Endpoint, Task } from '../../../shared/wire/gen/objects.ts';
 import type { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Writer } from '../../../shared/wire/runtime.ts';
 import type { TaskRow, TaskShared } from '../view.ts';
@@ -112,6 +112,10 @@ export class Row implements TaskRow {
 
   status(): TaskStatus {
     return this.#contents.status(this.#valid());
+  }
+
+  endpoint(): Endpoint | undefined {
+    return this.allocated ? this.#contents.endpoint(this.#valid()) : undefined;
   }
 
   shared(): TaskShared {
