@@ -128,7 +128,11 @@ export class Checks {
       (other) =>
         other.state === TaskState.RUNNING && this.#nowMs() - lastHeardMs(other) >= monitorMs,
     );
-    assert.ok(isProven, `${row.id} ends for none that is proven`);
+    // Of two old ones, after an update upon an update, the one that has run longer goes on.
+    const hasElder = others.some(
+      (other) => other.state === TaskState.RUNNING && other.createdAtMs < row.createdAtMs,
+    );
+    assert.ok(isProven || hasElder, `${row.id} ends for none that is proven`);
   }
 
   /** A task that is not to be restarted starts once in its slot, until there was one of another version. */
@@ -140,6 +144,9 @@ export class Checks {
     const isAgain = last !== undefined && last.id !== row.id && last.version === row.specVersion;
     const mayRunAgain = row.shared().spec.restart?.condition !== RestartPolicyRestartCondition.NONE;
     assert.ok(mayRunAgain || !isAgain, `${row.id} runs again what ${last?.id} has run`);
+    // Its start may be told when another version has begun the slot anew.
+    const [newest] = newestFirst(rowsOf(view, service.id, row.slot));
+    if (newest?.specVersion !== row.specVersion) return;
     this.#started.set(placeOf(row), { id: row.id, version: row.specVersion });
   }
 }

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { slotOf } from '../../../src/main/leader/services/core/survey.ts';
-import { isGlobal } from '../../../src/main/leader/services/core/rules.ts';
+import { isGlobal, rulesOf } from '../../../src/main/leader/services/core/rules.ts';
 import {
   endedByItself,
   isWanted,
@@ -28,7 +28,10 @@ export class UpdatePace {
     const service = view.services.get(row.serviceId);
     if (service?.updateStatus?.state !== UpdateStatusUpdateState.UPDATING) return;
     const before = othersOf(row, service, view);
-    const isFirst = before.length > 0 && before.every((other) => isOlder(other, row));
+    const { isFresh } = rulesOf(service);
+    const isOlder = (other: TaskRow): boolean =>
+      !isFresh(other, view.nodes.get(other.nodeId)) && other.createdAtMs <= row.createdAtMs;
+    const isFirst = before.length > 0 && before.every(isOlder);
     if (!isFirst) return;
     if (change.action === 'create') this.#checkBegin(row, before, service);
     if (change.action !== 'update') return;
@@ -48,9 +51,6 @@ export class UpdatePace {
     assert.ok(restedMs >= delayMs, `${row.id} is updated after ${restedMs} of ${delayMs} ms`);
   }
 }
-
-const isOlder = (other: TaskRow, row: TaskRow): boolean =>
-  other.specVersion !== row.specVersion && other.createdAtMs <= row.createdAtMs;
 
 /** What else there is, or was, in its slot. */
 const othersOf = (row: TaskRow, service: Service, view: View): readonly TaskRow[] =>

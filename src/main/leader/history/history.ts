@@ -66,7 +66,7 @@ export class History implements Controller {
       row.desiredState === TaskState.REMOVE ||
       (row.state === TaskState.ORPHANED && row.serviceId === '');
     if (mayGo) this.#tasks.add(row.id);
-    else if (isNew ? this.#hasOthers(row) : isHistory(row) && !isHistory(change.old)) {
+    else if (isNew ? this.#hasOthers(row) : freesHistory(row, change.old)) {
       this.#noteSlot(row);
     }
   }
@@ -148,6 +148,11 @@ export class History implements Controller {
     }
   }
 }
+
+/** Whether the task has become history, or waits no more for one that was kept for its sake. */
+const freesHistory = (row: TaskRow, old: TaskRow): boolean =>
+  (isHistory(row) && !isHistory(old)) ||
+  (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY);
 
 const limitOf = (cluster: Cluster | undefined): number =>
   cluster?.spec.orchestration.taskHistoryRetentionLimit ?? LIMIT;
