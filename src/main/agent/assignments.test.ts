@@ -184,8 +184,9 @@ test('a message whose application fails does not stop the next stream', async ()
 
 test('[AGT8] leaving takes every task away and takes no other on', async () => {
   await using bench = await Bench.open();
-  await bench.apply(complete(task('a'), task('b')));
+  await bench.apply(complete(task('a'), task('b'), secret('s')));
   await bench.assignments.leave();
+  assert.deepEqual([...bench.dependencies.secrets()], []);
   await bench.apply(next(1, task('c')));
   assert.deepEqual([bench.database.ids(), bench.controllers.tasks.size], [[], 0]);
 });

@@ -21,19 +21,6 @@ test('many seeds: what a leader runs is right under faults, and comes to rest af
   }
 });
 
-/** What few seeds come to. */
-const RARE = {
-  'a worker that leaves keeps no secret': 7_712_018n,
-  '[SVC10] a new leader keeps the delay after a slot whose old task is deleted': 7_712_527n,
-  '[SVC16] a paused node keeps its task when the order changes beside one that waits': 91_000_598n,
-  '[SVC2] the delay holds when an attempt is told late': 44_002_156n,
-  '[SVC10] a new leader looks at slots that seem done': 55_001_564n,
-};
-
-for (const [what, seed] of Object.entries(RARE)) {
-  test(`${what}: seed ${seed}`, async () => assert.ifError((await playSeed(seed)).failure));
-}
-
 async function trace(seed: bigint): Promise<readonly [string, string]> {
   const lines: string[] = [];
   const { digest } = await playSeed(seed, (line) => lines.push(line));

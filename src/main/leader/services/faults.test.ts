@@ -355,3 +355,66 @@ test('[SVC18] an update ends though what is to run once was taken from its node 
   assert.equal(fleet.running('b'), 0);
   assert.equal(stateOf(fleet), COMPLETED, fleet.print());
 });
+
+async function keepNoHistory(fleet: Fleet): Promise<void> {
+  const orchestration = { taskHistoryRetentionLimit: 0 };
+  void fleet.store.update((tx) => {
+    const cluster = tx.clusters.get('cluster') ?? assert.fail();
+    tx.clusters.update({ ...cluster, spec: { ...cluster.spec, orchestration } });
+  });
+  await fleet.pass(1000);
+}
+
+test('[SVC10] a new leader keeps the delay after a slot whose old task is deleted', async () => {
+  const spec = { ...replicas(2), update: { parallelism: 1, delay: durationOf(60_000) } };
+  const fleet = await running('a', spec);
+  await keepNoHistory(fleet);
+  void fleet.apply('b', spec);
+  await fleet.pass(10_000);
+  fleet.depose();
+  fleet.begin();
+  await fleet.pass(10_000);
+  assert.equal(fleet.running('b'), 1, fleet.print());
+  await fleet.pass(60_000);
+  assert.equal(fleet.running('b'), 2, fleet.print());
+});
+
+test('[SVC4] the task that another has waited behind goes once that runs', async () => {
+  const fleet = await running('a', replicas(1));
+  await keepNoHistory(fleet);
+  fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
+  await fleet.pass(10_000);
+  assert.equal(
+    fleet.store.view((view) => view.tasks.byService('web').length),
+    1,
+    fleet.print(),
+  );
+});
+
+test('[SVC16] a paused node keeps its task when the order changes while a new one waits beside it', async () => {
+  const fleet = await running('a', everywhere, 1);
+  fleet.roomPerNode = 1;
+  void fleet.apply('b', { ...everywhere, update: { order: START_FIRST } });
+  await fleet.pass(1000);
+  fleet.setNode('n1', READY, PAUSE);
+  void fleet.apply('b', everywhere);
+  await fleet.pass(10_000);
+  assert.equal(fleet.running('a'), 1, fleet.print());
+  fleet.setNode('n1', READY, ACTIVE);
+  await fleet.pass(10_000);
+  assert.deepEqual([fleet.running('a'), fleet.running('b')], [0, 1], fleet.print());
+});
+
+test('[SVC2] the restart delay holds when a node that was away tells of one attempt more', async () => {
+  const fleet = await running('a', { ...replicas(1), ...restart(ANY, 60_000, 1) }, 2);
+  const [first = ''] = fleet.wanted;
+  const nodeId = fleet.store.view((view) => view.tasks.get(first)?.nodeId ?? '');
+  fleet.setNode(nodeId, DOWN, ACTIVE);
+  await fleet.pass(1000);
+  fleet.endTask(fleet.wanted[0] ?? '', TaskState.FAILED);
+  await fleet.pass(1000);
+  fleet.setNode(nodeId, READY, ACTIVE);
+  fleet.endTask(first, TaskState.FAILED);
+  await fleet.pass(10_000);
+  assert.equal(fleet.running(), 0, fleet.print());
+});
