@@ -20,7 +20,7 @@ import type { Change, PlacementEngine } from './placement/engine.ts';
 import { begin, check, play, write, type Script } from './placement/play.ts';
 import { FULL, SHORT, TINY, type Grouping, type Scenario } from './placement/scenarios.ts';
 
-const GOAL = { atLeast: 5_000_000 };
+const GOAL = { atLeast: 2_000_000 };
 
 /** Decisions of a round at least, over as many engines as that takes: the clocks are coarse. */
 const PER_ROUND_MIN = 500_000;

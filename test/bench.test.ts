@@ -100,10 +100,10 @@ const row = GOALS.find(({ bench: name }) => name === 'placement');
 assert(row !== undefined);
 
 test('a goal is met when the worst of its figures keeps it', () => {
-  assert.equal(judge(row, placed(6e6, 5e6)).result, 'met');
-  const { result, measured } = judge(row, placed(6e6, 4e6, 7e6));
+  assert.equal(judge(row, placed(6e6, 2e6)).result, 'met');
+  const { result, measured } = judge(row, placed(6e6, 1e6, 7e6));
   assert.equal(result, 'missed');
-  assert.match(measured, /^4M decisions\/s, worst of 3: scenario 1$/);
+  assert.match(measured, /^1M decisions\/s, worst of 3: scenario 1$/);
   assert.equal(judge(row, placed(6e6)).result, 'not measured');
   const others = placed(6e6, 6e6).map((line) => ({ ...line, side: 'base' }));
   assert.equal(judge(row, others).result, 'not measured');

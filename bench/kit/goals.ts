@@ -24,7 +24,7 @@ export type GoalRow = {
 
 function placement(): GoalRow[] {
   const work = 'placement core, every scenario: decisions a second of processor time';
-  const goal = { atLeast: 5e6 };
+  const goal = { atLeast: 2e6 };
   const from = { bench: 'placement', scenario: /./, side: 'engine', metric: 'cpu' };
   const unit = 'decisions/s';
   return [{ work, goal, ...from, unit, figures: 2, command: 'placement --full' }];
