@@ -7,6 +7,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, globSync } from 'node:fs';
+import { enableCompileCache } from 'node:module';
 import { availableParallelism } from 'node:os';
 
 type Stage = { readonly name: string; readonly run: () => number };
@@ -20,9 +21,12 @@ function command(program: string, args: readonly string[], env: NodeJS.ProcessEn
   return status ?? 1;
 }
 
+/** Thousands of processes load the same sources: each is stripped of its types and compiled once. */
+const TEST_ENV = { NODE_ENV: 'test', NODE_COMPILE_CACHE: enableCompileCache().directory };
+
 function nodeTests(patterns: readonly string[], ...options: string[]): number {
   const files = patterns.flatMap((pattern) => globSync(pattern)).toSorted();
-  return command(process.execPath, ['--test', ...options, ...files], { NODE_ENV: 'test' });
+  return command(process.execPath, ['--test', ...options, ...files], TEST_ENV);
 }
 
 const PACKAGES = ['docker.io', 'iptables', 'busybox-static', 'iproute2'];
