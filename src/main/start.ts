@@ -11,6 +11,8 @@ export async function start(words: string[]): Promise<void> {
   helpUnknownUser();
   // bin/skein has seen to that, and oclif would load fifty files for it.
   process.env['OCLIF_DISABLE_ENGINE_WARNING'] ??= 'true';
+  // Nor is there a file of colours for it to look for.
+  process.env['SKEIN_DISABLE_THEME'] ??= 'true';
   const { main } = await import('./commands/main.ts');
   process.exitCode = await main(words);
 }

@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { median } from '../../bench/kit/stats.ts';
 import { freePort } from '../support/cluster.ts';
 import { endProcess, type Finished, missingCommands, run, tryRun } from '../support/run.ts';
 import { timedRun } from '../support/timed-run.ts';
@@ -49,18 +50,13 @@ function processesIn(root: string, name: string): readonly number[] {
   });
 }
 
-/** Of `service ls`, whose processor time is some two of an empty Node; with all of Skein loaded it is over five. */
+/** Of `service ls`, whose processor time is two to three of an empty Node; with all of Skein loaded it is over five. */
 const TIMES_MAX = 3.5;
 
-/** How often the processor time of an empty Node a command takes. The least of several runs is free of what others do. */
+/** How often the processor time of an empty Node a command takes. Two runs in a row meet the same machine. */
 function timesAnEmptyNode(words: readonly string[]): number {
-  const rounds = Array.from({ length: 7 }, () => ({
-    command: timedRun(words).cpuMs,
-    node: timedRun([process.execPath, '-e', '0']).cpuMs,
-  }));
-  return (
-    Math.min(...rounds.map(({ command }) => command)) / Math.min(...rounds.map(({ node }) => node))
-  );
+  const pair = (): number => timedRun(words).cpuMs / timedRun([process.execPath, '-e', '0']).cpuMs;
+  return median(Array.from({ length: 31 }, pair));
 }
 
 describe('the single file', { timeout: 300_000, skip: whyNot ?? false }, () => {

@@ -85,6 +85,7 @@ async function makeCaches(): Promise<void> {
     '--state-dir',
     state,
     '--executor=process',
+    '--publish-addr=none',
   );
   const stopped = ends(manager, 'the manager that was to be recorded');
   try {
@@ -95,8 +96,11 @@ async function makeCaches(): Promise<void> {
       );
       await sleep(100);
     }
+    const service = ['--name=recorded', '--publish=80', 'none', 'sleep', '60'];
+    await ends(recorded(socket, 'service', 'create', ...service), 'service create');
+    // Every command pays for all that is in the cache: what waits for tasks anyway compiles its own.
+    await writeFile(join(PARTS, 'client.cache'), '');
     for (const words of [
-      ['service', 'create', '--name', 'recorded', 'none', 'sleep', '60'],
       ['service', 'ls'],
       ['service', 'ps', 'recorded'],
       ['node', 'ls'],
@@ -123,6 +127,8 @@ async function makeExecutable(output: string): Promise<void> {
       '--disable-warning=ExperimentalWarning',
       // The machine's authorities, read when one is needed: Node parses all of its own in every command.
       '--use-openssl-ca',
+      // Room for all that a short command makes: it ends before the first collection.
+      '--min-semi-space-size=8',
       // Else 4 GB at most, whatever the machine has; nobody can say otherwise, see below.
       '--max-old-space-size-percentage=50',
     ],

@@ -174,7 +174,12 @@ export async function bundleAll(): Promise<Scripts> {
       define: { NODE_COMMANDS: JSON.stringify(nodeCommands) },
     }),
     thread: await bundle('tools/binary/thread.ts', {}),
-    client: await bundle('tools/binary/client.ts', { ...SKEIN, plugins: [standIns, sources] }),
+    // Every command copies this text, and writes no log that would need its lines.
+    client: await bundle('tools/binary/client.ts', {
+      ...SKEIN,
+      minifyWhitespace: true,
+      plugins: [standIns, sources],
+    }),
     skein,
   };
 }

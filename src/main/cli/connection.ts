@@ -1,5 +1,5 @@
 /** A command's way to the cluster: the manager's control socket. */
-import { access } from 'node:fs/promises';
+import { accessSync } from 'node:fs';
 import { Channel, type ServiceClient } from '../rpc/client.ts';
 import { Code, hasCode } from '../rpc/errors.ts';
 import { CommandError } from './command-error.ts';
@@ -25,7 +25,7 @@ export async function withCluster<T>(
   socketPath: string,
   use: (cluster: Cluster) => Promise<T>,
 ): Promise<T> {
-  await socketIsThere(socketPath);
+  socketIsThere(socketPath);
   using channel = new Channel({ to: 'socket', path: socketPath });
   try {
     return await use({
@@ -47,9 +47,9 @@ export async function withCluster<T>(
 const HOW_TO_START =
   'Start one with "skein up" or "skein manager", or name the socket of a running one with --socket or SKEIN_SOCKET';
 
-async function socketIsThere(socketPath: string): Promise<void> {
+function socketIsThere(socketPath: string): void {
   try {
-    await access(socketPath);
+    accessSync(socketPath);
   } catch (error) {
     const denied = error instanceof Error && 'code' in error && error.code === 'EACCES';
     throw denied
