@@ -7,12 +7,14 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, test } from 'node:test';
+import { readRecord } from '../../src/main/cli/up/state.ts';
 import { freePort } from '../support/cluster.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { expire, rootOf } from '../support/expired.ts';
 import { Nodes } from '../support/nodes.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { processesOf } from '../support/processes.ts';
+import { programsWith } from '../support/programs.ts';
 import { tryRun } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -171,6 +173,21 @@ volumes: { data: }
     await run(['down', file, '--purge']);
     await writeFile(file, `name: e2e\nservices:${others}`);
     assert.match((await run(up, true)).stderr, /nothing of this file can run here\nservice e2e_db/);
+  });
+
+  test('down says that a killed worker may have left tasks, and how they end', async () => {
+    const up = ['up', file, '--detach', '--executor', 'process'];
+    const mark = `SKEIN_TEST_DOWN=${process.pid}`;
+    await writeFile(file, `${FILE(2)}    environment: [${mark}]\n`);
+    await run(up);
+    const [worker = assert.fail()] =
+      (await readRecord(join(directory, '.skein/e2e')))?.workers ?? [];
+    process.kill(worker.pid, 'SIGKILL');
+    assert.match((await run(['down', file])).stderr, /worker-1 had died before, so tasks may/);
+    assert.notEqual(programsWith(mark).size, 0);
+    await run(up);
+    await run(['down', file]);
+    await until('no task is left', 10_000, () => programsWith(mark).size === 0);
   });
 
   test('two files of one folder do not remove the services of each other', async () => {

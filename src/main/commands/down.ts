@@ -36,9 +36,10 @@ export class DownCommand extends Command {
     process.on('SIGINT', onSignal);
     try {
       const { manager, workers, ...rest } = record;
-      const alive = [...(manager === undefined ? [] : [manager]), ...workers].filter(isAlive);
+      const nodes = [...(manager === undefined ? [] : [manager]), ...workers];
+      const dead = nodes.filter((node) => !isAlive(node)).map(({ name }) => name);
       this.terminal.err(
-        alive.length === 0
+        dead.length === nodes.length
           ? 'nothing is running\n'
           : 'stopping: tasks first, then workers, then the manager\n',
       );
@@ -48,10 +49,19 @@ export class DownCommand extends Command {
       });
       if (flags.purge) await removeState(stateDir, record.socket);
       this.terminal.err(flags.purge ? `stopped, and ${stateDir} removed\n` : 'stopped\n');
+      if (dead.length > 0) this.terminal.err(leftBy(dead, flags.purge));
     } finally {
       process.off('SIGINT', onSignal);
     }
   }
+}
+
+/** Tasks outlive a node that is killed, and only that node ends them. */
+function leftBy(dead: readonly string[], isForgotten: boolean): string {
+  const remedy = isForgotten
+    ? 'end them by hand'
+    : '"skein up" and "skein down" once more end them';
+  return `Warning: ${dead.join(', ')} had died before, so tasks may still run; ${remedy}\n`;
 }
 
 /** Where the cluster keeps its state; the file is needed only to find that. */

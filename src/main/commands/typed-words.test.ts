@@ -31,6 +31,7 @@ test('a word that names nothing is told with what was probably meant', () => {
     ['servic ls', '"servic" is not a command; did you mean service?'],
     ['help nod', '"nod" is not a command; did you mean node?'],
     ['swarm join', '"swarm" is not a command; did you mean cluster?'],
+    ['upgrade', /replace the program and restart each node/],
     ['task frobnicate', '"frobnicate" is not a command of task; there are inspect, ls'],
   ] as const) {
     assert.throws(() => commandWords(typed.split(' ')), { message: text, exitCode: 2 });

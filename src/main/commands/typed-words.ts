@@ -9,6 +9,9 @@ const DOCKER: Readonly<Record<string, string>> = {
   swarm: 'cluster',
 };
 
+const UPGRADE =
+  'an upgrade needs no command: replace the program and restart each node, managers first and one by one; tasks go on';
+
 const isCommand = (id: string): boolean => Object.hasOwn(COMMANDS, id);
 const commandsOf = (topic: string): readonly string[] =>
   Object.keys(COMMANDS).flatMap((id) => (id.startsWith(`${topic}:`) ? id.split(':')[1]! : []));
@@ -22,6 +25,7 @@ export function commandWords(typed: readonly string[]): readonly string[] {
     return [...commandWords(typed.slice(1)), ...(second === '' ? [] : ['--help'])];
   if (first.startsWith('-')) return typed;
   if (isCommand(first)) return second === '-h' ? [first, '--help', ...rest] : typed;
+  if (first === 'upgrade') throw new CommandError(UPGRADE, ExitCode.USAGE);
   const known = commandsOf(first);
   if (known.length === 0) throw notFound(first, firstWords(), '');
   if (second === '' || second.startsWith('-'))
