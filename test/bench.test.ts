@@ -138,13 +138,13 @@ test('a report begins with what it was measured on, what failed, and every goal'
     commit: 'abc1234-dirty',
   } as const;
   const end = { t: 'end', bench: 'lanes', failed: true, seconds: 1 } as const;
-  const page = report([run, ...placed(6e6, 4e6), end]).get('report.md') ?? '';
+  const page = report([run, ...placed(6e6, 1e6), end]).get('report.md') ?? '';
   const [head = ''] = page.split('\n## placement');
   assert.match(head, /Machine: 2 × chip; Node v1\n/);
   assert.match(head, /Date: 2030-01-02; commit: abc1234-dirty\n/);
   assert.match(head, /Failed, and told only in part: lanes\./);
   assert.match(head, new RegExp(`0 of ${GOALS.length} are met, 1 missed`));
-  const tiny = report([{ ...run, size: 'tiny' }, ...placed(6e6, 4e6)]).get('report.md') ?? '';
+  const tiny = report([{ ...run, size: 'tiny' }, ...placed(6e6, 1e6)]).get('report.md') ?? '';
   assert.match(tiny, /0 of \d+ are met, 0 missed/);
   for (const { work, command } of GOALS) {
     assert.ok(head.includes(`| ${work} |`) && head.includes(`\`npm run bench -- ${command}\``));
