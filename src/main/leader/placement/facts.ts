@@ -79,6 +79,16 @@ export function genericResources(claims: readonly GenericClaim[]): GenericResour
   });
 }
 
+/** Whether a node offers what is claimed of it, whoever else may hold that. */
+export function isOffered(node: Node | undefined, claims: readonly GenericClaim[]): boolean {
+  const offered = offers(node?.description?.resources?.generic ?? []);
+  return claims.every(({ kind, names, count }) => {
+    const ofKind = offered.filter((offer) => offer.kind === kind);
+    if (names.length === 0) return ofKind.reduce((sum, offer) => sum + offer.count, 0) >= count;
+    return names.every((name) => ofKind.some((offer) => offer.names.includes(name)));
+  });
+}
+
 export function profileOf(task: Task): Profile {
   const { placement, resources } = task.spec;
   const reservations = resources?.reservations;

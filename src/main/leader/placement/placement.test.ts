@@ -9,6 +9,7 @@ import {
   TaskState,
   type GenericResource,
 } from '../../../shared/wire/gen/types.ts';
+import { turn } from '../../store/testing/store-kit.ts';
 import { PlacementCluster } from './testing/cluster.ts';
 
 const reserving = (nanoCpus: number) => ({ task: { resources: { reservations: { nanoCpus } } } });
@@ -203,6 +204,31 @@ test('[PL72] generic resources are written with the decision', async () => {
   const [second = ''] = await cluster.tasks(await cluster.service(one), 1);
   await cluster.assigned([second]);
   assert.deepEqual(assigned(second), [gpu('z')], 'a new thread knows the claims of the old');
+});
+
+test('[PL70] a device that the head no longer has is given to no task', async () => {
+  await using cluster = new PlacementCluster({ manual: true });
+  const commit = async <T>(done: Promise<T>): Promise<T> => {
+    await turn();
+    cluster.memory.commitAll();
+    return await done;
+  };
+  await commit(cluster.node('a', {}, { generic: [gpu('old')] }));
+  await commit(cluster.node('b', {}, { generic: [gpu('new')] }));
+  const spec = { task: { resources: { reservations: { generic: [gpus(1)] } } } };
+  const service = await commit(cluster.service(spec));
+  await cluster.lead();
+  const created = cluster.tasks(service, 2);
+  await turn();
+  const stripped = cluster.changeNode('a', (node) => ({ ...node, description: undefined }));
+  await turn();
+  cluster.memory.commitNext();
+  const ids = await created;
+  const nodes = () =>
+    cluster.store.head((view) => ids.map((id) => view.tasks.get(id)?.nodeId ?? ''));
+  while (!nodes().includes('b')) await turn();
+  assert.deepEqual(nodes().toSorted(), ['', 'b']);
+  await commit(stripped);
 });
 
 test('[PL73] a thread that dies under load loses nothing and doubles nothing', async () => {

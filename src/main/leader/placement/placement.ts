@@ -3,8 +3,8 @@
  *
  * Nothing waits on purpose. Each commit marks what changed in the mirror; the next look tells the thread,
  * which decides at once. A decision is checked against the head before it is written: the task must still
- * wait and be wanted, its service must exist, and the node must be READY and ACTIVE. What fails is undone by
- * the thread and decided again, after the commit that made it fail.
+ * wait and be wanted, its service must exist, and the node must be READY and ACTIVE and have the devices that
+ * were chosen. What fails is undone by the thread and decided again, after the commit that made it fail.
  */
 import type {
   Explanation,
@@ -19,7 +19,7 @@ import type { OpenThreads, Outlet, SeatStats, Threads } from '../../threads/engi
 import { Engine } from '../../threads/engine.ts';
 import { workerEntry } from '../../threads/entry.ts';
 import type { Controller, Leading, Look, Mark } from '../controller.ts';
-import { genericResources, isAvailable } from './facts.ts';
+import { genericResources, isAvailable, isOffered } from './facts.ts';
 import { isObsolete } from './meaning.ts';
 import { PlacementMirror, type Proposal } from './mirror.ts';
 import { PlacementVerdicts } from './verdicts.ts';
@@ -220,19 +220,22 @@ export class Placement implements Controller {
 
   /** What the head says to a decision. */
   #check(tx: Transaction, decision: Proposal): 'chosen' | 'confirmed' | 'over' | 'later' {
-    const { taskId, place, node, nodeId } = decision;
+    const { taskId, place, node, nodeId, claims } = decision;
     const row = tx.tasks.get(taskId, place);
     if (row === undefined || row.state !== TaskState.PENDING || isObsolete(row)) return 'over';
     if (row.nodeId !== '' && row.nodeId !== nodeId) return 'over';
     if (row.serviceId !== '' && tx.services.get(row.serviceId) === undefined) return 'over';
     if (!this.#verdicts.isAvailable(tx, node, nodeId)) return 'later';
+    if (claims.length > 0 && !isOffered(tx.nodes.get(nodeId), claims)) return 'later';
     return row.nodeId === '' ? 'chosen' : 'confirmed';
   }
 
   /** Has a decision made again as soon as the thread knows, or will know, better. */
   #later(decision: Proposal): void {
     const known = this.#leading.store.view((view) => view.nodes.get(decision.nodeId));
-    if (known !== undefined && isAvailable(known)) this.#refused.push(decision);
+    const seemsRight =
+      known !== undefined && isAvailable(known) && isOffered(known, decision.claims);
+    if (seemsRight) this.#refused.push(decision);
     else this.#mirror.refused(decision, false);
   }
 
