@@ -1,13 +1,13 @@
 /** Deletes tasks that count no more: those that were to be removed, once they have ended, and old ones. */
-import type { Cluster } from '../../../shared/wire/gen/objects.ts';
+import type { Cluster, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import type { Controller, Leading, Look, Mark, Write } from '../controller.ts';
+import type { Controller, Leading, Look, Mark } from '../controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { isDead } from '../services/core/tasks.ts';
-import { rowsOf } from '../services/rows.ts';
+import { type Part, eachTask, rowsOf } from '../services/rows.ts';
 import { isHistory, isRemovable, retention, surplus } from './core/retention.ts';
 
 /** How long work is gathered: so whoever watches a task sees how it ended. */
@@ -21,14 +21,12 @@ const SLOTS_AT_ONCE = 200;
 /** Tasks of a slot that are kept where the cluster says nothing. */
 const LIMIT = 5;
 
-/** What has been gathered, and every slot there is. */
+/** What has been gathered, and every slot there is. Any other key is the id of a service. */
 const GATHERED = 'gathered';
 const ALL = 'all';
 
 /** Where a task stands in its service. */
 type SlotOfTask = Pick<TaskRow, 'serviceId' | 'slot' | 'nodeId'>;
-
-type Part = Generator<Write | undefined, void, void>;
 
 export class History implements Controller {
   readonly name = 'history';
@@ -51,6 +49,8 @@ export class History implements Controller {
         if (change.action === 'remove' || isDead(change.object)) this.#hearLost(change.object.id);
       } else if (change.kind === 'cluster' && change.action === 'update') {
         if (limitOf(change.old) !== limitOf(change.object)) mark(ALL);
+      } else if (change.kind === 'service' && change.action === 'update') {
+        if (attemptsOf(change.old) !== attemptsOf(change.object)) mark(change.object.id);
       }
     }
     if (this.#tasks.size + this.#slots.size === before) return;
@@ -93,10 +93,12 @@ export class History implements Controller {
   *look(key: string): Look {
     if (key === ALL) {
       yield* this.#noteAll();
-    } else {
+    } else if (key === GATHERED) {
       const atMs = this.#sinceMs + GATHER_MS;
       const isFull = this.#tasks.size + this.#slots.size > GATHERED_MAX;
       if (!isFull && this.#leading.env.nowMs() < atMs) return atMs;
+    } else {
+      yield* this.#noteService(key);
     }
     yield* this.#deleteRemoved();
     yield* this.#trim();
@@ -111,6 +113,14 @@ export class History implements Controller {
       });
       yield undefined;
     }
+  }
+
+  *#noteService(id: string): Part {
+    const service = this.#leading.store.head((view) => view.services.get(id));
+    if (service === undefined) return;
+    yield* eachTask(this.#leading, service, (row) => {
+      if (isHistory(row)) this.#noteSlot(row);
+    });
   }
 
   *#deleteRemoved(): Part {
@@ -157,6 +167,8 @@ const freesHistory = (row: TaskRow, old: TaskRow): boolean =>
 const limitOf = (cluster: Cluster | undefined): number =>
   cluster?.spec.orchestration.taskHistoryRetentionLimit ?? LIMIT;
 
+const attemptsOf = (service: Service): number => service.spec.task.restart?.maxAttempts ?? 0;
+
 function mayDelete(view: View, taskId: string): boolean {
   const row = view.tasks.get(taskId);
   if (row === undefined) return false;
@@ -169,6 +181,6 @@ function surplusOf(view: View, place: SlotOfTask): readonly string[] {
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
   const [cluster] = view.clusters.all();
-  const limit = retention(limitOf(cluster), service.spec.task.restart?.maxAttempts ?? 0);
+  const limit = retention(limitOf(cluster), attemptsOf(service));
   return surplus(rowsOf(view, service.id, slot), limit);
 }

@@ -535,6 +535,30 @@ test('[HIST1] each slot keeps its history limit, and a new limit holds at once',
   noErrors(w);
 });
 
+test('[HIST1] fewer attempts shorten the history also of a slot that the update leaves alone', async () => {
+  using w = await world();
+  const restart = { condition: ANY, delay: durationOf(0), maxAttempts: 0, window: undefined };
+  const service = await w.service({ mode: { case: 'global', value: {} }, task: { restart } });
+  const onFirst = () => w.store.view((view) => view.tasks.byNode('node1'));
+  for (let i = 0; i < 5; i += 1) {
+    await w.run();
+    await w.endAll(w.running().map(({ id }) => id));
+    await w.pass(500);
+  }
+  await w.run();
+  await w.pass(500);
+  assert.equal(onFirst().length, 5);
+  const availability = NodeSpecAvailability.PAUSE;
+  await w.patchNode('node1', (node) => ({ ...node, spec: { ...node.spec, availability } }));
+  await w.update(service.id, (spec) => ({
+    ...spec,
+    task: { ...spec.task, restart: { ...restart, maxAttempts: 1 } },
+  }));
+  await w.pass(500);
+  assert.equal(onFirst().length, 2);
+  noErrors(w);
+});
+
 test('[CON1] a label that goes takes the task with it, and it runs elsewhere', async () => {
   using w = await world();
   const labels = { annotations: { labels: { disk: 'ssd' } } };
