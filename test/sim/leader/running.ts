@@ -8,6 +8,7 @@ import { isDead } from '../../../src/main/leader/services/core/tasks.ts';
 import type { StatusUpdate } from '../../../src/main/agent/tasks.ts';
 import type { Commit, Store } from '../../../src/main/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';
 
@@ -52,7 +53,8 @@ export class Running {
       const isGivenUp = desiredState === TaskState.REMOVE || state > TaskState.RUNNING;
       if (change.action === 'remove' || isGivenUp) this.#toldMs.set(id, -Infinity);
       else if (desiredState === TaskState.SHUTDOWN && !this.#toldMs.has(id)) {
-        this.#toldMs.set(id, this.#nowMs());
+        // Patience counts from the leader's decision, however long that takes to commit.
+        this.#toldMs.set(id, millisOf(change.object.toTask().meta.updatedAt));
       }
     }
   }
