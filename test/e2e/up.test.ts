@@ -14,7 +14,7 @@ import { expire, rootOf } from '../support/expired.ts';
 import { Nodes } from '../support/nodes.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { processesOf } from '../support/processes.ts';
-import { programsWith } from '../support/programs.ts';
+import { killMarked, programsWith } from '../support/programs.ts';
 import { tryRun } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -175,10 +175,12 @@ volumes: { data: }
     assert.match((await run(up, true)).stderr, /nothing of this file can run here\nservice e2e_db/);
   });
 
-  test('down says that a killed worker may have left tasks, and how they end', async () => {
+  test('down says that a killed worker may have left tasks, and how they end', async (t) => {
     const up = ['up', file, '--detach', '--executor', 'process'];
     const mark = `SKEIN_TEST_DOWN=${process.pid}`;
-    await writeFile(file, `${FILE(2)}    environment: [${mark}]\n`);
+    t.after(() => killMarked(mark));
+    const web = `image: busybox, replicas: 2, command: [sleep, '1000'], environment: [${mark}]`;
+    await writeFile(file, `name: e2e\nworkers: 2\nservices:\n  web: { ${web} }\n`);
     await run(up);
     const [worker = assert.fail()] =
       (await readRecord(join(directory, '.skein/e2e')))?.workers ?? [];

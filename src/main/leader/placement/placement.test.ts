@@ -227,8 +227,8 @@ test('[PL70] a device that the head no longer has is given to no task', async ()
   const nodes = () =>
     cluster.store.head((view) => ids.map((id) => view.tasks.get(id)?.nodeId ?? ''));
   while (!nodes().includes('b')) await turn();
-  assert.deepEqual(nodes().toSorted(), ['', 'b']);
   await commit(stripped);
+  assert.deepEqual(nodes().toSorted(), ['', 'b']);
 });
 
 test('[PL73] a thread that dies under load loses nothing and doubles nothing', async () => {
