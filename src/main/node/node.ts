@@ -268,7 +268,10 @@ export class Node {
     });
     this.#part = part;
     this.#stops.push(() => part.stop());
-    if (opened !== undefined) await part.start(opened);
+    if (opened === undefined) return;
+    // A former member may have been demoted, which only its agent can hear: it joins beside that, if at all.
+    const wasRemoved = opened.joins && (await this.#files.raftIdsHeld()).size > 0;
+    await (wasRemoved ? opened.log[Symbol.asyncDispose]() : part.start(opened));
   }
 
   /** Makes the group of the log one of this manager, if that is asked for. Closes a log that it may not be. */

@@ -107,6 +107,21 @@ describe('roles of running nodes', () => {
     await cluster.keepsNothing('three');
   });
 
+  test('[NODE11] a demoted manager that stopped without its log and before its new certificate starts', async () => {
+    await managersAre('one', 'two', 'three');
+    await cluster.stop('three');
+    await cluster.want('three', WORKER);
+    await until('three is no member', PATIENCE_MS, async () => {
+      return (await cluster.object('three')).role === WORKER;
+    });
+    await new KeyFiles(join(cluster.stateDir('three'), 'certificates')).updateHeaders(
+      wipingHeaders,
+    );
+    await cluster.start('three');
+    await cluster.becomes('three', WORKER);
+    await cluster.keepsNothing('three');
+  });
+
   /** Stops the node's process, so to say, and starts it where nobody knows it. */
   async function move(name: string): Promise<void> {
     const old = (await cluster.becomes(name, MANAGER)).managerStatus?.addr;
