@@ -153,6 +153,11 @@ export class Dispatcher {
     this.#streams.markSessions();
   }
 
+  /** Whether a node hears what its session tells; undefined while this manager does not lead. */
+  hasSession(nodeId: string): boolean | undefined {
+    return this.#nodes === undefined ? undefined : this.#streams.sessions.has(nodeId);
+  }
+
   #warn(error: unknown, text: string): void {
     this.#options.log.warn({ error }, text);
   }

@@ -24,6 +24,10 @@ class ByNode<S extends Stream> {
     if (set?.delete(stream) && set.size === 0) this.#streams.delete(stream.nodeId);
   }
 
+  has(nodeId: string): boolean {
+    return this.#streams.has(nodeId);
+  }
+
   of(nodeId: string): Iterable<S> {
     return this.#streams.get(nodeId) ?? [];
   }

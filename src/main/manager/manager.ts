@@ -48,6 +48,7 @@ import { ReplicatedStore } from '../store/store.ts';
 import { TermStore } from '../store/term-store.ts';
 import { CLUSTER_DEFAULTS, type Founder, foundingEntry } from './founding.ts';
 import { Managers } from './managers.ts';
+import { Moves } from './moves.ts';
 import { startAll, type Stage } from './stages.ts';
 
 export type ManagerOptions = {
@@ -110,6 +111,8 @@ export class Manager {
   readonly #routes: Routes;
   #listeners: Listener[] = [];
   #advertised = '';
+  /** Present once the log is replayed. */
+  #moves: Moves | undefined;
   #unwatch: (() => void) | undefined;
   #started: Promise<void> | undefined;
   #stopped: Promise<void> | undefined;
@@ -165,7 +168,7 @@ export class Manager {
       snapshotEvery: () => this.#snapshotEvery(),
       onLeadership: (leads) => this.#onLeadership(leads),
       onLeader: () => this.#relay.leaderChanged(),
-      onMembers: () => this.#dispatcher.managersChanged(),
+      onMembers: () => this.#onMembers(),
       mayJoin: (nodeId) => this.#managers.isWanted(nodeId),
       allowsEngines: () => this.#managers.allowsEngines(),
       nameOf: (nodeId) => this.#managers.nameOf(nodeId),
@@ -242,6 +245,16 @@ export class Manager {
       await this.#group.join({ ...joins, nodeId, clusterId });
     }
     await this.#group.start();
+    this.#moves = new Moves({
+      nodeId: security.identity.nodeId,
+      logged: () => this.#group.driver.members(),
+      known: () => this.#group.known(),
+      nodes: () => this.store.view((view) => [...view.nodes.all()]),
+      appliedIndex: () => this.store.appliedIndex,
+      hasSession: (nodeId) => this.#dispatcher.hasSession(nodeId),
+      nowMs: this.#env.nowMs,
+      log: this.#options.log,
+    });
     this.#gossip.start();
     this.#health.set('Raft', true);
     if (this.#group.isAlone) await this.#firstLead.promise;
@@ -254,6 +267,11 @@ export class Manager {
    */
   handOver(signal: AbortSignal): Promise<void> {
     return this.#group.handOver(signal);
+  }
+
+  /** Resolves when this manager can stop without leaving workers behind that know no other. */
+  async dispensable(): Promise<void> {
+    if (this.#failure === undefined && this.#stopped === undefined) await this.#moves?.heard();
   }
 
   /** Stops leading, leaves that to another manager if there is one, then stops listening, then writing. */
@@ -291,6 +309,11 @@ export class Manager {
     } catch (error) {
       this.#options.log.info({ error }, 'this manager stops while it leads');
     }
+  }
+
+  #onMembers(): void {
+    this.#moves?.membersChanged();
+    this.#dispatcher.managersChanged();
   }
 
   async #listen(): Promise<void> {

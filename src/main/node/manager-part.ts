@@ -170,6 +170,7 @@ export class ManagerPart {
     this.#stopping.abort(new Error('this node stops'));
     await this.#starting?.stop();
     await this.#supervising;
+    await this.#running?.manager.dispensable();
     await this.#running?.stop();
     await this.#closeSocket();
   }
