@@ -25,6 +25,7 @@ function group(sessions?: readonly string[]) {
       node('before', READY, 9),
       node('since', READY, 11),
       node('away', UNKNOWN, 11),
+      node('missed', DOWN, 11),
       node('down', DOWN, 9),
     ],
     appliedIndex: () => 10,
@@ -45,7 +46,7 @@ test('[NODE23] workers depend on a manager when all others have moved, for half 
   move('a', 'x', 'c');
   assert.deepEqual(moves.uninformed(), []);
   move('a', 'x', 'y');
-  assert.deepEqual(moves.uninformed(), ['before', 'away']);
+  assert.deepEqual(moves.uninformed(), ['before', 'away', 'missed']);
   now.ms = 30_000;
   assert.deepEqual(moves.uninformed(), []);
 });
@@ -55,7 +56,7 @@ test('[NODE23] a leader goes by its sessions, which tell only what the log has',
   now.known = at('a', 'x', 'y');
   assert.deepEqual(moves.uninformed(), ['before', 'since', 'away']);
   move('a', 'x', 'y');
-  assert.deepEqual(moves.uninformed(), ['since', 'away']);
+  assert.deepEqual(moves.uninformed(), ['since', 'away', 'missed']);
 });
 
 test('[NODE23] moves of the past, which a newcomer reads in the log, do not count', () => {

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import { NODE_MESSAGE } from '../leader/nodes/nodes.ts';
 import type { Log } from '../log.ts';
 
 /** A worker that runs has asked by then, though it pauses for up to 8 s after each address that it tries. */
@@ -68,8 +69,12 @@ export class Moves {
     // Another leader has just moved, so its term is new: who is ready since then has registered with it.
     const hasHeard = ({ id, status, meta }: Node): boolean =>
       hasSession(id) ?? (status.state === NodeStatusState.READY && meta.version.index > first);
+    // One that was missed only since then may be pausing between two attempts.
+    const isGone = ({ status, meta }: Node): boolean =>
+      status.state === NodeStatusState.DOWN &&
+      (meta.version.index <= first || status.message === NODE_MESSAGE.departed);
     return nodes()
-      .filter(({ id, status }) => !this.#addresses.has(id) && status.state !== NodeStatusState.DOWN)
+      .filter((node) => !this.#addresses.has(node.id) && !isGone(node))
       .filter((node) => first === Infinity || !hasHeard(node))
       .map(({ id }) => id);
   }

@@ -151,11 +151,12 @@ describe('roles of running nodes', () => {
   test('[NODE9] a worker that is promoted has the key of its log with its certificate', async () => {
     await managersAre('one', 'two');
     await managersAre('one', 'two', 'three');
+    // Its files are read once it has stopped: it may be renewing them.
+    await cluster.stop('three');
     const headers = (await new KeyFiles(join(cluster.stateDir('three'), 'certificates')).load())
       ?.headers;
     assert.equal(hasDataKey(headers ?? {}), true);
     assert.equal(isJoining(headers ?? {}), false, 'it was let in');
-    await cluster.stop('three');
     await cluster.start('three');
     await cluster.becomes('three', MANAGER);
   });
