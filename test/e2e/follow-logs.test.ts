@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Managers } from '../support/managers.ts';
+import { killMarked } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -22,6 +23,8 @@ function byTask(text: string): ReadonlyMap<string, readonly number[]> {
 
 test('logs are followed over a leader’s kill and an own manager’s restart, line by line', async () => {
   using undo = new Undo();
+  const mark = `SKEIN_TEST_FOLLOW=${process.pid}`;
+  undo.add('end the tasks, which outlive their workers', () => killMarked(mark));
   const managers = new Managers(undo);
   await managers.start(3);
   for (const name of ['w1', 'w2']) {
@@ -30,7 +33,8 @@ test('logs are followed over a leader’s kill and an own manager’s restart, l
   const leader = await managers.leader();
   const own = managers.all.find((manager) => manager !== leader) ?? assert.fail();
   const at = ['--socket', own.socketPath];
-  run(SKEIN, 'service', 'create', ...at, '--name=web', '--replicas=2', 'none', 'sh', '-c', WRITER);
+  const flags = ['--name=web', '--replicas=2', `--env=${mark}`];
+  run(SKEIN, 'service', 'create', ...at, ...flags, 'none', 'sh', '-c', WRITER);
 
   const reader = spawn(SKEIN, ['service', 'logs', '--follow', ...at, 'web']);
   undo.add('end the reader', () => reader.kill('SIGKILL'));
