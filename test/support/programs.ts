@@ -40,7 +40,13 @@ export function programsWith(mark: string): ReadonlyMap<string, number> {
 /** Kills whatever carries `mark`; all of it is gone when this returns. */
 export function killMarked(mark: string): void {
   for (const pid of marked(mark).keys()) {
-    process.kill(pid, 'SIGKILL');
-    endProcess(pid, PATIENCE_MS);
+    try {
+      process.kill(pid, 'SIGKILL');
+      endProcess(pid, PATIENCE_MS);
+    } catch (error) {
+      // The children of a script come and go.
+      const isGone = error instanceof Error && 'code' in error && error.code === 'ESRCH';
+      if (!isGone) throw error;
+    }
   }
 }
