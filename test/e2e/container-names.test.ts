@@ -125,7 +125,7 @@ describe('names of containers', { skip: whyNoEngine() ?? false }, () => {
       test(`nothing is lost while ${replicas} of ${replicas} containers are replaced ${word}`, async () => {
         const name = `web-${word}-${replicas}`;
         const service = await lab.swarm.createService(webSpec(name, 'old', { replicas, order }));
-        await lab.swarm.running(service, replicas, PATIENCE_MS);
+        const old = await lab.swarm.running(service, replicas, PATIENCE_MS);
         const asker = await startAsker(name);
         await until('it is answered', PATIENCE_MS, async () => {
           return ((await newsOf(asker.task)).answers['old'] ?? 0) > 50;
@@ -137,15 +137,16 @@ describe('names of containers', { skip: whyNoEngine() ?? false }, () => {
           serviceVersion: now?.meta.version ?? {},
           spec: webSpec(name, 'new', { replicas, order }),
         });
-        let old = -1;
-        const news = await until('only new containers answer', 2 * PATIENCE_MS, async () => {
-          const last = old;
-          const found = await newsOf(asker.task);
-          old = found.answers['old'] ?? 0;
+        await until('all old containers have ended', 2 * PATIENCE_MS, async () => {
           const tasks = await lab.swarm.tasks(service);
-          const left = tasks.filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
-          const isDone = (found.answers['new'] ?? 0) > 200 && last === old;
-          return isDone && left.length === replicas && found;
+          const live = tasks.filter(({ status }) => status.state <= TaskState.RUNNING);
+          return !live.some(({ id }) => old.some((task) => task.id === id));
+        });
+        await lab.swarm.running(service, replicas, PATIENCE_MS);
+        const then = (await newsOf(asker.task)).answers['new'] ?? 0;
+        const news = await until('new containers answer', PATIENCE_MS, async () => {
+          const found = await newsOf(asker.task);
+          return (found.answers['new'] ?? 0) > then + 200 && found;
         });
         assert.equal(lossText(news.lost), '', `of ${JSON.stringify(news.answers)}`);
         await end(service, asker.service);

@@ -20,7 +20,7 @@ import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import type { EngineEvents } from './events.ts';
 import { imageReference, type EngineImages } from './images.ts';
 import { containerLogs } from './logs.ts';
-import type { EngineNetworks } from './networks.ts';
+import { asking, type Doors, type EngineNetworks } from './networks.ts';
 import { containerSettings, GRACE_MS, portsOf, TASK_ID_LABEL } from './settings.ts';
 import { containerPorts, ingressBindings } from './reach.ts';
 import { tar } from './tar.ts';
@@ -67,9 +67,9 @@ export class DockerController implements Controller {
     const { images, networks } = this.#parts;
     const files = filesOf(this.#spec, this.#sources);
     const pullFailure = await images.ensure(this.#spec, cancellation);
-    await networks.ensure(this.#task, cancellation);
+    const doors = await networks.ensure(this.#task, cancellation);
     try {
-      await this.#create(files, cancellation);
+      await this.#create(files, doors, cancellation);
     } catch (error) {
       if (error instanceof EngineError && error.statusCode === 409) {
         if ((await this.#own(cancellation)) !== undefined) return;
@@ -197,7 +197,11 @@ export class DockerController implements Controller {
     return this.#inspecting;
   }
 
-  async #create(files: readonly TaskFile[], cancellation: Cancellation): Promise<void> {
+  async #create(
+    files: readonly TaskFile[],
+    doors: Doors,
+    cancellation: Cancellation,
+  ): Promise<void> {
     const { docker, files: store, networks, log } = this.#parts;
     const { ApiVersion } = await call(() => docker.version(), cancellation);
     const api = Number(ApiVersion.split('.')[1]);
@@ -205,7 +209,7 @@ export class DockerController implements Controller {
     const bindings = await ingressBindings(docker, this.#task, cancellation);
     const settings = (withFiles: boolean): Docker.ContainerCreateOptions => {
       const asked = containerSettings(this.#task, this.#spec, withFiles ? mounts : [], api);
-      const made = networks.asking(this.#task, asked);
+      const made = asking(this.#task, doors, asked);
       const exposed = Object.keys(bindings).map((key) => [key, {}]);
       return {
         ...made,
@@ -232,7 +236,7 @@ export class DockerController implements Controller {
       await call(() => container.putArchive(archiveOf(files), { path: '/' }), cancellation);
       id = container.id;
     }
-    await networks.connect(this.#task, id, cancellation);
+    await networks.connect(this.#task, doors, id, cancellation);
   }
 
   #writeFiles(files: readonly TaskFile[]): { source: string; target: string }[] {

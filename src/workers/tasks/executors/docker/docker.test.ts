@@ -11,12 +11,14 @@ import type { ContainerSpec, TaskSpec } from '../../../../shared/wire/gen/specs.
 import { MountType, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
+import type { Names } from '../../names.ts';
 import { until } from '../../../../../test/support/until.ts';
 import { Cancellation } from '../cancellation.ts';
 import { endOf, executorContract, logged, run, type Program } from '../contract.test.ts';
 import { CancelledError, TemporaryError } from '../errors.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { dockerExecutor } from './executor.ts';
+import { machineResolvers } from './resolvers.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
 
 const sh = promisify(execFile);
@@ -35,11 +37,12 @@ function ownEngine(): OwnEngine {
   return engine;
 }
 
-const open = (nodeId = NODE.nodeId): Executor =>
+const open = (nodeId = NODE.nodeId, names?: Names): Executor =>
   dockerExecutor(
     { ...NODE, nodeId },
     { socketPath: ownEngine().socketPath, pull: 'missing', labels: { zone: 'a' } },
     LOG,
+    names,
   );
 
 type TaskInit = Omit<Init<Task>, 'spec'> & { readonly spec?: Init<TaskSpec> };
@@ -108,6 +111,9 @@ const inspect = async (controller: Controller) => {
     .docker.getContainer(status?.containerId ?? '')
     .inspect();
 };
+
+const bridges = async () =>
+  (await ownEngine().docker.listNetworks()).filter(({ Name }) => Name.startsWith('skein-'));
 
 const go = (): Cancellation => new Cancellation();
 
@@ -424,12 +430,46 @@ describe('docker', { skip: skip ?? false }, () => {
     assert.match(text, /10\.77\.1\.10/);
     await client.remove();
     await server.remove();
-    const left = await ownEngine().docker.listNetworks();
-    assert.deepEqual(
-      left.filter((found) => found.Name.startsWith('skein-')),
-      [],
-    );
+    assert.deepEqual(await bridges(), []);
   });
+
+  test('[DOC13] a bridge stays for a container that has not started yet', async () => {
+    const last = make(taskOf({ command: ['true'] }, attached('10.77.1.10')));
+    await using next = make(taskOf({ command: ['true'] }, attached('10.77.1.11')));
+    await last.prepare(go());
+    await next.prepare(go());
+    await last.remove();
+    assert.equal((await bridges()).length, 1);
+  });
+
+  for (const who of ['this worker', 'another']) {
+    test(
+      `[DOC13] a container asks the mesh though ${who} takes the last task off its bridge meanwhile`,
+      { skip: machineResolvers().length === 0 && 'containers reach no name server here' },
+      async (t) => {
+        let meanwhile: (() => Promise<void>) | undefined;
+        const serve = async (): Promise<boolean> => {
+          await meanwhile?.();
+          meanwhile = undefined;
+          return (await bridges()).length > 0;
+        };
+        const own = open(NODE.nodeId, { tell: () => undefined, serve });
+        const other = open('node2', { tell: () => undefined, serve });
+        t.after(() => Promise.all([own.close(), other.close()]));
+        const leaving = taskOf({ command: ['true'] }, attached('10.77.1.10'));
+        const last = (who === 'another' ? other : own).controller(leaving, NONE);
+        await last.prepare(go());
+
+        meanwhile = () => last.remove();
+        const next = own.controller(taskOf({ command: ['true'] }, attached('10.77.1.11')), NONE);
+        await using _ = { [Symbol.asyncDispose]: () => next.remove() };
+        await run(next);
+        const { HostConfig, NetworkSettings } = await inspect(next);
+        assert.equal(HostConfig.Dns?.[0], '10.77.1.1');
+        assert.doesNotMatch(JSON.stringify(NetworkSettings.Networks), /alias1/);
+      },
+    );
+  }
 
   test('[DOC7] the host’s network, none of it, and ingress which is left out', async () => {
     for (const [networks, mode] of [

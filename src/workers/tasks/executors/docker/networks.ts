@@ -9,6 +9,7 @@ import { namedPlaces } from '../../../../shared/model/named-places.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Names } from '../../names.ts';
 import type { Cancellation } from '../cancellation.ts';
+import { TemporaryError } from '../errors.ts';
 import type { ExecutorLog } from '../executor.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { type Door, letIn, shutOut } from './firewall.ts';
@@ -25,6 +26,12 @@ import { canTunnel, closeTunnel, openTunnel, sizeOptions } from './tunnel.ts';
 
 type Inspected = Pick<Docker.NetworkInspectInfo, 'Id' | 'IPAM' | 'Labels' | 'Options'>;
 
+/** By bridge: where its containers ask for names, if the mesh answers there. */
+export type Doors = ReadonlyMap<string, Door>;
+
+type Removal = 'removed' | 'in use' | 'gone';
+
+const MAKING_TRIES = 5;
 /** An engine makes a bridge in a fraction of a second. */
 const APPEARING_LOOKS = 20;
 const APPEARING_PERIOD_MS = 100;
@@ -35,11 +42,40 @@ export type NetworkParts = {
   readonly names: Names;
 };
 
+const isForMesh = ({ Labels }: Inspected): boolean => Labels?.[NAMES_LABEL] === 'mesh';
+
+/** The same settings for a container that asks the mesh for names, where that answers. */
+export function asking(
+  task: Task,
+  doors: Doors,
+  settings: Docker.ContainerCreateOptions,
+): Docker.ContainerCreateOptions {
+  const { mode, bridges } = networkSettings(task);
+  const [door] = bridges.flatMap((one) => doors.get(bridgeName(one)) ?? []);
+  if (door === undefined) return settings;
+  const { HostConfig = {}, NetworkingConfig } = settings;
+  const asked = HostConfig.Dns ?? [];
+  const others = asked.length > 0 ? asked : machineResolvers();
+  // An engine asks three servers at most: where one would be left over, a name gets twice the time.
+  const ours = others.length > 1 ? [door.gateway] : [door.gateway, door.gateway];
+  const Dns = [...ours, ...others];
+  const endpoint = NetworkingConfig?.EndpointsConfig?.[mode];
+  const isNamed = doors.has(mode) && endpoint !== undefined;
+  return {
+    ...settings,
+    HostConfig: { ...HostConfig, Dns },
+    ...(isNamed && {
+      NetworkingConfig: { EndpointsConfig: { [mode]: { ...endpoint, Aliases: [] } } },
+    }),
+  };
+}
+
 export class EngineNetworks {
   readonly #parts: NetworkParts;
   /** Bridges that are being made: two tasks must not make one twice. */
-  readonly #making = new Map<string, Promise<void>>();
-  /** By bridge: where its containers ask for names, if the mesh answers there. */
+  readonly #making = new Map<string, Promise<Door | undefined>>();
+  /** Bridges that are being removed: the next is made when the tunnel of the last is closed. */
+  readonly #removing = new Map<string, Promise<unknown>>();
   readonly #doors = new Map<string, Door>();
 
   #canTunnel: Promise<boolean> | undefined;
@@ -54,19 +90,25 @@ export class EngineNetworks {
     return this.#canTunnel;
   }
 
-  /** Sees to it that the task's bridges are there, and that it can ask for names. */
-  async ensure(task: Task, cancellation: Cancellation): Promise<void> {
+  /**
+   * Sees to it that the task's bridges are there, and that it can ask for names. Its container is made by
+   * the doors that are returned: they hold also for a bridge that goes meanwhile, and is made again.
+   */
+  async ensure(task: Task, cancellation: Cancellation): Promise<Doors> {
+    const doors = new Map<string, Door>();
     this.#tell(task, false);
     for (const attachment of networkSettings(task).bridges) {
       const name = bridgeName(attachment);
       const making = this.#making.get(name) ?? this.#make(attachment, cancellation);
       this.#making.set(name, making);
       try {
-        await making;
+        const door = await making;
+        if (door !== undefined) doors.set(name, door);
       } finally {
         this.#making.delete(name);
       }
     }
+    return doors;
   }
 
   /** Names lead to the task, which is healthy; also to one that an earlier thread started. */
@@ -81,37 +123,20 @@ export class EngineNetworks {
     }
   }
 
-  /** The same settings for a container that asks the mesh for names, where that answers. */
-  asking(task: Task, settings: Docker.ContainerCreateOptions): Docker.ContainerCreateOptions {
-    const { mode, bridges } = networkSettings(task);
-    const [door] = bridges.flatMap((one) => this.#doors.get(bridgeName(one)) ?? []);
-    if (door === undefined) return settings;
-    const { HostConfig = {}, NetworkingConfig } = settings;
-    const asked = HostConfig.Dns ?? [];
-    const others = asked.length > 0 ? asked : machineResolvers();
-    // An engine asks three servers at most: where one would be left over, a name gets twice the time.
-    const ours = others.length > 1 ? [door.gateway] : [door.gateway, door.gateway];
-    const Dns = [...ours, ...others];
-    const endpoint = NetworkingConfig?.EndpointsConfig?.[mode];
-    const isNamed = this.#doors.has(mode) && endpoint !== undefined;
-    return {
-      ...settings,
-      HostConfig: { ...HostConfig, Dns },
-      ...(isNamed && {
-        NetworkingConfig: { EndpointsConfig: { [mode]: { ...endpoint, Aliases: [] } } },
-      }),
-    };
-  }
-
   /** Connects a created container to its second and further bridges. */
-  async connect(task: Task, containerId: string, cancellation: Cancellation): Promise<void> {
+  async connect(
+    task: Task,
+    doors: Doors,
+    containerId: string,
+    cancellation: Cancellation,
+  ): Promise<void> {
     for (const attachment of networkSettings(task).bridges.slice(1)) {
       const name = bridgeName(attachment);
       const network = this.#parts.docker.getNetwork(name);
       const endpoint = endpointSettings(task, attachment);
       const options = {
         Container: containerId,
-        EndpointConfig: this.#doors.has(name) ? { ...endpoint, Aliases: [] } : endpoint,
+        EndpointConfig: doors.has(name) ? { ...endpoint, Aliases: [] } : endpoint,
       };
       await ignoring(
         [403],
@@ -122,7 +147,19 @@ export class EngineNetworks {
 
   /** Removes the task's bridges, but those that others use. */
   async release(task: Task): Promise<void> {
-    for (const attachment of networkSettings(task).bridges) await this.#remove(attachment);
+    for (const attachment of networkSettings(task).bridges) {
+      const name = bridgeName(attachment);
+      if (this.#making.has(name)) continue;
+      const before = this.#removing.get(name) ?? Promise.resolve();
+      const remove = (): Promise<Removal> => this.#remove(attachment);
+      const removing = before.then(remove, remove);
+      this.#removing.set(name, removing);
+      try {
+        await removing;
+      } finally {
+        if (this.#removing.get(name) === removing) this.#removing.delete(name);
+      }
+    }
   }
 
   #tell(task: Task, isHealthy: boolean): void {
@@ -130,38 +167,61 @@ export class EngineNetworks {
     if (places.length > 0) this.#parts.names.tell({ taskId: task.id, places, isHealthy });
   }
 
-  async #remove(attachment: NetworkAttachment): Promise<void> {
+  /** @param id that very bridge, and none that has its name since */
+  async #remove(attachment: NetworkAttachment, id?: string): Promise<Removal> {
+    const { docker } = this.#parts;
     const name = bridgeName(attachment);
-    const network = this.#parts.docker.getNetwork(name);
+    // The engine itself keeps a bridge only for containers that run.
+    const filters = { network: [name], status: ['created'] };
+    const coming = await call(() => docker.listContainers({ all: true, filters }));
+    if (coming.length > 0) return 'in use';
+    try {
+      await call(() => docker.getNetwork(id ?? name).remove());
+    } catch (error) {
+      if (!(error instanceof EngineError)) throw error;
+      if (error.statusCode === 404 || error.message.includes('unknown network')) return 'gone';
+      if (error.statusCode === 403 || error.statusCode === 409) return 'in use';
+      throw error;
+    }
     const door = this.#doors.get(name);
-    const removing = call(() => network.remove()).then(() => true);
-    const isGone = await ignoring([403, 404, 409], removing);
-    if (isGone !== true) return;
-    await closeTunnel(attachment.network?.id ?? '');
     this.#doors.delete(name);
+    await closeTunnel(attachment.network?.id ?? '');
     if (door !== undefined) await shutOut(door);
+    return 'removed';
   }
 
-  async #make(attachment: NetworkAttachment, cancellation: Cancellation): Promise<void> {
+  /** Other threads and workers of the engine may remove the bridge between any two steps. */
+  async #make(
+    attachment: NetworkAttachment,
+    cancellation: Cancellation,
+  ): Promise<Door | undefined> {
     const { docker, log } = this.#parts;
     const name = bridgeName(attachment);
     const network = docker.getNetwork(name);
-    const found = await callOptional(async () => network.inspect(), cancellation);
-    if (found !== undefined) {
-      await this.#serve(attachment, found);
-      return;
-    }
+    const look = (): Promise<Inspected | undefined> =>
+      callOptional(async () => network.inspect(), cancellation);
+    // Who removes it hears of a failure.
+    await Promise.allSettled([this.#removing.get(name) ?? Promise.resolve()]);
     // Containers of an internal network are not let out to ask.
-    const isOpen = attachment.network?.spec.internal !== true && machineResolvers().length > 0;
-    for (const hasNames of isOpen ? [true, false] : [false]) {
-      await this.#create(attachment, hasNames, cancellation);
-      const made = await callOptional(async () => network.inspect(), cancellation);
-      const isServed = made === undefined || (await this.#serve(attachment, made));
-      if (isServed || !hasNames) break;
-      await this.#remove(attachment);
+    let hasNames = attachment.network?.spec.internal !== true && machineResolvers().length > 0;
+    for (let tries = 0; tries < MAKING_TRIES; tries += 1) {
+      const old = await look();
+      if (old === undefined) await this.#create(attachment, hasNames, cancellation);
+      const found = old ?? (await look());
+      if (found === undefined) continue;
+      const door = await this.#serve(attachment, found);
+      if (door === undefined && isForMesh(found)) {
+        const removal = await this.#remove(attachment, found.Id);
+        // It was there to be removed, so the mesh cannot answer on this machine.
+        if (removal === 'removed') hasNames = false;
+        if (removal !== 'in use' || (await look())?.Id !== found.Id) continue;
+      }
+      const names = door === undefined ? 'all containers' : 'healthy containers alone';
+      const text = 'made a bridge of this engine for a network of the cluster';
+      if (old === undefined) log.info({ network: name, names }, text);
+      return door;
     }
-    const names = this.#doors.has(name) ? 'healthy containers alone' : 'all containers';
-    log.info({ network: name, names }, 'made a bridge of this engine for a network of the cluster');
+    throw new TemporaryError(`the bridge ${name} is removed as soon as it is made`);
   }
 
   async #create(
@@ -192,16 +252,16 @@ export class EngineNetworks {
     return false;
   }
 
-  /** Opens the bridge's way to other machines. Returns whether the mesh answers its containers. */
-  async #serve(attachment: NetworkAttachment, found: Inspected): Promise<boolean> {
-    const { IPAM, Labels } = found;
+  /** Opens the bridge's way to other machines. Returns where the mesh answers its containers, if it does. */
+  async #serve(attachment: NetworkAttachment, found: Inspected): Promise<Door | undefined> {
+    const { IPAM } = found;
     const name = bridgeName(attachment);
     const doors = (IPAM?.Config ?? []).map(({ Subnet = '', Gateway = '' }) => ({
       subnet: Subnet,
       gateway: Gateway.split('/')[0] ?? '',
     }));
     const door = doors.find(({ gateway }) => gateway.includes('.'));
-    const isAsked = door !== undefined && Labels?.[NAMES_LABEL] === 'mesh' && (await letIn(door));
+    const isAsked = door !== undefined && isForMesh(found) && (await letIn(door));
     const bridge = {
       networkId: attachment.network?.id ?? '',
       gateway: isAsked ? door.gateway : '',
@@ -210,7 +270,7 @@ export class EngineNetworks {
     const isServed = (await this.#parts.names.serve(bridge)) && isAsked;
     if (isServed) this.#doors.set(name, door);
     else this.#doors.delete(name);
-    return isServed;
+    return isServed ? door : undefined;
   }
 
   async #tunnel({ network }: NetworkAttachment, bridge: string): Promise<string> {
