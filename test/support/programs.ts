@@ -3,7 +3,7 @@
  * environment, and the tasks that they are.
  */
 import { readdirSync, readFileSync } from 'node:fs';
-import { endProcess } from './run.ts';
+import { endProcess, signalIfThere } from './run.ts';
 
 /** What the process executor puts into the environment of a task. */
 const TASK_ID = 'SKEIN_TASK_ID=';
@@ -40,13 +40,7 @@ export function programsWith(mark: string): ReadonlyMap<string, number> {
 /** Kills whatever carries `mark`; all of it is gone when this returns. */
 export function killMarked(mark: string): void {
   for (const pid of marked(mark).keys()) {
-    try {
-      process.kill(pid, 'SIGKILL');
-      endProcess(pid, PATIENCE_MS);
-    } catch (error) {
-      // The children of a script come and go.
-      const isGone = error instanceof Error && 'code' in error && error.code === 'ESRCH';
-      if (!isGone) throw error;
-    }
+    signalIfThere(pid, 'SIGKILL');
+    endProcess(pid, PATIENCE_MS);
   }
 }

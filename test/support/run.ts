@@ -44,14 +44,30 @@ export function isAlive(pid: number): boolean {
   return status === 0 && !stdout.trim().startsWith('Z');
 }
 
+export const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;
+
+/** A process may end by itself in any moment. */
+export function signalIfThere(pid: number, signal: NodeJS.Signals): void {
+  try {
+    process.kill(pid, signal);
+  } catch (error) {
+    if (codeOf(error) !== 'ESRCH') throw error;
+  }
+}
+
+/** Blocks, for what has to work while this process ends. */
+export function pause(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+}
+
 /** Ends a process: asks, waits, forces. It blocks, so that it works while this process ends. */
 export function endProcess(pid: number, patienceMs: number): void {
   if (!isAlive(pid)) return;
-  process.kill(pid, 'SIGTERM');
+  signalIfThere(pid, 'SIGTERM');
   const deadline = Date.now() + patienceMs;
-  const nothing = new Int32Array(new SharedArrayBuffer(4));
-  while (isAlive(pid) && Date.now() < deadline) Atomics.wait(nothing, 0, 0, 50);
-  if (isAlive(pid)) process.kill(pid, 'SIGKILL');
+  while (isAlive(pid) && Date.now() < deadline) pause(50);
+  if (isAlive(pid)) signalIfThere(pid, 'SIGKILL');
 }
 
 /** Those of the commands that this machine lacks. */
