@@ -287,7 +287,7 @@ export class Dispatcher {
     const assignments = new NodeAssignments();
     this.#options.store.view((view) => {
       for (const row of view.tasks.byNode(nodeId)) {
-        if (row.state >= TaskState.ASSIGNED) assignments.change(row.id);
+        if (row.state >= TaskState.ASSIGNED) assignments.add(row.id);
       }
     });
     const stream = { nodeId, sessionId, mark: new Mark(), assignments };

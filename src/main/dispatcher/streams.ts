@@ -57,11 +57,11 @@ export class Streams {
 
   #task(change: TaskChange): void {
     const row = change.object;
-    if (row.nodeId === '') return;
+    if (row.nodeId === '' || row.state < TaskState.ASSIGNED) return;
     for (const stream of this.assignments.of(row.nodeId)) {
       if (change.action === 'remove') stream.assignments.remove(row.id);
-      else if (change.action === 'create') {
-        if (row.state >= TaskState.ASSIGNED) stream.assignments.change(row.id);
+      else if (change.action === 'create' || change.old.state < TaskState.ASSIGNED) {
+        stream.assignments.add(row.id);
       } else if (mustSend(change.old, row)) stream.assignments.change(row.id);
       else if (row.state > TaskState.RUNNING && change.old.state <= TaskState.RUNNING) {
         stream.assignments.end(row.id);

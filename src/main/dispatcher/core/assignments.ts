@@ -56,42 +56,43 @@ export function dependenciesOf(row: Pick<TaskRow, 'shared'>): readonly Dependenc
   return [...found.values()];
 }
 
-/** Whether a committed change of a task must reach its node. */
+/** Whether a committed change of a task that its node has must reach it. */
 export function mustSend(old: TaskRow, row: TaskRow): boolean {
-  if (row.state < TaskState.ASSIGNED) return false;
   return (
-    row.state <= TaskState.ASSIGNED ||
-    old.desiredState !== row.desiredState ||
-    old.state < TaskState.ASSIGNED ||
-    !row.sameBody(old)
+    row.state <= TaskState.ASSIGNED || old.desiredState !== row.desiredState || !row.sameBody(old)
   );
 }
 
 export class NodeAssignments {
-  /** Tasks that the node knows of. */
-  readonly #known = new Set<string>();
-  /** What each of them needs, unless that is nothing or the task has ended. */
+  /** What each task of the node needs, unless that is nothing or the task has ended. */
   readonly #needs = new Map<string, readonly Dependency[]>();
   /** Users of each dependency that the node holds. */
   readonly #users = new Map<
     string,
     { readonly dependency: Dependency; readonly tasks: Set<string> }
   >();
-  /** Whether to send the task, or only to look whether it has ended. */
-  readonly #changed = new Map<string, 'send' | 'look'>();
+  /**
+   * Whether to send the task for the first time, or again, or only to look whether it has ended. The node
+   * knows all its tasks but the new ones here, so nothing is kept of one that merely runs.
+   */
+  readonly #changed = new Map<string, 'new' | 'send' | 'look'>();
   readonly #removed = new Set<string>();
   #complete = true;
 
-  /** Marks a task whose change the node must see. */
-  change(taskId: string): void {
-    this.#removed.delete(taskId);
-    this.#changed.set(taskId, 'send');
+  /** Marks a task that has become the node's. */
+  add(taskId: string): void {
+    this.#changed.set(taskId, this.#removed.delete(taskId) ? 'send' : 'new');
   }
 
-  /** Marks a task that is no longer in the store. */
+  /** Marks a task of the node whose change it must see. */
+  change(taskId: string): void {
+    if (this.#changed.get(taskId) !== 'new') this.#changed.set(taskId, 'send');
+  }
+
+  /** Marks a task of the node that is no longer in the store. */
   remove(taskId: string): void {
+    if (this.#changed.get(taskId) !== 'new') this.#removed.add(taskId);
     this.#changed.delete(taskId);
-    if (this.#known.has(taskId)) this.#removed.add(taskId);
   }
 
   /** Marks a task that has ended: the node may drop what only it needed. */
@@ -119,21 +120,17 @@ export class NodeAssignments {
       this.#changed.delete(taskId);
       const row = get(taskId);
       if (row === undefined) {
-        if (this.#known.has(taskId)) this.#removed.add(taskId);
+        if (what !== 'new') this.#removed.add(taskId);
         continue;
       }
       const ended = row.state > TaskState.RUNNING;
       const needed = ended ? NONE : dependenciesOf(row);
       if (!ended) dependencies.push(...this.#hold(taskId, needed));
       else released.push(...this.#release(taskId));
-      if (what === 'send') tasks.push(taskId);
-      this.#known.add(taskId);
+      if (what !== 'look') tasks.push(taskId);
       if (needed.length > 0) this.#needs.set(taskId, needed);
     }
-    for (const taskId of this.#removed) {
-      released.push(...this.#release(taskId));
-      this.#known.delete(taskId);
-    }
+    for (const taskId of this.#removed) released.push(...this.#release(taskId));
     const removedTasks = [...this.#removed];
     this.#removed.clear();
     this.#complete = false;

@@ -3,6 +3,7 @@
  * else is known of each stands in columns of the mirror that has them.
  */
 import { grownInt32 } from '../../../shared/kit/columns.ts';
+import { IdColumn } from '../../kit/id-column.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { Numbers } from './numbers.ts';
 
@@ -11,8 +12,7 @@ export const NOBODY = -1;
 
 export class MirroredTasks {
   readonly #numbers: Numbers;
-  /** '' for a number that nobody has. */
-  readonly #ids: string[] = [];
+  readonly #ids = new IdColumn();
   #places = new Int32Array(0);
   /** By place in the store: the number of the task that stands there, one too high; or of one that did. */
   #numberAt = new Int32Array(0);
@@ -30,12 +30,12 @@ export class MirroredTasks {
   /** @returns the number of a stored task, or `NOBODY` */
   numberOf({ id, place }: Pick<TaskRow, 'id' | 'place'>): number {
     const number = (this.#numberAt[place] ?? 0) - 1;
-    return this.#ids[number] === id ? number : NOBODY;
+    return number !== NOBODY && this.#ids.is(number, id) ? number : NOBODY;
   }
 
   /** '' when nobody has the number. */
   idOf(number: number): string {
-    return this.#ids[number] ?? '';
+    return number === NOBODY ? '' : this.#ids.get(number);
   }
 
   /** Where the task stands in the store. */
@@ -46,8 +46,7 @@ export class MirroredTasks {
   /** @returns the task's number from now on */
   enter({ id, place }: Pick<TaskRow, 'id' | 'place'>): number {
     const number = this.#numbers.take();
-    while (this.#ids.length <= number) this.#ids.push('');
-    this.#ids[number] = id;
+    this.#ids.set(number, id);
     this.#places = grownInt32(this.#places, number);
     this.#places[number] = place;
     this.#numberAt = grownInt32(this.#numberAt, place);
@@ -58,7 +57,7 @@ export class MirroredTasks {
 
   /** The thread is to know the task no more; it learns of that in the given turn or before. */
   leave(number: number, turn: number): void {
-    this.#ids[number] = '';
+    this.#ids.delete(number);
     this.#size--;
     this.#numbers.release(number, turn);
   }
@@ -70,6 +69,8 @@ export class MirroredTasks {
 
   /** The numbers of all tasks. */
   *all(): Generator<number, void> {
-    for (const [number, id] of this.#ids.entries()) if (id !== '') yield number;
+    for (let number = 0; number < this.#numbers.size; number++) {
+      if (!this.#ids.is(number, '')) yield number;
+    }
   }
 }

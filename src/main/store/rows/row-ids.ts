@@ -96,7 +96,7 @@ export class RowIds {
     let at = hashOf(id) & mask;
     for (;;) {
       const row = places[at]!;
-      if (row === 0 || this.#rows.id(row) === id) return at;
+      if (row === 0 || this.#rows.hasId(row, id)) return at;
       at = (at + 1) & mask;
     }
   }

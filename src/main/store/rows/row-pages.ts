@@ -6,6 +6,7 @@
  * content, which two rows may exchange.
  */
 import assert from 'node:assert/strict';
+import { IdColumn } from '../../kit/id-column.ts';
 
 /** Words of a row, as offsets. */
 export const WORD = {
@@ -82,13 +83,11 @@ export const PLACE = {
 const PAGE_BITS = 12;
 const PAGE_ROWS = 1 << PAGE_BITS;
 const PAGE_MASK = PAGE_ROWS - 1;
-const NO_ID = '';
 
 /** The rows of one page; row 0 of page 0 is never given out, so that 0 means none. */
 export class RowPage {
   readonly words: Int32Array;
   readonly floats: Float64Array;
-  readonly ids: string[] = Array.from<string>({ length: PAGE_ROWS }).fill(NO_ID);
   readonly number: number;
   /** Free rows that were used before, chained through a link word. */
   free = 0;
@@ -112,6 +111,7 @@ export class RowPages {
   readonly #pages: (RowPage | undefined)[] = [];
   readonly #freeNumbers: number[] = [];
   readonly #open: RowPage[] = [];
+  readonly #ids = new IdColumn();
   #live = 0;
 
   /** Rows in use. */
@@ -122,7 +122,7 @@ export class RowPages {
   /** Bytes taken for them. */
   get allocatedBytes(): number {
     const pages = this.#pages.length - this.#freeNumbers.length;
-    return pages * PAGE_ROWS * (ROW_WORDS * 4 + 8);
+    return pages * PAGE_ROWS * ROW_WORDS * 4 + this.#ids.allocatedBytes;
   }
 
   /** First row number that no row has reached. */
@@ -167,7 +167,11 @@ export class RowPages {
   }
 
   id(row: number): string {
-    return this.#pages[row >>> PAGE_BITS]!.ids[row & PAGE_MASK]!;
+    return this.#ids.get(row);
+  }
+
+  hasId(row: number, id: string): boolean {
+    return this.#ids.is(row, id);
   }
 
   /** A row with this id, its content not yet set. */
@@ -183,10 +187,11 @@ export class RowPages {
     if (page.full) this.#open.pop();
     page.live += 1;
     this.#live += 1;
-    page.ids[at] = id;
     page.words[at * ROW_WORDS + WORD.place] = PLACE.loose;
     page.words[at * ROW_WORDS + WORD.shadowed] = 0;
-    return page.number * PAGE_ROWS + at;
+    const row = page.number * PAGE_ROWS + at;
+    this.#ids.set(row, id);
+    return row;
   }
 
   give(row: number): void {
@@ -199,7 +204,7 @@ export class RowPages {
     page.words[base + WORD.place] = PLACE.free;
     page.words[base + WORD.serviceLinks] = page.free;
     page.free = at + 1;
-    page.ids[at] = NO_ID;
+    this.#ids.delete(row);
     page.live -= 1;
     this.#live -= 1;
     if (wasFull) this.#open.push(page);

@@ -31,7 +31,7 @@ export function committedRow(
   id: string,
   place = 0,
 ): number {
-  if (place !== 0 && rows.isIn(place, PLACE.committed) && rows.id(place) === id) return place;
+  if (place !== 0 && rows.isIn(place, PLACE.committed) && rows.hasId(place, id)) return place;
   return committedIds.get(id);
 }
 

@@ -1,0 +1,123 @@
+/**
+ * Ids by small numbers, for millions of them.
+ *
+ * V8 enters every string that was once the key of a map into one table, which a full collection walks while
+ * the thread stands still: for 60 ms with a million ids. So only those that were used last are strings here,
+ * and all others bytes, which the collector never looks at.
+ */
+import { grownInt32 } from '../../shared/kit/columns.ts';
+
+/** Ids that are kept as strings, unless said otherwise: all of most clusters. */
+const AT_HAND = 1 << 16;
+
+/** A length, and room for the 25 characters of an id of the cluster's making. */
+const CELL_BYTES = 26;
+/** In place of a length: the id does not fit a cell. */
+const ODD = 0xff;
+const PAGE_BITS = 12;
+const PAGE_CELLS = 1 << PAGE_BITS;
+const NOBODY = -1;
+
+type Page = { readonly bytes: Buffer; used: number };
+
+const cellOf = (number: number): number => (number & (PAGE_CELLS - 1)) * CELL_BYTES;
+
+export class IdColumn {
+  /** Numbers with the same low bits take turns at one seat. */
+  readonly #seatMask: number;
+  readonly #seatedIds: string[] = [];
+  #seatedNumbers = new Int32Array(0);
+  readonly #pages: (Page | undefined)[] = [];
+  readonly #odd = new Map<number, string>();
+
+  /** @param atHand a power of two */
+  constructor(atHand = AT_HAND) {
+    this.#seatMask = atHand - 1;
+  }
+
+  /** Bytes taken outside the collector's heap. */
+  get allocatedBytes(): number {
+    return this.#pages.reduce((sum, page) => sum + (page?.bytes.length ?? 0), 0);
+  }
+
+  /** '' for a number that has none. */
+  get(number: number): string {
+    const seat = number & this.#seatMask;
+    if (this.#seatedNumbers[seat] === number) return this.#seatedIds[seat]!;
+    const id = this.#read(number);
+    if (id !== '') this.#seat(number, id);
+    return id;
+  }
+
+  /** Whether `get` would give this id; makes no string. */
+  is(number: number, id: string): boolean {
+    const seat = number & this.#seatMask;
+    if (this.#seatedNumbers[seat] === number) return this.#seatedIds[seat] === id;
+    const bytes = this.#pages[number >>> PAGE_BITS]?.bytes;
+    if (bytes === undefined) return id === '';
+    const at = cellOf(number);
+    if (bytes[at] === ODD) return this.#odd.get(number) === id;
+    if (bytes[at] !== id.length) return false;
+    for (let i = 0; i < id.length; i += 1) if (bytes[at + 1 + i] !== id.charCodeAt(i)) return false;
+    return true;
+  }
+
+  set(number: number, id: string): void {
+    this.delete(number);
+    if (id !== '') this.#seat(number, id);
+  }
+
+  delete(number: number): void {
+    const seat = number & this.#seatMask;
+    if (this.#seatedNumbers[seat] === number) {
+      this.#seatedNumbers[seat] = NOBODY;
+      this.#seatedIds[seat] = '';
+    }
+    const page = this.#pages[number >>> PAGE_BITS];
+    const at = cellOf(number);
+    if (page === undefined || page.bytes[at] === 0) return;
+    if (page.bytes[at] === ODD) this.#odd.delete(number);
+    page.bytes[at] = 0;
+    page.used -= 1;
+    if (page.used === 0) this.#pages[number >>> PAGE_BITS] = undefined;
+  }
+
+  /** An id is written down only when it loses its seat: most are deleted before. */
+  #seat(number: number, id: string): void {
+    const seat = number & this.#seatMask;
+    while (this.#seatedIds.length <= seat) this.#seatedIds.push('');
+    this.#seatedNumbers = grownInt32(this.#seatedNumbers, seat, NOBODY);
+    const former = this.#seatedNumbers[seat]!;
+    if (former !== NOBODY) this.#write(former, this.#seatedIds[seat]!);
+    this.#seatedNumbers[seat] = number;
+    this.#seatedIds[seat] = id;
+  }
+
+  #write(number: number, id: string): void {
+    const page = (this.#pages[number >>> PAGE_BITS] ??= {
+      bytes: Buffer.alloc(PAGE_CELLS * CELL_BYTES),
+      used: 0,
+    });
+    const { bytes } = page;
+    const at = cellOf(number);
+    if (bytes[at] !== 0) return;
+    page.used += 1;
+    let fits = id.length < CELL_BYTES;
+    for (let i = 0; fits && i < id.length; i += 1) {
+      const unit = id.charCodeAt(i);
+      bytes[at + 1 + i] = unit;
+      fits = unit <= 0xff;
+    }
+    bytes[at] = fits ? id.length : ODD;
+    if (!fits) this.#odd.set(number, id);
+  }
+
+  #read(number: number): string {
+    const bytes = this.#pages[number >>> PAGE_BITS]?.bytes;
+    if (bytes === undefined) return '';
+    const at = cellOf(number);
+    const length = bytes[at]!;
+    if (length === ODD) return this.#odd.get(number)!;
+    return bytes.toString('latin1', at + 1, at + 1 + length);
+  }
+}
