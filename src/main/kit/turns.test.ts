@@ -29,3 +29,18 @@ test('a short piece of work has time at first, and then none', () => {
   while (hasTime());
   assert.ok(!hasTime());
 });
+
+test('pieces that use up a turn run in order, and what else is due comes between them', async () => {
+  const seen: string[] = [];
+  const piece = (name: string) => () => {
+    seen.push(name);
+    setTimeout(() => seen.push('timer'), 1);
+    const hasTime = REAL_TURNS.turn();
+    while (hasTime());
+  };
+  REAL_TURNS.soon(piece('a'));
+  REAL_TURNS.soon(piece('taken back'))();
+  REAL_TURNS.soon(piece('b'));
+  await new Promise<void>((resolve) => void REAL_TURNS.soon(resolve));
+  assert.deepEqual(seen, ['a', 'timer', 'b', 'timer']);
+});

@@ -11,7 +11,7 @@ export type Turns = {
   readonly nowMs: () => number;
   /** Runs `run` when what runs now has ended, in this turn of the event loop. */
   readonly afterThis: (run: () => void) => void;
-  /** Runs `run` in a later turn of the event loop. */
+  /** Runs `run` in a later turn of the event loop, after all that was asked for before. */
   readonly soon: (run: () => void) => Cancel;
   /** Runs `run` every `periodMs` milliseconds. */
   readonly every: (periodMs: number, run: () => void) => Cancel;
@@ -37,13 +37,45 @@ function after(delayMs: number, run: () => void): Cancel {
   return () => clearTimeout(timer);
 }
 
+/**
+ * What is to run soon. Under load half a dozen parts each have a short piece of work for the next turn, and all
+ * together are a long one: so a piece begins only while the turn has time, and sockets and timers come between.
+ */
+class Line {
+  /** Each has one immediate, which runs whoever is first: promises of one piece settle before the next. */
+  readonly #waiting: { run: (() => void) | undefined }[] = [];
+  /** Undefined until the first piece of a turn. */
+  #untilMs: number | undefined;
+
+  add(run: () => void): Cancel {
+    const piece: { run: (() => void) | undefined } = { run };
+    this.#waiting.push(piece);
+    setImmediate(this.#next);
+    return () => (piece.run = undefined);
+  }
+
+  readonly #next = (): void => {
+    if (this.#untilMs === undefined) {
+      this.#untilMs = performance.now() + TURN_MS;
+      setImmediate(this.#renew).unref();
+    } else if (performance.now() >= this.#untilMs) {
+      setImmediate(this.#next);
+      return;
+    }
+    this.#waiting.shift()?.run?.();
+  };
+
+  readonly #renew = (): void => {
+    this.#untilMs = undefined;
+  };
+}
+
+const line = new Line();
+
 export const REAL_TURNS: Turns = {
   nowMs: () => performance.now(),
   afterThis: (run) => process.nextTick(run),
-  soon: (run) => {
-    const immediate = setImmediate(run);
-    return () => clearImmediate(immediate);
-  },
+  soon: (run) => line.add(run),
   every: (periodMs, run) => {
     const timer = setInterval(run, periodMs);
     return () => clearInterval(timer);

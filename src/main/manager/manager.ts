@@ -175,7 +175,7 @@ export class Manager {
       onRemoved: options.onRemoved,
       onFatal: (error) => this.#onFatal(error),
     });
-    this.store = new ReplicatedStore({ env, log: this.#group.driver });
+    this.store = new ReplicatedStore({ env, log: this.#group.driver, defer: REAL_TURNS.soon });
     const { nodeId, organization } = security.identity;
     const managers = (): readonly WeightedPeer[] => this.#managers.peers();
     const store = (this.#served = new TermStore(this.store));

@@ -14,6 +14,8 @@ import type { Method } from './service.ts';
 
 /** What calls may take of one turn; the one that reaches it is finished. */
 export const TURN_MS = 10;
+/** What a call costs beside its handler, where no clock of ours sees it: frames, TLS and the socket. */
+const TRANSPORT_MS = 0.15;
 
 /**
  * A sign of life must not wait for the work of others, and raft's messages neither: their order counts,
@@ -58,7 +60,7 @@ export class CallLine {
   #run(begin: () => void): void {
     const fromMs = this.#turns.nowMs();
     begin();
-    this.#spentMs += this.#turns.nowMs() - fromMs;
+    this.#spentMs += this.#turns.nowMs() - fromMs + TRANSPORT_MS;
   }
 
   #bookTurn(): void {

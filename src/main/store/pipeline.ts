@@ -10,8 +10,8 @@ import { refusal } from './refusals.ts';
 import { StoreError } from './transaction.ts';
 import type { PendingWrite } from './writes.ts';
 
-/** Bytes in flight above which whoever writes in bulk should wait. */
-const BULK_BYTES_MAX = 16 * ENTRY_BYTES_MAX;
+/** Bytes in flight above which whoever writes in bulk should wait: the log seals them all in one turn. */
+const BULK_BYTES_MAX = 4 * ENTRY_BYTES_MAX;
 
 type InFlight = {
   readonly writes: readonly PendingWrite[];
