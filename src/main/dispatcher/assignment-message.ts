@@ -23,6 +23,8 @@ const TAG = {
   task: (1 << 3) | 2,
   secret: (2 << 3) | 2,
   config: (3 << 3) | 2,
+  /** Of every object. */
+  id: (1 << 3) | 2,
 } as const;
 
 const { UPDATE, REMOVE } = AssignmentChangeAssignmentAction;
@@ -51,10 +53,13 @@ function writeChangeOf(itemTag: number, writeItem: () => void, action: number): 
   writer.varint(TAG.changes);
 }
 
-/** `{ id }` alone: what a removal carries. The id is field 1 of every object. */
-function idOnly(id: string): Uint8Array {
-  const text = Buffer.from(id);
-  return Buffer.concat([Buffer.of((1 << 3) | 2, text.length), text]);
+/** A removal carries `{ id }` alone. */
+function writeRemoval(itemTag: number, id: string): void {
+  const writeId = (): void => {
+    writer.string(id);
+    writer.varint(TAG.id);
+  };
+  writeChangeOf(itemTag, writeId, REMOVE);
 }
 
 /**
@@ -83,11 +88,11 @@ export function assignmentsMessage(
   sequence: number,
   given: Given = NOTHING_GIVEN,
 ): Uint8Array {
-  for (const id of given.dropped) writeChange(TAG.secret, idOnly(id), REMOVE);
+  for (const id of given.dropped) writeRemoval(TAG.secret, id);
   for (const { kind, id } of delta.releasedDependencies.toReversed()) {
-    writeChange(kind === 'secret' ? TAG.secret : TAG.config, idOnly(id), REMOVE);
+    writeRemoval(kind === 'secret' ? TAG.secret : TAG.config, id);
   }
-  for (const id of delta.removedTasks.toReversed()) writeChange(TAG.task, idOnly(id), REMOVE);
+  for (const id of delta.removedTasks.toReversed()) writeRemoval(TAG.task, id);
   for (const id of delta.tasks.toReversed()) {
     const row = view.tasks.get(id);
     if (row !== undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);

@@ -5,6 +5,7 @@
  * the thread stands still: for 60 ms with a million ids. So only those that were used last are strings here,
  * and all others bytes, which the collector never looks at.
  */
+import { codeUnit } from '../../shared/kit/code-unit.ts';
 import { grownInt32 } from '../../shared/kit/columns.ts';
 
 /** Ids that are kept as strings, unless said otherwise: all of most clusters. */
@@ -57,8 +58,9 @@ export class IdColumn {
     if (bytes === undefined) return id === '';
     const at = cellOf(number);
     if (bytes[at] === ODD) return this.#odd.get(number) === id;
-    if (bytes[at] !== id.length) return false;
-    for (let i = 0; i < id.length; i += 1) if (bytes[at + 1 + i] !== id.charCodeAt(i)) return false;
+    const { length } = id;
+    if (bytes[at] !== length) return false;
+    for (let i = 0; i < length; i += 1) if (bytes[at + 1 + i] !== codeUnit(id, i)) return false;
     return true;
   }
 
@@ -102,13 +104,14 @@ export class IdColumn {
     const at = cellOf(number);
     if (bytes[at] !== 0) return;
     page.used += 1;
-    let fits = id.length < CELL_BYTES;
-    for (let i = 0; fits && i < id.length; i += 1) {
-      const unit = id.charCodeAt(i);
+    const { length } = id;
+    let fits = length < CELL_BYTES;
+    for (let i = 0; fits && i < length; i += 1) {
+      const unit = codeUnit(id, i);
       bytes[at + 1 + i] = unit;
       fits = unit <= 0xff;
     }
-    bytes[at] = fits ? id.length : ODD;
+    bytes[at] = fits ? length : ODD;
     if (!fits) this.#odd.set(number, id);
   }
 

@@ -9,6 +9,7 @@
  * 64-bit value that a JavaScript number cannot hold exactly (fields that use the whole range are
  * bigints). Unknown fields are skipped, as every SwarmKit manager does.
  */
+import { codeUnit } from '../kit/code-unit.ts';
 
 /** A message could not be decoded: `detail` says what is wrong and where. */
 export class WireError extends Error {
@@ -134,7 +135,7 @@ export class Writer {
   string(value: string): void {
     const units = value.length;
     this.#ensure(units * 3 + 10);
-    if (units < 48 && this.#ascii(value)) {
+    if (units < 48 && this.#ascii(value, units)) {
       this.varint(units);
       return;
     }
@@ -143,12 +144,13 @@ export class Writer {
     this.varint(size);
   }
 
-  #ascii(value: string): boolean {
-    const from = this.#start - value.length;
-    for (let i = 0; i < value.length; i += 1) {
-      const unit = value.charCodeAt(i);
+  #ascii(value: string, units: number): boolean {
+    const buffer = this.#buffer;
+    const from = this.#start - units;
+    for (let i = 0; i < units; i += 1) {
+      const unit = codeUnit(value, i);
       if (unit >= 0x80) return false;
-      this.#buffer[from + i] = unit;
+      buffer[from + i] = unit;
     }
     this.#start = from;
     return true;

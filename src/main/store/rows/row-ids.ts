@@ -4,6 +4,7 @@
  * and two words on the collector's heap for each task, which a full collection has to look at.
  */
 import assert from 'node:assert/strict';
+import { codeUnit } from '../../../shared/kit/code-unit.ts';
 import { isMixed, PrefixShards } from '../prefix-shards.ts';
 import type { RowPages } from './row-pages.ts';
 
@@ -17,8 +18,9 @@ class Table {
 
 /** FNV-1a over the characters, folded so that the low bits depend on all of them. */
 function hashOf(id: string): number {
+  const { length } = id;
   let hash = 0x811c_9dc5 | 0;
-  for (let i = 0; i < id.length; i += 1) hash = Math.imul(hash ^ id.charCodeAt(i), 0x0100_0193);
+  for (let i = 0; i < length; i += 1) hash = Math.imul(hash ^ codeUnit(id, i), 0x0100_0193);
   return hash ^ (hash >>> 15);
 }
 
