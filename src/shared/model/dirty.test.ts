@@ -38,7 +38,7 @@ function check(c: Case): boolean {
     state: c.state ?? TaskState.RUNNING,
     desiredState: c.desired ?? TaskState.RUNNING,
     shared: () => stored,
-    toTask: () => stored,
+    endpoint: () => stored.endpoint,
   };
   const service = Service.create({
     spec: { task: c.service, endpoint: serviceEndpoint },
@@ -125,7 +125,7 @@ const row = (from: Task, own: Partial<ComparedTask> = {}): ComparedTask => ({
   state: TaskState.RUNNING,
   desiredState: TaskState.RUNNING,
   shared: () => from,
-  toTask: () => from,
+  endpoint: () => from.endpoint,
   ...own,
 });
 
@@ -157,7 +157,11 @@ test('what tasks share is compared once, what is their own for each', () => {
       'still to be pulled',
     );
     const endpoint = Task.create({ endpoint: { spec: ports(2) } });
-    assert.equal(isOld(row(old, { toTask: () => endpoint }), manager), true, 'another endpoint');
+    assert.equal(
+      isOld(row(old, { endpoint: () => endpoint.endpoint }), manager),
+      true,
+      'another endpoint',
+    );
     assert.equal(isOld(row(other), manager), true, 'another image');
     assert.equal(isOld(row(other, { specVersion: 2 }), manager), false, 'the same version');
   }

@@ -16,7 +16,7 @@ export type ComparedTask = {
   readonly state: TaskState;
   readonly desiredState: TaskState;
   shared(): Pick<Task, 'spec'>;
-  toTask(): Pick<Task, 'endpoint'>;
+  endpoint(): Endpoint | undefined;
 };
 
 /** What `dirtyTest` gives: whether the task must be replaced to match the service. */
@@ -42,7 +42,7 @@ export function dirtyTest(service: Pick<Service, 'spec' | 'specVersion'>): Dirty
     if (known === undefined) compared.set(actual, same);
     if (!same.placement && !fits(node)) return true;
     const isSame = hasItsImage(task) ? same.pulled : same.rest;
-    return !isSame || endpointDiffers(service, task.toTask().endpoint);
+    return !isSame || endpointDiffers(service, task.endpoint());
   };
 }
 

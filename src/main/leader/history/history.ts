@@ -65,8 +65,10 @@ export class History implements Controller {
     const mayGo =
       row.desiredState === TaskState.REMOVE ||
       (row.state === TaskState.ORPHANED && row.serviceId === '');
-    if (mayGo) this.#tasks.add(row.id);
-    else if (isNew ? this.#hasOthers(row) : freesHistory(row, change.old)) {
+    if (mayGo) {
+      // One that still runs is heard of again: when it ends, or when its node is lost.
+      if (this.#leading.store.view((view) => mayDelete(view, row))) this.#tasks.add(row.id);
+    } else if (isNew ? this.#hasOthers(row) : freesHistory(row, change.old)) {
       this.#noteSlot(row);
     }
   }
@@ -127,7 +129,7 @@ export class History implements Controller {
     const { store } = this.#leading;
     while (this.#tasks.size > 0) {
       const ids = [...Iterator.from(this.#tasks).take(DELETED_AT_ONCE)];
-      const doomed = store.head((view) => ids.filter((id) => mayDelete(view, id)));
+      const doomed = store.head((view) => ids.filter((id) => mayDelete(view, view.tasks.get(id))));
       yield (tx) => {
         for (const id of doomed) tx.tasks.remove(id);
         for (const id of ids) this.#tasks.delete(id);
@@ -169,8 +171,7 @@ const limitOf = (cluster: Cluster | undefined): number =>
 
 const attemptsOf = (service: Service): number => service.spec.task.restart?.maxAttempts ?? 0;
 
-function mayDelete(view: View, taskId: string): boolean {
-  const row = view.tasks.get(taskId);
+function mayDelete(view: View, row: TaskRow | undefined): boolean {
   if (row === undefined) return false;
   return isRemovable(row, row.nodeId === '' || isDead(view.nodes.get(row.nodeId)));
 }
