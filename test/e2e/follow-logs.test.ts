@@ -44,6 +44,7 @@ test('logs are followed over a leader’s kill and an own manager’s restart, l
   const goesOn = async (): Promise<void> => {
     const before = byTask(said);
     await managers.until('both tasks are heard of again', () => {
+      assert.equal(reader.exitCode, null, complaints);
       const now = byTask(said);
       const isHeard = (task: string): boolean =>
         (now.get(task)?.length ?? 0) > (before.get(task)?.length ?? 0) + 200;

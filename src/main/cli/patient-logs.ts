@@ -8,6 +8,7 @@ import type {
 } from '../../shared/wire/gen/logbroker.ts';
 import { HeardLines } from '../logbroker/core/heard-lines.ts';
 import { Code, type RpcError, hasCode } from '../rpc/errors.ts';
+import { isBetweenLeaders } from '../rpc/unavailable.ts';
 import { CommandError } from './command-error.ts';
 import type { Cluster } from './connection.ts';
 
@@ -36,7 +37,7 @@ export type PatientLogsOptions = {
 
 /** The manager stops, has lost its leader, or does not lead any more. */
 const isGone = (error: unknown): error is RpcError =>
-  hasCode(error, Code.UNAVAILABLE) || hasCode(error, Code.ABORTED);
+  hasCode(error, Code.UNAVAILABLE) || hasCode(error, Code.ABORTED) || isBetweenLeaders(error);
 
 /** Each line once, whoever sends it. */
 export class PatientLogs implements AsyncIterable<LogMessage> {

@@ -24,7 +24,7 @@ import {
   placeOf,
 } from './relay-routes.ts';
 import type { Method, Relay, RelayContext } from './service.ts';
-import { noLeader, stopping } from './unavailable.ts';
+import { isRedirectRefusal, noLeader, redirected, stopping } from './unavailable.ts';
 
 export type { Leader } from './leader-channel.ts';
 
@@ -70,15 +70,6 @@ class PassFailed extends Error {
   }
 }
 
-const REDIRECTED = 'more than one redirect to leader from: ';
-
-/**
- * The manager that was asked leads no more, or not yet, and did nothing: while leaders change, two
- * managers may differ on who leads.
- */
-const isRedirectRefusal = (error: RpcError): boolean =>
-  error.code === Code.RESOURCE_EXHAUSTED && error.message.startsWith(REDIRECTED);
-
 type Metadata = NonNullable<CallOptions['metadata']>;
 
 /** A call on its way through. */
@@ -103,7 +94,7 @@ function assertFirstHop(entrance: Entrance, context: RelayContext, policy: Polic
   if (forwarded) authoriseForwarder(peer, policy);
   if (redirects.length === 0 && !forwarded) return;
   const from = (redirects.length > 0 ? redirects : header('remote_addr')).join(' ');
-  throw new RpcError(Code.RESOURCE_EXHAUSTED, `${REDIRECTED}[${from}]`);
+  throw redirected(from);
 }
 
 /** What the leader is told of the caller: over the control socket it is this manager itself. */

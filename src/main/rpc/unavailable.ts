@@ -14,3 +14,19 @@ export function stopping(cause?: unknown): RpcError {
   const why = cause instanceof Error ? `: ${cause.message}` : '';
   return new RpcError(Code.UNAVAILABLE, `this manager is stopping${why}`);
 }
+
+const REDIRECTED = 'more than one redirect to leader from: ';
+
+export const redirected = (from: string): RpcError =>
+  new RpcError(Code.RESOURCE_EXHAUSTED, `${REDIRECTED}[${from}]`);
+
+/**
+ * The manager that was asked leads no more, or not yet, and did nothing: while leaders change, two
+ * managers may differ on who leads.
+ */
+export const isRedirectRefusal = (error: RpcError): boolean =>
+  error.code === Code.RESOURCE_EXHAUSTED && error.message.startsWith(REDIRECTED);
+
+/** Whether a call failed for want of a leader, which an election may bring. */
+export const isBetweenLeaders = (error: unknown): error is RpcError =>
+  error instanceof RpcError && (isRedirectRefusal(error) || error.message === noLeader().message);
