@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import sea from 'node:sea';
+import v8 from 'node:v8';
 import vm from 'node:vm';
 import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
 
@@ -26,3 +27,6 @@ vm.Script = class extends vm.Script {
     if (isMainThread) process.on('exit', () => writeFileSync(cache, this.createCachedData()));
   }
 };
+
+// A cache fits only the flags that it is made under: those of the start, before a node tunes its collector.
+Object.assign(v8, { setFlagsFromString: () => undefined });
