@@ -158,7 +158,7 @@ describe('commands for the cluster and what it holds', () => {
       /there is no manager at \/nowhere\/skein\.sock: .*skein manager.*SKEIN_SOCKET/,
     );
     const dead = new ServiceLs(['--socket', import.meta.filename], config);
-    await assert.rejects(dead.run(), /no manager answers at .*commands\.test\.ts \(connect/);
+    await assert.rejects(dead.run(), /no manager answers at .*cluster\.test\.ts \(connect/);
   });
 
   test('info tells of the cluster, ps of what runs in it', async () => {
