@@ -6,6 +6,7 @@ import {
   NodeStatusState,
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
+import { noErrors, replicated, world } from '../services/testing/words.ts';
 import { LeaderLab } from '../testing/lab.ts';
 import { constraints } from './constraints.ts';
 
@@ -41,4 +42,25 @@ test('[CON1] a device that is replaced takes the task that held it along, and no
   const stateOf = (id: string) => lab.store.view((view) => view.tasks.get(id)?.state);
   assert.equal(stateOf('a'), TaskState.RUNNING);
   assert.equal(stateOf('b'), TaskState.REJECTED);
+});
+
+test('[CON1] a label that goes takes the task with it, and it runs elsewhere', async () => {
+  using w = await world();
+  const labels = { annotations: { labels: { disk: 'ssd' } } };
+  await w.node({ spec: labels });
+  await w.service({
+    mode: replicated(1n),
+    task: { placement: { constraints: ['node.labels.disk==ssd'] } },
+  });
+  await w.run(() => 'node2');
+  await w.patchNode('node2', (n) => ({
+    ...n,
+    spec: { ...n.spec, annotations: { ...n.spec.annotations, labels: {} } },
+  }));
+  const rejected = w.tasks().find((t) => t.state === TaskState.REJECTED);
+  assert.equal(rejected?.err, 'assigned node no longer meets constraints');
+  const message = w.store.view((v) => v.tasks.get(rejected?.id ?? '')?.message);
+  assert.equal(message, 'task rejected by constraint enforcer');
+  assert.equal(w.wanted().length, 1);
+  noErrors(w);
 });
