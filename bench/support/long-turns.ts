@@ -84,7 +84,7 @@ export function* longTurns(folder: string): Generator<string> {
   const profile = mainProfile(folder);
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- written by the probe
   const turns = JSON.parse(readFileSync(join(folder, TURNS_FILE), 'utf8')) as readonly Turn[];
-  for (const turn of turns.slice(0, TOLD.turns)) {
+  for (const turn of turns.toSorted((a, b) => b.cpuMs - a.cpuMs).slice(0, TOLD.turns)) {
     const { allMs, byName } = within(profile, turn);
     const { cpuMs, gcMs } = turn;
     yield `a turn of ${cpuMs.toFixed(0)} ms (${allMs.toFixed(0)} by the wall, ${gcMs.toFixed(0)} of them the collector's)`;

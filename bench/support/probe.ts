@@ -54,8 +54,8 @@ class Probe {
   #sinceMs = Date.now();
   #sinceService = false;
   #runningNow = 0;
-  /** The longest turns until the last reading: what comes later is the end of the manager. */
-  longestTurns: readonly Turn[] = [];
+  /** The longest turns of all readings, by their beginnings; those between two windows are left out. */
+  readonly longestTurns = new Map<number, Turn>();
 
   watchTurns(): void {
     this.#turns.watch();
@@ -148,7 +148,7 @@ class Probe {
     const { rss, heapUsed, external } = process.memoryUsage();
     const usage = this.#store?.taskUsage;
     const tasks = this.counts();
-    this.longestTurns = this.#turns.longest;
+    for (const turn of this.#turns.longest) this.longestTurns.set(turn.fromMs, turn);
     return {
       readyNodes: this.#readyNodes(),
       tasks,
@@ -213,7 +213,7 @@ function install(): void {
   process.channel?.unref();
   const file = process.env['SKEIN_BENCH_TURNS'];
   if (file === undefined) return;
-  process.on('exit', () => writeFileSync(file, JSON.stringify(probe.longestTurns)));
+  process.on('exit', () => writeFileSync(file, JSON.stringify([...probe.longestTurns.values()])));
 }
 
 if (isMainThread) install();
