@@ -1,5 +1,6 @@
 /** V8's collector, set for a process that has to answer at all times: it stops more often, and never for long. */
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { setFlagsFromString } from 'node:v8';
+import { freeHeadersEarly } from '../rpc/header-strings.ts';
 
 /** Flags come and go with V8's versions: these are measured on this one, which reads them at each collection. */
 export const TUNED_FOR = '14.6.';
@@ -9,20 +10,15 @@ export const COLLECTOR_FLAGS: readonly string[] = [
   '--external-memory-accounted-in-global-limit',
   // Objects are moved while the thread stands still, for some 6 ms a megabyte.
   '--compaction-max-evacuated-bytes-mb=1',
-  // So are the dead headers of HTTP/2 freed: fewer gather than in a heap that may grow fourfold.
-  '--heap-growing-percent=150',
+  // So are empty pages given back: fewer gather than in a heap that may grow fourfold.
+  '--heap-growing-percent=100',
+  // The first streams live long. V8 would learn that all do, and keep each call until a full collection.
+  '--no-allocation-site-pretenuring',
 ];
-
-/** A heap that has been this large grows by a smaller part, so that no more garbage gathers than before. */
-const LARGE = { bytes: 180 * 2 ** 20, flag: '--heap-growing-percent=35', lookMs: 2000 } as const;
 
 /** Code that was cached under other flags is compiled anew: so this is for when all is loaded. */
 export function tuneCollector(): void {
   if (!process.versions.v8.startsWith(TUNED_FOR)) return;
   for (const flag of COLLECTOR_FLAGS) setFlagsFromString(flag);
-  const looking = setInterval(() => {
-    if (getHeapStatistics().used_heap_size < LARGE.bytes) return;
-    clearInterval(looking);
-    setFlagsFromString(LARGE.flag);
-  }, LARGE.lookMs).unref();
+  freeHeadersEarly();
 }
