@@ -61,6 +61,8 @@ export type DispatcherOptions = {
   readonly managers: () => readonly WeightedPeer[];
   /** Where secrets come from that the store has not. */
   readonly secretDrivers: SecretDrivers;
+  /** Whether calls of nodes wait in line for their answers; never, unless given. */
+  readonly callsWait?: () => boolean;
   /** The real ones unless given: for a simulation. */
   readonly turns?: Turns;
 };
@@ -100,7 +102,7 @@ export class Dispatcher {
   constructor(options: DispatcherOptions) {
     this.#options = options;
     const { turns = REAL_TURNS } = options;
-    this.#pace = new Pace(ASSIGNMENT_WINDOW_MS, turns);
+    this.#pace = new Pace(ASSIGNMENT_WINDOW_MS, turns, options.callsWait);
     this.#statuses = new StatusWriter({
       store: options.store,
       nowMs: options.env.nowMs,

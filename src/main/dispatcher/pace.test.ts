@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { REAL_TURNS } from '../kit/turns.ts';
+import { type Cancel, REAL_TURNS } from '../kit/turns.ts';
 import { Pace } from './pace.ts';
 
 test('loops go on in the order in which they came, a few in each turn', async () => {
@@ -32,4 +32,24 @@ test('nobody goes on before the time is over', async () => {
   const fromMs = performance.now();
   await pace.turn();
   assert.ok(performance.now() - fromMs >= 20);
+});
+
+test('[DSP18] while calls wait one loop goes on in a turn, and more as soon as none does', async () => {
+  const asked: (() => void)[] = [];
+  const soon = (run: () => void): Cancel => {
+    asked.push(run);
+    return () => undefined;
+  };
+  let callsWait = true;
+  const pace = new Pace(0, { ...REAL_TURNS, soon }, () => callsWait);
+  const went: number[] = [];
+  for (const loop of [1, 2, 3, 4, 5]) void pace.turn().then(() => went.push(loop));
+  const turn = async (): Promise<number[]> => {
+    for (const run of asked.splice(0)) run();
+    await Promise.resolve();
+    return went.splice(0);
+  };
+  assert.deepEqual([await turn(), await turn()], [[1], [2]]);
+  callsWait = false;
+  assert.deepEqual(await turn(), [3, 4, 5]);
 });

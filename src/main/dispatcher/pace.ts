@@ -3,25 +3,30 @@
  * and only a few loops in one turn of the event loop. Where changes come faster than they can be sent, a
  * loop waits for its next place in the line, and more gathers meanwhile: the messages become fewer and
  * larger, and turns stay short. Where there is little to do nobody waits longer than the time.
+ *
+ * Each message brings reports back. While calls wait already, more messages only lengthen their line, and a
+ * call that waits long costs more: the collector moves it twice, and frees it while the thread stands still.
  */
 
 import type { Turns } from '../kit/turns.ts';
 
-/** Loops that go on in one turn. */
-const LOOPS_PER_TURN = 8;
+/** Loops that go on in one turn; never none, so that no flood of calls keeps a node from its tasks. */
+const LOOPS_PER_TURN = { usually: 8, whileCallsWait: 1 } as const;
 
 export class Pace {
   readonly #windowMs: number;
   readonly #turns: Turns;
+  readonly #callsWait: () => boolean;
   /** In the order in which they came. */
   #waiting: { readonly dueMs: number; readonly go: () => void }[] = [];
   #next = 0;
   #isScheduled = false;
 
   /** `windowMs` is how long everybody waits at least. */
-  constructor(windowMs: number, turns: Turns) {
+  constructor(windowMs: number, turns: Turns, callsWait: () => boolean = () => false) {
     this.#windowMs = windowMs;
     this.#turns = turns;
+    this.#callsWait = callsWait;
   }
 
   /** Resolves when the caller may go on. */
@@ -45,7 +50,8 @@ export class Pace {
   #run(): void {
     this.#isScheduled = false;
     const nowMs = this.#turns.nowMs();
-    for (let went = 0; went < LOOPS_PER_TURN; went += 1) {
+    const loops = this.#callsWait() ? LOOPS_PER_TURN.whileCallsWait : LOOPS_PER_TURN.usually;
+    for (let went = 0; went < loops; went += 1) {
       const first = this.#waiting[this.#next];
       if (first === undefined || first.dueMs > nowMs) break;
       this.#next += 1;

@@ -187,6 +187,7 @@ export class Manager {
       nodeId,
       managers,
       secretDrivers: this.#secretDrivers,
+      callsWait: () => this.#listeners.some(({ callsInLine }) => callsInLine > 0),
     });
     this.#broker = new LogBroker(store, env);
     this.#routes = new Routes(store);

@@ -62,8 +62,8 @@ describe('calls in line', () => {
   test('calls whose handlers take no time fill a turn too', () => {
     const { add, begun, turn } = setUp();
     for (let call = 0; call < 1000; call += 1) add('a', 0);
-    assert.equal(begun.length, 67);
-    assert.equal(turn().begun.length, 67);
+    assert.equal(begun.length, 27);
+    assert.equal(turn().begun.length, 27);
   });
 
   test('who comes later stands behind those that wait, though the turn has time left', () => {

@@ -13,7 +13,7 @@ import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { Method } from './service.ts';
 
 /** What calls may take of one turn; the one that reaches it is finished. */
-export const TURN_MS = 10;
+export const TURN_MS = 4;
 /** What a call costs beside its handler, where no clock of ours sees it: frames, TLS and the socket. */
 const TRANSPORT_MS = 0.15;
 

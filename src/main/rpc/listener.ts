@@ -104,6 +104,8 @@ export type Listener = AsyncDisposable & {
   readonly port: number;
   /** Whether more connections come than can be answered: some wait for their handshake, or were turned away lately. */
   readonly isBehind: boolean;
+  /** Calls that were read and wait for their turn. */
+  readonly callsInLine: number;
   /** New connections see this certificate and are held against these roots. */
   readonly useCredentials: (credentials: Credentials) => void;
   /** Takes no more calls, lets those under way end for `graceMs`, then cuts every connection. */
@@ -195,6 +197,7 @@ class TlsListener {
   readonly #log: Log;
   readonly #limits: ListenerLimits;
   readonly #calls = new LiveCalls();
+  readonly #line = new CallLine();
   #stopped: Promise<void> | undefined;
   readonly #onSocketError = (error: Error): void =>
     this.#log.debug({ error }, 'a connection failed');
@@ -207,8 +210,7 @@ class TlsListener {
     this.#records = policy;
     const route = options.route ?? (() => undefined);
     const { log } = options;
-    const line = new CallLine();
-    const gate: Gate = { admit, peer: peerOf, route, calls: this.#calls, line, log };
+    const gate: Gate = { admit, peer: peerOf, route, calls: this.#calls, line: this.#line, log };
     this.#grpc = grpcServer(options.services, gate, {
       'grpc.max_receive_message_length': limits.receiveBytesMax,
       'grpc.max_send_message_length': -1,
@@ -254,6 +256,10 @@ class TlsListener {
 
   get isBehind(): boolean {
     return this.#arrivals.isBehind;
+  }
+
+  get callsInLine(): number {
+    return this.#line.size;
   }
 
   useCredentials(credentials: Credentials): void {
@@ -348,6 +354,9 @@ function facade(listener: TlsListener, address: string, stop: Listener['stop']):
     port: listener.port,
     get isBehind() {
       return listener.isBehind;
+    },
+    get callsInLine() {
+      return listener.callsInLine;
     },
     useCredentials: (credentials) => listener.useCredentials(credentials),
     stop,
