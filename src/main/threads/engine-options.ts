@@ -1,6 +1,7 @@
 /** What an engine's owner says of its threads; engine.ts tells how it is used. */
 import type { ResourceLimits } from 'node:worker_threads';
 import type { LaneOptions, LaneStats, Sender } from '../../shared/lanes/lane.ts';
+import type { Cut } from '../../shared/lanes/listen.ts';
 
 /** Which thread: its index from 0, and its generation from 1. */
 export type ThreadPlace = { readonly index: number; readonly generation: number };
@@ -59,6 +60,8 @@ export type EngineOptions<Out, In> = {
     lane: Outlet<Out>,
     place: ThreadPlace,
   ) => void | Promise<void>;
+  /** What `onMessages` gets in one turn; all that has arrived unless given. */
+  readonly cut?: Cut<In>;
   /** A thread is gone and its last messages were handled. */
   readonly onEnd?: (place: ThreadPlace, reason: string) => void;
 };

@@ -131,7 +131,11 @@ export class Seat<Out, In> {
     const place = { index: this.#index, generation: this.#generation };
     const memory = createLaneMemory(this.#options.rings);
     const lane = new Lane<Out, In>({ ...this.#options.limits, memory, end: 'main' });
-    const listening = listen(lane, (messages) => this.#options.onMessages(messages, lane, place));
+    const listening = listen(
+      lane,
+      (messages) => this.#options.onMessages(messages, lane, place),
+      this.#options.cut,
+    );
     const { pool, task, thread, exited } = spawn(this.#options, {
       lane: memory,
       ...place,

@@ -10,6 +10,9 @@ import type { Lane } from './lane.ts';
 /** Takes a batch of messages, in order; the next batch comes when the returned promise settles. */
 export type Handle<In> = (messages: readonly In[]) => void | Promise<void>;
 
+/** Cuts what has arrived into batches, where one message may be more work than a turn should have. */
+export type Cut<In> = (messages: readonly In[]) => Iterable<readonly In[]>;
+
 export type Listening = {
   /** Resolves when the peer's thread has opened the lane, or the lane was dropped. */
   readonly opened: Promise<void>;
@@ -21,16 +24,28 @@ export type Listening = {
 };
 
 /** Starts handling what arrives on a lane. Once per lane. */
-export function listen<Out, In>(lane: Lane<Out, In>, handle: Handle<In>): Listening {
+export function listen<Out, In>(
+  lane: Lane<Out, In>,
+  handle: Handle<In>,
+  cut: Cut<In> = (messages) => [messages],
+): Listening {
   const opened = Promise.withResolvers<void>();
   const drained = Promise.withResolvers<void>();
   let state: 'idle' | 'handling' | 'over' = 'idle';
+
+  const inTurns: Handle<In> = async (messages) => {
+    for (const batch of cut(messages)) {
+      await handle(batch);
+      await turn();
+      if (lane.dropped) return;
+    }
+  };
 
   const pump = async (): Promise<void> => {
     if (state !== 'idle') return;
     state = 'handling';
     try {
-      const over = await handleAll(lane, handle, () => {
+      const over = await handleAll(lane, inTurns, () => {
         state = 'idle';
       });
       if (!over) return;
@@ -75,7 +90,6 @@ async function handleAll<Out, In>(
     const messages = lane.take();
     if (messages.length > 0) {
       await handle(messages);
-      await turn();
     } else if (lane.drained) {
       return true;
     } else if (!lane.wantData()) {

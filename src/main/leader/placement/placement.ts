@@ -22,6 +22,7 @@ import type { Controller, Leading, Look, Mark } from '../controller.ts';
 import { genericResources, isAvailable, isOffered } from './facts.ts';
 import { isObsolete } from './meaning.ts';
 import { PlacementMirror, type Proposal } from './mirror.ts';
+import { inPieces } from './pieces.ts';
 import { PlacementVerdicts } from './verdicts.ts';
 
 /** All that is looked at. */
@@ -71,6 +72,7 @@ export class Placement implements Controller {
       log: leading.log,
       onStart: () => this.#resync(),
       onMessages: (messages) => this.#take(messages),
+      cut: inPieces,
     });
   }
 

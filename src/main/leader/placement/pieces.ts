@@ -1,0 +1,51 @@
+/** The thread decides tens of thousands of tasks at a time; the leader hears of them in short turns. */
+import type { FromPlacement } from '../../../shared/lanes/placement.ts';
+
+/** Tasks that one piece speaks of. */
+export const PIECE_TASKS = 1_000;
+
+type Part = { readonly message: FromPlacement; readonly size: number };
+
+/** Says what the messages say, in their order. */
+export function* inPieces(messages: readonly FromPlacement[]): Generator<readonly FromPlacement[]> {
+  let piece: FromPlacement[] = [];
+  let tasks = 0;
+  for (const { message, size } of messages.values().flatMap(partsOf)) {
+    if (tasks + size > PIECE_TASKS) {
+      yield piece;
+      piece = [];
+      tasks = 0;
+    }
+    piece.push(message);
+    tasks += size;
+  }
+  yield piece;
+}
+
+function* partsOf(message: FromPlacement): Generator<Part> {
+  switch (message.t) {
+    case 'placed':
+      yield* decisionsOf(message);
+      return;
+    case 'waiting':
+      for (const { tasks: all, text } of message.explanations) {
+        for (let from = 0; from < all.length; from += PIECE_TASKS) {
+          const tasks = all.subarray(from, from + PIECE_TASKS);
+          yield { message: { t: 'waiting', explanations: [{ tasks, text }] }, size: tasks.length };
+        }
+      }
+      return;
+    case 'turned':
+      yield { message, size: 0 };
+  }
+}
+
+function* decisionsOf(placed: Extract<FromPlacement, { t: 'placed' }>): Generator<Part> {
+  const held = new Map(placed.claims.map((one) => [one.task, one]));
+  for (let from = 0; from < placed.tasks.length; from += PIECE_TASKS) {
+    const tasks = placed.tasks.subarray(from, from + PIECE_TASKS);
+    const nodes = placed.nodes.subarray(from, from + PIECE_TASKS);
+    const claims = held.size === 0 ? [] : [...tasks].flatMap((task) => held.get(task) ?? []);
+    yield { message: { t: 'placed', tasks, nodes, claims }, size: tasks.length };
+  }
+}
