@@ -1,6 +1,6 @@
 /**
  * Rows by id, and by what their ids begin with. The ids stand in the rows' pages; here are only row
- * numbers, in open-addressed tables of typed arrays, one for each shard. A map would hold a reference
+ * numbers and hashes, in open-addressed tables of typed arrays, one for each shard. A map would hold a reference
  * and two words on the collector's heap for each task, which a full collection has to look at.
  */
 import assert from 'node:assert/strict';
@@ -13,7 +13,38 @@ const PLACES_MIN = 8;
 /** Row numbers by the hash of the id; 0 is a free place, and at least a quarter of them is free. */
 class Table {
   places = new Int32Array(PLACES_MIN);
+  /** Of the ids at those places: a row moves, or is passed, without a look at its id. */
+  hashes = new Int32Array(PLACES_MIN);
   size = 0;
+
+  grow(): void {
+    const { places, hashes } = this;
+    this.places = new Int32Array(places.length * 2);
+    this.hashes = new Int32Array(places.length * 2);
+    const mask = this.places.length - 1;
+    for (let from = 0; from < places.length; from += 1) {
+      if (places[from] === 0) continue;
+      let at = hashes[from]! & mask;
+      while (this.places[at] !== 0) at = (at + 1) & mask;
+      this.places[at] = places[from]!;
+      this.hashes[at] = hashes[from]!;
+    }
+  }
+
+  /** Frees a place, and moves those behind it up that would not be found past a free one. */
+  free(place: number): void {
+    const { places, hashes } = this;
+    const mask = places.length - 1;
+    let gap = place;
+    for (let at = (gap + 1) & mask; places[at] !== 0; at = (at + 1) & mask) {
+      const wanted = hashes[at]! & mask;
+      if (((at - wanted) & mask) < ((at - gap) & mask)) continue;
+      places[gap] = places[at]!;
+      hashes[gap] = hashes[at]!;
+      gap = at;
+    }
+    places[gap] = 0;
+  }
 }
 
 /** FNV-1a over the characters, folded so that the low bits depend on all of them. */
@@ -50,10 +81,12 @@ export class RowIds {
     this.#lastId = undefined;
     const id = this.#rows.id(row);
     const table = this.#shards.make(id);
-    if ((table.size + 1) * 4 > table.places.length * 3) this.#grow(table);
-    const at = this.#placeOf(table, id);
+    if ((table.size + 1) * 4 > table.places.length * 3) table.grow();
+    const hash = hashOf(id);
+    const at = this.#placeOf(table, id, hash);
     assert(table.places[at] === 0, `a second row of ${id}`);
     table.places[at] = row;
+    table.hashes[at] = hash;
     table.size += 1;
   }
 
@@ -66,7 +99,7 @@ export class RowIds {
     assert(table !== undefined && table.places[at] === row, `row ${row} of ${id} is not there`);
     table.size -= 1;
     if (table.size === 0) this.#shards.drop(id);
-    else this.#close(table, at);
+    else table.free(at);
   }
 
   /** The different first characters of ids, two of each, or the whole of a shorter id. */
@@ -93,35 +126,13 @@ export class RowIds {
   }
 
   /** Where the id's row stands, or where it would be put. */
-  #placeOf({ places }: Table, id: string): number {
+  #placeOf({ places, hashes }: Table, id: string, hash = hashOf(id)): number {
     const mask = places.length - 1;
-    let at = hashOf(id) & mask;
+    let at = hash & mask;
     for (;;) {
       const row = places[at]!;
-      if (row === 0 || this.#rows.hasId(row, id)) return at;
+      if (row === 0 || (hashes[at] === hash && this.#rows.hasId(row, id))) return at;
       at = (at + 1) & mask;
     }
-  }
-
-  #grow(table: Table): void {
-    const { places } = table;
-    table.places = new Int32Array(places.length * 2);
-    for (const row of places) {
-      if (row !== 0) table.places[this.#placeOf(table, this.#rows.id(row))] = row;
-    }
-  }
-
-  /** Frees a place, and moves those behind it up that would not be found past a free one. */
-  #close({ places }: Table, free: number): void {
-    const mask = places.length - 1;
-    let gap = free;
-    for (let at = (gap + 1) & mask; places[at] !== 0; at = (at + 1) & mask) {
-      const row = places[at]!;
-      const wanted = hashOf(this.#rows.id(row)) & mask;
-      if (((at - wanted) & mask) < ((at - gap) & mask)) continue;
-      places[gap] = row;
-      gap = at;
-    }
-    places[gap] = 0;
   }
 }
