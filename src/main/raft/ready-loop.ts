@@ -15,9 +15,6 @@ import type { PersistThenSend } from './persist-then-send.ts';
 import type { Reads } from './reads.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** Payload of the entries that are applied in one turn, about. */
-const TURN_BYTES = 96 * 1024;
-
 export type ReadyLoopOptions = {
   readonly stable: PersistThenSend;
   readonly applied: AppliedState;
@@ -144,14 +141,15 @@ export class ReadyLoop {
 
   /** Applies all in short turns: how much is committed at a time depends on the disk, not on a turn's length. */
   async #apply(entries: readonly Entry[]): Promise<void> {
-    let bytes = 0;
+    if (entries.length === 0) return;
+    const { applied, turns } = this.#options;
+    let hasTime = turns.turn();
     for (const entry of entries) {
-      if (bytes > TURN_BYTES) {
+      if (!hasTime()) {
         await this.#nextTurn();
-        bytes = 0;
+        hasTime = turns.turn();
       }
-      this.#options.applied.apply(entry);
-      bytes += entry.data?.length ?? 0;
+      applied.apply(entry);
     }
   }
 
