@@ -45,11 +45,12 @@ export class PlacementMirror {
   readonly nodes = new PlacementNodes();
   readonly shapes = new PlacementShapes();
   readonly #tasks = new MirroredTasks();
-  #shape = new Int32Array(0);
+  // Wide columns begin with different lengths, so that no two double in one turn.
+  #shape = new Int32Array(80);
   #want = new Uint8Array(0);
-  #wantNode = new Int32Array(0);
+  #wantNode = new Int32Array(96);
   #told = new Uint8Array(0);
-  #toldNode = new Int32Array(0);
+  #toldNode = new Int32Array(112);
   #flags = new Uint8Array(0);
   /** Tasks of which the thread may have to hear, each once. */
   readonly #dirty = new Int32Queue();

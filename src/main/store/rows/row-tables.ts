@@ -3,18 +3,11 @@ import type { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskPiece, TaskRow, TaskTable } from '../view.ts';
 import type { RowContents } from './row-contents.ts';
 import type { OverlayRows } from './overlay-rows.ts';
+import type { PendingRow, PendingRows } from './pending-rows.ts';
 import type { RowIds } from './row-ids.ts';
 import { FLOAT, PLACE, WORD } from './row-pages.ts';
 import { OTHER_STATES, stateKey, type ListName, type RowSet } from './row-set.ts';
 import { Row } from './task-row.ts';
-
-/** The latest pending write of an id. */
-export type PendingRow = {
-  /** What it leaves on the head: a row, or 0 after a removal. */
-  readonly row: number;
-  /** The committed row of the id, 0 when there is none. */
-  base: number;
-};
 
 /** The rows of a store, in both sets. */
 export type RowState = {
@@ -22,7 +15,7 @@ export type RowState = {
   readonly committed: RowSet;
   readonly overlay: OverlayRows;
   readonly committedIds: RowIds;
-  readonly pending: ReadonlyMap<string, PendingRow>;
+  readonly pending: PendingRows;
 };
 
 /** The committed row of an id, 0 for none; `place` is where it stood when last seen. */
@@ -300,7 +293,7 @@ export class HeadRows extends RowTable {
   idBeginnings(): readonly string[] {
     const { committedIds, pending } = this.state;
     const found = new Set(committedIds.beginnings());
-    for (const id of pending.keys()) found.add(id.slice(0, 2));
+    for (const [id] of pending) found.add(id.slice(0, 2));
     return [...found];
   }
 

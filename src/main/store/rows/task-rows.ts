@@ -16,19 +16,13 @@ import type { TaskShared, TaskTable } from '../view.ts';
 import { nextVersion, type Action, type PendingWrite, type WriteContext } from '../writes.ts';
 import { bodyTemplate } from './own-parts.ts';
 import { OverlayRows } from './overlay-rows.ts';
+import { type PendingRow, PendingRows } from './pending-rows.ts';
 import { RowContents } from './row-contents.ts';
 import { FLOAT, PLACE, WORD } from './row-pages.ts';
 import { RowIds } from './row-ids.ts';
 import { RowSet } from './row-set.ts';
 import { RowSnapshot } from './row-snapshot.ts';
-import {
-  committedRow,
-  CommittedRows,
-  HeadRows,
-  pendingRow,
-  type PendingRow,
-  type RowState,
-} from './row-tables.ts';
+import { committedRow, CommittedRows, HeadRows, pendingRow, type RowState } from './row-tables.ts';
 import { takeApart, type TaskParts } from './task-parts.ts';
 import { Row } from './task-row.ts';
 
@@ -39,7 +33,7 @@ export class TaskRows implements TaskEngine {
   readonly #committed: RowSet;
   readonly #overlay: OverlayRows;
   readonly #committedIds: RowIds;
-  readonly #pending = new Map<string, PendingRow>();
+  readonly #pending = new PendingRows();
   readonly #state: RowState;
   readonly #snapshot: RowSnapshot;
   readonly #commits: Commits;
