@@ -145,8 +145,9 @@ export class History implements Controller {
       const doomed = new Set<string>();
       let done = 0;
       store.head((view) => {
+        const [cluster] = view.clusters.all();
         for (const [, slot] of slots) {
-          const ids = surplusOf(view, slot).filter((id) => !doomed.has(id));
+          const ids = surplusOf(view, slot, limitOf(cluster)).filter((id) => !doomed.has(id));
           const room = DELETED_AT_ONCE - doomed.size;
           for (const id of ids.slice(0, room)) doomed.add(id);
           if (ids.length > room) return;
@@ -176,12 +177,11 @@ function mayDelete(view: View, row: TaskRow | undefined): boolean {
   return isRemovable(row, row.nodeId === '' || isDead(view.nodes.get(row.nodeId)));
 }
 
-function surplusOf(view: View, place: SlotOfTask): readonly string[] {
+function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonly string[] {
   const service = view.services.get(place.serviceId);
   // The tasks of a service that is gone are to be removed.
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
-  const [cluster] = view.clusters.all();
-  const limit = retention(limitOf(cluster), attemptsOf(service));
+  const limit = retention(clusterLimit, attemptsOf(service));
   return surplus(rowsOf(view, service.id, slot), limit);
 }
