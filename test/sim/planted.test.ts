@@ -19,23 +19,24 @@ async function simulate(...words: readonly string[]): Promise<readonly [number, 
 /** Where the code has moved on, a seed may find a bug no more; then one of the next does. */
 const SEEDS = '200';
 
-async function find(t: TestContext, words: readonly string[], { seed }: Bug): Promise<void> {
+async function find(t: TestContext, mode: string, name: string, { seed }: Bug): Promise<void> {
   const range = ['--seeds', SEEDS, '--from', String(seed), '--until-found'];
-  const [status, said] = await simulate(...words, ...range);
+  const [status, said] = await simulate(mode, '--plant', name, ...range);
   assert.equal(status, 1, said);
   const [, found] = /^failing seeds: (\d+)$/m.exec(said) ?? [];
   assert.ok(found !== undefined, said);
+  const [without, saidWithout] = await simulate(mode, '--seeds', '1', '--from', found);
+  assert.equal(without, 0, `it fails without the bug too: ${saidWithout}`);
   if (found !== String(seed)) t.diagnostic(`seed ${found} finds it, and no longer ${seed}`);
 }
 
 for (const [name, bug] of Object.entries(BUGS)) {
   test(`a planted bug is found by what becomes of it: ${bug.what}`, (t) =>
-    find(t, ['--plant', name, '--only-outcomes'], bug));
+    find(t, '--only-outcomes', name, bug));
 }
 
 for (const [name, bug] of Object.entries(LEADER_BUGS)) {
-  test(`a bug planted in the leader is found: ${bug.what}`, (t) =>
-    find(t, ['--leader', '--plant', name], bug));
+  test(`a bug planted in the leader is found: ${bug.what}`, (t) => find(t, '--leader', name, bug));
 }
 
 test('the documentation names every bug, and the seed that finds it', async () => {

@@ -18,7 +18,7 @@ export type Bug = {
 export const BUGS: Readonly<Record<string, Bug>> = {
   'vote-before-persist': {
     what: 'a vote leaves before it is stored',
-    seed: 515,
+    seed: 17,
     file: 'src/main/raft/persist-then-send.ts',
     changes: [
       {
@@ -31,7 +31,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'commit-of-an-older-term': {
     what: 'the commit of an older term’s entry by counting',
-    seed: 185,
+    seed: 94,
     file: 'src/main/raft/core/replication.ts',
     changes: [
       {
@@ -43,7 +43,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'forgotten-hard-state': {
     what: 'a hard state that is forgotten',
-    seed: 9,
+    seed: 4,
     file: 'src/main/raft/persist-then-send.ts',
     changes: [
       {
@@ -54,7 +54,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'shared-version': {
     what: 'two changes of one turn that share a version',
-    seed: 63,
+    seed: 127,
     file: 'src/main/store/writes.ts',
     changes: [
       {
@@ -76,13 +76,13 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'snapshot-without-its-members': {
     what: 'a snapshot taken without its members',
-    seed: 11,
+    seed: 4,
     file: 'src/main/raft/core/accept.ts',
     changes: [{ right: 'restoreConfState(raft, confState);', wrong: 'void restoreConfState;' }],
   },
   'removed-member-still-counted': {
     what: 'a removed member that still counts',
-    seed: 87,
+    seed: 152,
     file: 'src/main/raft/core/tracker.ts',
     changes: [
       {
@@ -99,13 +99,13 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   // From here on: what the simulation found in Skein.
   'newcomer-refuses-an-older-snapshot': {
     what: 'a newcomer that refuses a snapshot from before it joined',
-    seed: 242,
+    seed: 228,
     file: 'src/main/raft/core/accept.ts',
     changes: [{ right: 'if (raft.tracker.has(raft.id) && ', wrong: 'if (' }],
   },
   'snapshot-taken-with-the-members-of-now': {
     what: 'a snapshot taken with the members that an engine names, those of now',
-    seed: 68,
+    seed: 39,
     file: 'src/main/raft/ready-loop.ts',
     changes: [
       {
@@ -117,7 +117,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   },
   'unknown-engine-not-answered': {
     what: 'an engine that joined meanwhile, and is not answered',
-    seed: 365,
+    seed: 10_302,
     file: 'src/main/raft/transport/service.ts',
     changes: [
       {
@@ -126,9 +126,15 @@ export const BUGS: Readonly<Record<string, Bug>> = {
       },
     ],
   },
+  'removed-member-outruns-its-leader': {
+    what: 'a removed member that gets an entry which its leader loses',
+    seed: 162,
+    file: 'src/main/raft/core/raw-node.ts',
+    changes: [{ right: 'asks || mayOutrun', wrong: 'asks' }],
+  },
   'newcomer-not-told-again': {
     what: 'an answer to a joining manager that only a leader can repeat',
-    seed: 4,
+    seed: 49,
     file: 'src/main/raft/membership.ts',
     changes: [
       { right: 'if (joined?.addr === addr) return', wrong: 'if (addr === undefined) return' },

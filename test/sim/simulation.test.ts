@@ -9,11 +9,15 @@ const SEEDS = 300;
  * runs, so `planted.test.ts` looks for it further on, too.
  */
 const REGRESSIONS: readonly (readonly [seed: bigint, found: string])[] = [
-  [63n, 'two changes of one turn shared a version, so that one could undo the other'],
-  [4n, 'a second manager whose answer to its joining was lost left the first without a majority'],
-  [68n, 'a snapshot told of the members of now, whose coming and going was then applied again'],
-  [242n, 'a manager that joined Docker Engines refused their snapshot from before it joined'],
-  [365n, 'a Docker Engine that had joined while a member was away got no answer from it'],
+  [127n, 'two changes of one turn shared a version, so that one could undo the other'],
+  [49n, 'a second manager whose answer to its joining was lost left the first without a majority'],
+  [39n, 'a snapshot told of the members of now, whose coming and going was then applied again'],
+  [228n, 'a manager that joined Docker Engines refused their snapshot from before it joined'],
+  [10_302n, 'a Docker Engine that had joined while a member was away got no answer from it'],
+  [
+    162n,
+    'a removed member had an entry that its leader lost, and the last manager was never elected',
+  ],
 ];
 
 for (const [seed, found] of REGRESSIONS) {

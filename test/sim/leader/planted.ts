@@ -28,7 +28,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'global-start-first-loops': {
     what: 'the new task of a node ends as surplus, again and again',
-    seed: 1,
+    seed: 2,
     file: PLAN,
     changes: [
       {
@@ -86,7 +86,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'where there is not room for all tasks of a service the rest keeps the old version',
-    seed: 34,
+    seed: 49,
     file: LEDGER,
     changes: [
       {
@@ -108,7 +108,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'each-retry-counts-as-a-failure': {
     what: 'an update counts every try of a slot that fails',
-    seed: 17,
+    seed: 19,
     file: LEDGER,
     changes: [
       { right: 'tries.findLast(endedByItself)', wrong: 'tries.find(endedByItself)' },
@@ -148,7 +148,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'drains-use-up-attempts': {
     what: 'a task that was drained from its node counts as an attempt',
-    seed: 34,
+    seed: 90,
     file: RESTART,
     changes: [{ right: 'sameVersion(rows).filter(endedByItself);', wrong: 'sameVersion(rows);' }],
   },

@@ -218,11 +218,15 @@ export class RawNode {
     const reconfigures = committed.some((entry) => entry.type !== EntryType.EntryNormal);
     // A request for votes states what this node's log holds, so that has to be durable too.
     const asks = messages.some((message) => message.type === MessageType.MsgVote);
-    const waits = reconfigures || asks;
+    const persist = this.#persist(reconfigures);
+    // A member may know of its removal before this leader does. With an entry that the leader then loses
+    // it would vote for nobody, and stand no more itself.
+    const mayOutrun = persist.entries.length > 0 && raft.pendingConfIndex > raft.log.committed;
+    const waits = reconfigures || asks || mayOutrun;
     const ready: Ready = {
       softState: this.#newSoftState(),
       readStates,
-      persist: this.#persist(reconfigures),
+      persist,
       sendNow: waits ? [] : messages,
       sendAfterPersist: waits ? [...messages, ...toPeers] : toPeers,
       committed,
