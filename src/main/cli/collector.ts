@@ -8,7 +8,7 @@ export const TUNED_FOR = '14.6.';
 export const COLLECTOR_FLAGS: readonly string[] = [
   // Else, once buffers have grown by 64 MB, each further one marks the heap for 5 ms: all of it in one turn.
   '--external-memory-accounted-in-global-limit',
-  // Objects are moved while the thread stands still, for some 6 ms a megabyte.
+  // Objects are moved while the thread stands still.
   '--compaction-max-evacuated-bytes-mb=1',
   // So are empty pages given back: fewer gather than in a heap that may grow fourfold.
   '--heap-growing-percent=100',

@@ -5,7 +5,7 @@ import { duplexPair } from 'node:stream';
 import { runInNewContext } from 'node:vm';
 import { freeHeadersEarly } from '../header-strings.ts';
 
-/** Enough for V8 to optimise what frees them, which must not do away with it. */
+/** Many, so that the last one meets code that has run often. */
 const CALLS = 3000;
 
 if (process.argv.includes('early')) freeHeadersEarly();
