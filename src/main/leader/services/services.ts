@@ -74,6 +74,7 @@ export class Services implements Controller {
 
   #hearProgress(row: TaskRow, old: TaskRow, mark: Mark): void {
     this.#waits.hearTask(row, old, mark);
+    this.#slots.canaries.hearTask(row, old, mark);
     if (this.#waits.isToTell(row)) this.#markSlot(row, mark);
     const hasRun = old.state === TaskState.RUNNING;
     if (hasEnded(row) && !hasEnded(old)) this.#markSlot(row, mark, hasRun ? old : undefined);
@@ -143,6 +144,7 @@ export class Services implements Controller {
     const service = this.#leading.store.head((view) => view.services.get(serviceId));
     if (service === undefined) {
       this.#slots.records.forget(serviceId);
+      this.#slots.canaries.forget(serviceId);
       yield* this.#abandon(serviceId);
       return;
     }

@@ -5,6 +5,7 @@ import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/typ
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Mark } from '../controller.ts';
 import { Batch } from './batch.ts';
+import { Canaries } from './canaries.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
 import { type Rules, rulesOf } from './core/rules.ts';
@@ -33,6 +34,7 @@ export const isUpdating = ({ updateStatus }: Service): boolean =>
 export class Slots {
   readonly leading: Leading;
   readonly records = new Records();
+  readonly canaries = new Canaries();
   readonly #rules = new WeakMap<Service, Rules>();
   readonly #waits: Waits;
   /** Of its first look: by then the leader's clock is past all that is stored. */
@@ -61,9 +63,10 @@ export class Slots {
   *lookAtAll(first: Service, slots: Iterable<SlotKey>, mark: Mark, asked: Asked = {}): Part {
     let service: Service | undefined = first;
     let batch = new Batch(this.leading, service);
+    let canariesFail = this.#canariesFail(service);
     let looked = 0;
     for (const slot of slots) {
-      const plan = this.#plan(service, slot, asked);
+      const plan = this.#plan(service, slot, asked, canariesFail);
       if (plan.againMs !== undefined) mark(slotKey(service.id, slot), plan.againMs);
       batch.add(slot, plan.steps);
       looked += 1;
@@ -73,9 +76,16 @@ export class Slots {
       service = this.current(service);
       if (service === undefined) return;
       batch = new Batch(this.leading, service);
+      canariesFail = this.#canariesFail(service);
     }
     this.#markRollout(service, mark);
     if (!batch.isEmpty) yield batch.take();
+  }
+
+  #canariesFail(service: Service): boolean {
+    return this.leading.store.head((view) =>
+      this.canaries.fail(view, service, this.rulesOf(service)),
+    );
   }
 
   /** What was found in slots may let others begin, or end an update. */
@@ -97,7 +107,7 @@ export class Slots {
     if (!batch.isEmpty) yield batch.take();
   }
 
-  #plan(service: Service, slot: SlotKey, asked: Asked): SlotPlan {
+  #plan(service: Service, slot: SlotKey, asked: Asked, canariesFail: boolean): SlotPlan {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
@@ -107,7 +117,12 @@ export class Slots {
       const gate =
         asked.gate ?? (typeof slot === 'number' ? 'open' : gateOf(view.nodes.get(slot), rules));
       const mayBegin = asked.mayBegin === true;
-      const plan = planSlot({ rows, gate, nodeOf, obstacle }, rules, env.nowMs(), mayBegin);
+      const plan = planSlot(
+        { rows, gate, nodeOf, obstacle, canariesFail },
+        rules,
+        env.nowMs(),
+        mayBegin,
+      );
       const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
       if (rules.isJob) this.#noteJob(service, slot, plan);
       else this.#note(service, slot, { rows, gate, isFresh, mayBegin, plan });

@@ -7,7 +7,7 @@ import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
-import { type Next, restartOf } from './restart.ts';
+import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
 import { hasEnded, isDead, isLost, isWanted, lastHeardMs, newestFirst } from './tasks.ts';
 
@@ -30,6 +30,8 @@ export type Slot = {
    * never waits.
    */
   readonly obstacle?: string | undefined;
+  /** Whether none of the service's canaries could be prepared at its last try. */
+  readonly canariesFail?: boolean;
 };
 
 export type Step =
@@ -141,6 +143,7 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const next = restartOf(
     rows.filter((row) => row !== old),
     rules,
+    sorted.canariesFail,
   );
   if (!next.again) return { ...STILL, steps: ended, isDue, isOver: !isDue };
   if (next.createAtMs <= nowMs) return replace(sorted);
@@ -243,10 +246,12 @@ function mayStartSince({ obstacle, nowMs }: Sorted, fresh: TaskRow): number {
 }
 
 /** Whoever looks at a task that could not be prepared sees when the next one is tried. */
-function tellPause(over: readonly TaskRow[], { createAtMs }: Next): Step[] {
+function tellPause(over: readonly TaskRow[], { createAtMs, awaitsCanary }: Next): Step[] {
+  const sooner =
+    awaitsCanary === true ? `, sooner if one of the first ${RESTART.canaries} replicas starts` : '';
   return over.flatMap((row) => {
     const pause = durationText(durationOf(createAtMs - lastHeardMs(row)));
-    const message = `tried again ${pause} later`;
+    const message = `tried again ${pause} later${sooner}`;
     return hasEnded(row) && row.message !== message
       ? [{ kind: 'say', taskId: row.id, message }]
       : [];

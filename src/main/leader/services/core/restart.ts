@@ -3,7 +3,7 @@ import { durationMs } from '../../../../shared/model/time.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import type { Rules } from './rules.ts';
-import { endedByItself, lastHeardMs } from './tasks.ts';
+import { couldNotPrepare, endedByItself, lastHeardMs } from './tasks.ts';
 
 export const RESTART = {
   /** Between the end of a task and the start of the next, where the policy says nothing. */
@@ -12,6 +12,10 @@ export const RESTART = {
   retryMinMs: 500,
   /** ... up to this, or the delay if that is longer. */
   retryMaxMs: 60_000,
+  /** While none of the first slots, so many, can be prepared, the others wait that long from their first failure on ... */
+  canaries: 10,
+  /** ... in a service of more replicas than this. */
+  canariesAbove: 100,
 } as const;
 
 export type Next = {
@@ -21,6 +25,8 @@ export type Next = {
   readonly createAtMs: number;
   /** When it may begin to run at the earliest. */
   readonly startAtMs: number;
+  /** Whether it comes sooner once a canary could be prepared. */
+  readonly awaitsCanary?: boolean;
 };
 
 const NEVER: Next = { again: false, createAtMs: 0, startAtMs: 0 };
@@ -32,10 +38,12 @@ const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
  * What follows the newest task of a slot: it alone decides.
  *
  * @param rows the tasks of the slot, the newest first; none of them is to be removed
+ * @param canariesFail whether none of the service's canaries could be prepared at its last try
  */
 export function restartOf(
   rows: readonly TaskRow[],
   { isGlobal, isJob }: Pick<Rules, 'isGlobal' | 'isJob'>,
+  canariesFail = false,
 ): Next {
   const [newest] = rows;
   if (newest === undefined) return AT_ONCE;
@@ -52,8 +60,12 @@ export function restartOf(
   const endMs = lastHeardMs(newest);
   const delayMs = durationMs(policy?.delay, RESTART.delayMs);
   if (newest.state === TaskState.REJECTED) {
-    const atMs = endMs + pauseMs(rows, delayMs);
-    return { again, createAtMs: atMs, startAtMs: atMs };
+    const ownMs = pauseMs(rows, delayMs);
+    // Canaries whose attempts are counted would give up, and leave the others waiting for nothing.
+    const follows = canariesFail && newest.slot > RESTART.canaries && maxAttempts === 0;
+    const awaitsCanary = follows && ownMs < RESTART.retryMaxMs;
+    const atMs = endMs + (awaitsCanary ? RESTART.retryMaxMs : ownMs);
+    return { again, createAtMs: atMs, startAtMs: atMs, awaitsCanary };
   }
   // It ran, so the next can't begin to run too soon; it may prepare meanwhile.
   return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
@@ -81,7 +93,7 @@ function attempts(rows: readonly TaskRow[], windowMs: number): number {
  */
 function pauseMs(rows: readonly TaskRow[], delayMs: number): number {
   const tries = sameVersion(rows);
-  const others = tries.findIndex((row) => row.state !== TaskState.REJECTED || !endedByItself(row));
+  const others = tries.findIndex((row) => !couldNotPrepare(row));
   const failures = others === -1 ? tries.length : others;
   const growingMs = Math.max(delayMs, RESTART.retryMinMs) * 2 ** (failures - 1);
   return Math.max(delayMs, Math.min(growingMs, RESTART.retryMaxMs));

@@ -16,6 +16,10 @@ export function endedByItself({ state, message }: TaskRow): boolean {
   return state === TaskState.COMPLETE || state === TaskState.FAILED;
 }
 
+/** Whether it never got ready to run: for a missing image, say. */
+export const couldNotPrepare = (row: TaskRow): boolean =>
+  row.state === TaskState.REJECTED && endedByItself(row);
+
 /** When a task last said something: by the leader's clock, if it ever said it to one. */
 export const lastHeardMs = (row: TaskRow): number =>
   row.appliedAtMs === 0 ? row.statusAtMs : row.appliedAtMs;

@@ -30,6 +30,8 @@ const STEP_MS = 40;
 export class Fleet extends LeaderLab {
   /** Tasks of any service that a node takes. */
   roomPerNode = Infinity;
+  /** Which tasks can't be prepared, beside those whose image says so. */
+  rejects: (row: TaskRow) => boolean = () => false;
   /** Tasks that were made. */
   created = 0;
   readonly #waiting = new Set<string>();
@@ -242,7 +244,7 @@ export class Fleet extends LeaderLab {
   #nextState(row: TaskRow): TaskState | undefined {
     if (row.state > TaskState.RUNNING) return undefined;
     if (row.desiredState >= TaskState.SHUTDOWN) return TaskState.SHUTDOWN;
-    const isBad = behaviourOf(imageOf(row)).kind === 'reject';
+    const isBad = behaviourOf(imageOf(row)).kind === 'reject' || this.rejects(row);
     if (row.state < TaskState.READY) return isBad ? TaskState.REJECTED : TaskState.READY;
     const starts = row.state === TaskState.READY && row.desiredState !== TaskState.READY;
     if (!starts) return undefined;
