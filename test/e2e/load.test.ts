@@ -16,7 +16,7 @@ import { runInNewContext } from 'node:vm';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { Node } from '../../src/main/node/node.ts';
-import { LagMeter } from '../../src/main/kit/lag.ts';
+import { LagMeter } from '../support/lag.ts';
 import { Channel, type ServiceClient } from '../../src/main/rpc/client.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../src/shared/wire/gen/types.ts';

@@ -1,5 +1,5 @@
 /**
- * How long the main thread's turns are: the event loop's lateness, for the metrics.
+ * How long the main thread's turns are: the event loop's lateness.
  *
  * A native timer of `resolutionMs` notes by how much it fired late. A turn is at least as long as
  * the lateness it caused and at most one resolution longer. (Node's sampling per iteration is exact
