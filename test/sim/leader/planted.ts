@@ -11,9 +11,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     what: 'what can’t be prepared is tried again without a pause',
     seed: 2,
     file: RESTART,
-    changes: [
-      { right: 'const atMs = endMs + pauseMs(rows, delayMs);', wrong: 'const atMs = endMs;' },
-    ],
+    changes: [{ right: 'const ownMs = pauseMs(rows, delayMs);', wrong: 'const ownMs = 0;' }],
   },
   'start-first-never-completes': {
     what: 'an update whose new tasks run does not end',
