@@ -44,3 +44,20 @@ test('pieces that use up a turn run in order, and what else is due comes between
   await new Promise<void>((resolve) => void REAL_TURNS.soon(resolve));
   assert.deepEqual(seen, ['a', 'timer', 'b', 'timer']);
 });
+
+/** Runs `work` in the line, and tells whether a piece that begins right after it has time. */
+function hasTimeAfter(work: () => void): Promise<boolean> {
+  return new Promise((resolve) => {
+    REAL_TURNS.soon(() => {
+      work();
+      process.nextTick(() => resolve(REAL_TURNS.turn()()));
+    });
+  });
+}
+
+test('what begins outside the line has only what is left of the turn', async ({ mock }) => {
+  let nowMs = performance.now();
+  mock.method(performance, 'now', () => nowMs);
+  assert.equal(await hasTimeAfter(() => (nowMs += 9)), false);
+  assert.equal(await hasTimeAfter(() => (nowMs += 7)), true);
+});

@@ -17,12 +17,20 @@ export type Turns = {
   readonly every: (periodMs: number, run: () => void) => Cancel;
   /** Runs `run` once, `delayMs` milliseconds from now at the earliest, however many they are. */
   readonly after: (delayMs: number, run: () => void) => Cancel;
-  /** Begins a short piece of work; what it gives tells whether there is time left for more of it. */
+  /**
+   * Begins a short piece of work; what it gives tells whether there is time left for more of it. Where others have
+   * used the turn up there is none from the start: the work then goes on `soon`, where it has its full time.
+   */
   readonly turn: () => () => boolean;
 };
 
 /** How long a short piece of work may hold the event loop. */
-const TURN_MS = 4;
+const PIECE_MS = 4;
+/** How long all pieces of a turn may, with whatever comes between them: calls, and the collector. */
+const TURN_MS = 2 * PIECE_MS;
+
+/** A clock that stands still while the event loop waits. */
+const busyMs = (): number => performance.now() - performance.nodeTiming.idleTime;
 
 /** The longest delay that a timer of the platform holds; one above it runs at once. */
 const TIMER_MAX_MS = 2 ** 31 - 1;
@@ -44,8 +52,13 @@ function after(delayMs: number, run: () => void): Cancel {
 class Line {
   /** Each has one immediate, which runs whoever is first: promises of one piece settle before the next. */
   readonly #waiting: { run: (() => void) | undefined }[] = [];
-  /** Undefined until the first piece of a turn. */
+  /** By `busyMs`; undefined until the first piece of a turn. Only the line begins one, so nobody can starve it. */
   #untilMs: number | undefined;
+
+  /** Of this turn, also for pieces that a timer, the disk or a thread begins. */
+  get leftMs(): number {
+    return this.#untilMs === undefined ? TURN_MS : this.#untilMs - busyMs();
+  }
 
   add(run: () => void): Cancel {
     const piece: { run: (() => void) | undefined } = { run };
@@ -56,9 +69,9 @@ class Line {
 
   readonly #next = (): void => {
     if (this.#untilMs === undefined) {
-      this.#untilMs = performance.now() + TURN_MS;
+      this.#untilMs = busyMs() + TURN_MS;
       setImmediate(this.#renew).unref();
-    } else if (performance.now() >= this.#untilMs) {
+    } else if (this.leftMs < PIECE_MS) {
       setImmediate(this.#next);
       return;
     }
@@ -82,7 +95,7 @@ export const REAL_TURNS: Turns = {
   },
   after,
   turn: () => {
-    const untilMs = performance.now() + TURN_MS;
+    const untilMs = performance.now() + Math.min(PIECE_MS, line.leftMs);
     return () => performance.now() < untilMs;
   },
 };

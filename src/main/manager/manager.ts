@@ -131,7 +131,7 @@ export class Manager {
 
   private constructor(options: ManagerOptions) {
     this.#options = options;
-    const { log, security, raftLog } = options;
+    const { log, security } = options;
     const clock = (this.#clock = new LeaderClock(options.env.nowMs));
     const env = (this.#env = { ...options.env, nowMs: clock.nowMs });
     // Whoever has to know hears it by `onFatal` too.
@@ -150,7 +150,41 @@ export class Manager {
       nodeId: security.identity.nodeId,
       address: () => this.#advertised,
     });
-    this.#group = new RaftGroup({
+    this.#group = this.#newGroup(options);
+    this.store = new ReplicatedStore({
+      env,
+      log: this.#group.driver,
+      defer: REAL_TURNS.soon,
+      turn: REAL_TURNS.turn,
+    });
+    const { nodeId, organization } = security.identity;
+    const managers = (): readonly WeightedPeer[] => this.#managers.peers();
+    const store = (this.#served = new TermStore(this.store));
+    this.#secretDrivers = secretDrivers(options.pluginDirectories ?? PLUGIN_DIRECTORIES);
+    this.#dispatcher = new Dispatcher({
+      store,
+      env,
+      log,
+      nodeId,
+      managers,
+      secretDrivers: this.#secretDrivers,
+      callsWait: () => this.#listeners.some(({ callsInLine }) => callsInLine > 0),
+    });
+    this.#broker = new LogBroker(store, env);
+    this.#routes = new Routes(store);
+    this.#authority = new CertificateAuthority({
+      store,
+      clusterId: organization,
+      env: options.env,
+      log,
+    });
+    const { host } = options.listen;
+    this.#gossip = new GossipSeed({ store: this.store, host, randBelow: env.randBelow, log });
+  }
+
+  #newGroup(options: ManagerOptions): RaftGroup {
+    const { env, log, security, raftLog } = options;
+    return new RaftGroup({
       log: raftLog,
       machine: {
         committed: (index, bytes) => this.store.committed(index, bytes),
@@ -175,30 +209,6 @@ export class Manager {
       onRemoved: options.onRemoved,
       onFatal: (error) => this.#onFatal(error),
     });
-    this.store = new ReplicatedStore({ env, log: this.#group.driver, defer: REAL_TURNS.soon });
-    const { nodeId, organization } = security.identity;
-    const managers = (): readonly WeightedPeer[] => this.#managers.peers();
-    const store = (this.#served = new TermStore(this.store));
-    this.#secretDrivers = secretDrivers(options.pluginDirectories ?? PLUGIN_DIRECTORIES);
-    this.#dispatcher = new Dispatcher({
-      store,
-      env,
-      log,
-      nodeId,
-      managers,
-      secretDrivers: this.#secretDrivers,
-      callsWait: () => this.#listeners.some(({ callsInLine }) => callsInLine > 0),
-    });
-    this.#broker = new LogBroker(store, env);
-    this.#routes = new Routes(store);
-    this.#authority = new CertificateAuthority({
-      store,
-      clusterId: organization,
-      env: options.env,
-      log,
-    });
-    const { host } = options.listen;
-    this.#gossip = new GossipSeed({ store: this.store, host, randBelow: env.randBelow, log });
   }
 
   /** Founds the cluster in the log, if it is to. `start` must follow. */

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import type { Env } from '../../shared/kit/env.ts';
+import type { Turns } from '../kit/turns.ts';
 import { runBatch } from './batch.ts';
 import { readEntry } from './entry-codec.ts';
 import { deepFreeze } from './freeze.ts';
@@ -30,6 +31,8 @@ export type StoreOptions = {
   readonly log: Log;
   /** Runs a function at the end of the turn; `setImmediate` unless given. */
   readonly defer?: (run: () => void) => void;
+  /** The time that batches have in a turn; unless given they go by count alone. */
+  readonly turn?: Turns['turn'];
   /** Freeze every stored object, so that a writer to it is found. For tests. */
   readonly freeze?: boolean;
   /** Objects of a snapshot that are taken in at a time, `RESTORE.objects` unless given. For tests. */
@@ -57,7 +60,7 @@ export class ReplicatedStore implements Store, LogFollower {
     const seal = options.freeze === true ? deepFreeze : <T>(object: T): T => object;
     this.#env = env;
     this.#nextTurn = () => new Promise<void>((resolve) => defer(resolve));
-    this.#budget = new TurnBudget(this.#nextTurn);
+    this.#budget = new TurnBudget(this.#nextTurn, options.turn ?? (() => () => true));
     this.#makeTables = () => makeTables(seal, new TaskRows(seal), this.#session);
     this.#restoreObjects = options.restoreObjects ?? RESTORE.objects;
     this.#tables = this.#makeTables();

@@ -1,15 +1,19 @@
 /** How much all batches of a store together may write in one turn of the event loop. */
+import type { Turns } from '../kit/turns.ts';
 
-/** Items that are run, or changes where an item makes several. */
+/** Items that are run, or changes where an item makes several: however fast they are written, they commit in one piece. */
 const PER_TURN = 450;
 
 export class TurnBudget {
   readonly #nextTurn: () => Promise<void>;
+  readonly #turn: Turns['turn'];
   #left = PER_TURN;
+  #hasTime: (() => boolean) | undefined;
   #renewal: Promise<void> | undefined;
 
   /** `nextTurn` resolves in a later turn of the event loop. */
-  constructor(nextTurn: () => Promise<void>) {
+  constructor(nextTurn: () => Promise<void>, turn: Turns['turn']) {
+    this.#turn = turn;
     this.#nextTurn = nextTurn;
   }
 
@@ -18,13 +22,15 @@ export class TurnBudget {
   }
 
   spend(amount: number): void {
-    this.#left -= amount;
+    this.#hasTime ??= this.#turn();
+    this.#left = this.#hasTime() ? this.#left - amount : 0;
     this.#renewal ??= this.#renew();
   }
 
   async #renew(): Promise<void> {
     await this.#nextTurn();
     this.#left = PER_TURN;
+    this.#hasTime = undefined;
     this.#renewal = undefined;
   }
 
