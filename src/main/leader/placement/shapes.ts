@@ -5,6 +5,7 @@
  */
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { Profile, ToPlacement } from '../../../shared/lanes/placement.ts';
+import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow, TaskShared, View } from '../../store/view.ts';
 import { hostPortsOf, profileOf } from './facts.ts';
 import { Numbers } from '../mirror/numbers.ts';
@@ -43,7 +44,7 @@ export class PlacementShapes {
   readonly #services = new Map<string, Shared>();
   readonly #profiles = new Map<string, KnownProfile>();
   /** What was found for tasks whose profile follows from what they share alone. */
-  readonly #profileOfShared = new WeakMap<TaskShared, KnownProfile>();
+  readonly #profileOfShared = new WeakCache<TaskShared, KnownProfile>();
   #count = 0;
   #serviceCount = 0;
   readonly #ofService = new Map<string, Set<KnownShape>>();

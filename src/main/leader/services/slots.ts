@@ -2,6 +2,7 @@
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
+import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Mark } from '../controller.ts';
 import { Batch } from './batch.ts';
@@ -35,7 +36,7 @@ export class Slots {
   readonly leading: Leading;
   readonly records = new Records();
   readonly canaries = new Canaries();
-  readonly #rules = new WeakMap<Service, Rules>();
+  readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
   /** Of its first look: by then the leader's clock is past all that is stored. */
   #ledSinceMs: number | undefined;

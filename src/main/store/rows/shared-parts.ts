@@ -7,6 +7,7 @@ import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import { Annotations, Driver, Version } from '../../../shared/wire/gen/types.ts';
 import { Writer } from '../../../shared/wire/runtime.ts';
+import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskShared } from '../view.ts';
 
 export type ReferenceKind = 'network' | 'secret' | 'config';
@@ -36,7 +37,7 @@ export class SharedParts {
   readonly #free: number[] = [];
   readonly #byKey = new Map<string, SharedPart>();
   /** The part that was made from a spec object: a fast way for whoever passes on what it read. */
-  readonly #bySpec = new WeakMap<TaskSpec, SharedPart>();
+  readonly #bySpec = new WeakCache<TaskSpec, SharedPart>();
   readonly #byReference = new Map<string, Set<number>>();
   readonly #seal: (shared: TaskShared) => TaskShared;
 
