@@ -73,10 +73,13 @@ export class History implements Controller {
     }
   }
 
-  /** Whether a new task may be one too many: most slots have no history. */
+  /**
+   * Whether a new task may be one too many: most slots have no history. What is only proposed is heard of when it
+   * commits, and to ask the head would have all of that indexed.
+   */
   #hasOthers({ serviceId, slot }: TaskRow): boolean {
     if (slot === 0) return serviceId !== '';
-    return this.#leading.store.head((view) => view.tasks.bySlot(serviceId, slot).length > 1);
+    return this.#leading.store.view((view) => view.tasks.bySlot(serviceId, slot).length > 1);
   }
 
   #noteSlot({ serviceId, slot, nodeId }: SlotOfTask): void {
