@@ -42,7 +42,7 @@ export class Interner {
   release(number: number): void {
     if (number === 0) return;
     const holders = (this.#holders[number]! -= 1);
-    assert(holders >= 0, `string ${number} was released too often`);
+    if (holders < 0) assert.fail(`string ${number} was released too often`);
     if (holders > 0) return;
     this.#numbers.delete(this.text(number));
     this.#texts[number] = '';

@@ -62,7 +62,7 @@ export class OverlayRows {
 
   add(row: number): void {
     const rows = this.#rows;
-    assert(rows.get(row, WORD.place) === PLACE.loose, `row ${row} is in a set`);
+    if (rows.get(row, WORD.place) !== PLACE.loose) assert.fail(`row ${row} is in a set`);
     if (this.#waiting.length > WAITING_MIN + 2 * this.#waitingSize) this.#closeGaps();
     rows.set(row, WORD.place, PLACE.waiting);
     rows.set(row, WAITS_AT, this.#waiting.length);

@@ -84,7 +84,7 @@ export class RowIds {
     if ((table.size + 1) * 4 > table.places.length * 3) table.grow();
     const hash = hashOf(id);
     const at = this.#placeOf(table, id, hash);
-    assert(table.places[at] === 0, `a second row of ${id}`);
+    if (table.places[at] !== 0) assert.fail(`a second row of ${id}`);
     table.places[at] = row;
     table.hashes[at] = hash;
     table.size += 1;
@@ -96,7 +96,8 @@ export class RowIds {
     const id = this.#rows.id(row);
     const table = this.#shards.find(id);
     const at = table === undefined ? 0 : this.#placeOf(table, id);
-    assert(table !== undefined && table.places[at] === row, `row ${row} of ${id} is not there`);
+    if (table === undefined || table.places[at] !== row)
+      assert.fail(`row ${row} of ${id} is not there`);
     table.size -= 1;
     if (table.size === 0) this.#shards.drop(id);
     else table.free(at);

@@ -198,7 +198,7 @@ export class RowPages {
     const page = this.page(row);
     const at = row & PAGE_MASK;
     const base = at * ROW_WORDS;
-    assert(page.words[base + WORD.place] === PLACE.loose, `row ${row} is still in a set`);
+    if (page.words[base + WORD.place] !== PLACE.loose) assert.fail(`row ${row} is still in a set`);
     const wasFull = page.full;
     page.words[base + WORD.generation]! += 1;
     page.words[base + WORD.place] = PLACE.free;

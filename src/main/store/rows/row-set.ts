@@ -48,7 +48,7 @@ export class RowSet {
 
   add(row: number): void {
     const rows = this.#rows;
-    assert(rows.get(row, WORD.place) === PLACE.loose, `row ${row} is in a set`);
+    if (rows.get(row, WORD.place) !== PLACE.loose) assert.fail(`row ${row} is in a set`);
     rows.set(row, WORD.place, this.#place);
     this.service.add(rows.get(row, WORD.service), row);
     this.node.add(rows.get(row, WORD.node), row);
@@ -61,7 +61,7 @@ export class RowSet {
 
   remove(row: number): void {
     const rows = this.#rows;
-    assert(rows.get(row, WORD.place) === this.#place, `row ${row} is not in the set`);
+    if (rows.get(row, WORD.place) !== this.#place) assert.fail(`row ${row} is not in the set`);
     rows.set(row, WORD.place, PLACE.loose);
     this.service.remove(rows.get(row, WORD.service), row);
     this.node.remove(rows.get(row, WORD.node), row);
@@ -78,7 +78,7 @@ export class RowSet {
    */
   exchange(row: number, loose: number): void {
     const rows = this.#rows;
-    assert(rows.get(row, WORD.place) === this.#place, `row ${row} is not in the set`);
+    if (rows.get(row, WORD.place) !== this.#place) assert.fail(`row ${row} is not in the set`);
     const service = move(this.service, rows, { word: WORD.service, row, loose });
     const node = move(this.node, rows, { word: WORD.node, row, loose });
     const state = move(this.state, rows, { word: WORD.state, row, loose, key: stateKey });

@@ -96,7 +96,7 @@ export class SharedParts {
   release(number: number): void {
     const part = this.get(number);
     part.holders -= 1;
-    assert(part.holders >= 0, `shared part ${number} was released too often`);
+    if (part.holders < 0) assert.fail(`shared part ${number} was released too often`);
     if (part.holders > 0) return;
     this.#byKey.delete(part.key);
     this.#parts[number] = undefined;

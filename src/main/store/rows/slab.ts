@@ -188,7 +188,7 @@ export class Slab {
 
   #largeOf(handle: SlabHandle): Large {
     const large = this.#large[-1 - handle];
-    assert(large !== undefined, `no large value for handle ${handle}`);
+    if (large === undefined) assert.fail(`no large value for handle ${handle}`);
     return large;
   }
 

@@ -252,7 +252,7 @@ export class TaskRows implements TaskEngine {
    */
   #leaveHead(id: string, pending: PendingRow): PendingRow {
     const latest = this.#pending.get(id);
-    assert(latest !== undefined, `a write of ${id} commits that is not pending`);
+    if (latest === undefined) assert.fail(`a write of ${id} commits that is not pending`);
     if (latest === pending) this.#setPending(id, undefined, pending);
     return latest;
   }
