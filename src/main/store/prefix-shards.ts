@@ -3,6 +3,7 @@
  * shards of a thousand. No shard ever grows large enough for its growth to be felt, and a prefix
  * touches one.
  */
+import { codeUnit } from '../../shared/kit/code-unit.ts';
 
 /** First characters are told apart up to here; all others share a place, as do keys that end before. */
 const CODES = 128;
@@ -11,7 +12,7 @@ const OTHERS = CODES - 1;
 /** Place of the key's character at `index`. */
 function place(key: string, index: number): number {
   if (index >= key.length) return 0;
-  const code = key.charCodeAt(index);
+  const code = codeUnit(key, index);
   return code < OTHERS ? code : OTHERS;
 }
 

@@ -78,15 +78,17 @@ export class Writer {
 
   /** An unsigned integer below 2^53. */
   varint(value: number): void {
+    // Tags and most lengths. This much is small enough to be inlined everywhere.
+    if (value < 0x80 && value >= 0 && this.#start > 0) this.#buffer[--this.#start] = value;
+    else this.#anyVarint(value);
+  }
+
+  #anyVarint(value: number): void {
     this.#ensure(10);
-    if (value < 0x80 && value >= 0) {
-      this.#buffer[--this.#start] = value;
-      return;
-    }
     if (value < 0 || !Number.isSafeInteger(value))
       throw new RangeError(`${value} is no unsigned integer`);
     let size = 1;
-    for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) size += 1;
+    for (let limit = 0x80; value >= limit; limit *= 0x80) size += 1;
     let at = (this.#start -= size);
     let rest = value;
     for (; rest >= TWO_32; rest = Math.floor(rest / 0x80)) {
@@ -164,6 +166,7 @@ export class Writer {
 
   /** Bytes as they are: fields that were encoded before. */
   raw(value: Uint8Array): void {
+    if (value.length === 0) return;
     this.#ensure(value.length);
     this.#buffer.set(value, (this.#start -= value.length));
   }
