@@ -8,9 +8,9 @@ import { World } from './world.ts';
 
 /** The contract waits for real promises, so its disk syncs at once. */
 class InstantWorld extends World {
-  override after(_delayMs: number, run: () => void): { cancel: () => void } {
+  override after(_delayMs: number, run: () => void): () => void {
     run();
-    return { cancel: () => undefined };
+    return () => undefined;
   }
 }
 
@@ -36,7 +36,7 @@ test('what was acknowledged survives every crash, what was not survives some', a
     const disk = new SimulatedDisk(world);
     const log = disk.open();
     const first = save(log, 1);
-    await world.run(10, () => undefined);
+    await world.pass(10);
     await first;
     void save(log, 2);
     disk.crash();
@@ -55,13 +55,13 @@ test('a full disk refuses, and goes on where it was when there is room', async (
   const disk = new SimulatedDisk(world);
   disk.full = true;
   const refused = assert.rejects(save(disk.open(), 1), /no space left/);
-  await world.run(10, () => undefined);
+  await world.pass(10);
   await refused;
   disk.full = false;
   const log = disk.open();
   assert.equal(log.lastIndex(), 0);
   const saved = save(log, 1);
-  await world.run(20, () => undefined);
+  await world.pass(10);
   await saved;
   assert.equal(disk.open().lastIndex(), 1);
 });

@@ -36,7 +36,7 @@ import type { MembershipAnswer, MembershipCall } from './membership.ts';
 import type { SimulatedNetwork } from './network.ts';
 import { perform, replyOf } from './requests.ts';
 import { Ways, type Receipt } from './ways.ts';
-import type { World } from './world.ts';
+import { EPOCH_MS, type World } from './world.ts';
 
 /** What a client is told. */
 export type Reply =
@@ -70,12 +70,8 @@ export type Group = {
   readonly onRemoved: (manager: SimulatedManager) => void;
   /** A snapshot of a peer arrives, or an own one was stored. */
   readonly onSnapshot: (manager: SimulatedManager) => void;
-  /** An error that the simulation does not know: the run has failed. */
-  readonly onDefect: (error: unknown) => void;
 };
 
-/** Of real time, when all simulated time begins. */
-const EPOCH_MS = Date.UTC(2026, 0, 1);
 const TICK_MS = 100;
 
 /** One life of a manager, from start to crash. */
@@ -223,7 +219,7 @@ export class SimulatedManager {
         (error: unknown) => {
           const removed = error instanceof RpcError && error.message === REMOVED_TEXT;
           if (removed) answer('sender-was-removed');
-          else this.#group.onDefect(error);
+          else this.#group.world.fail(error);
         },
       );
     });
@@ -257,7 +253,7 @@ export class SimulatedManager {
         this.busy -= 1;
         reply(answer);
       };
-      serveMembership(life, call).then(tell).catch(this.#group.onDefect);
+      serveMembership(life, call).then(tell).catch(this.#group.world.fail);
     });
   }
 
@@ -271,7 +267,7 @@ export class SimulatedManager {
       perform({ ...life, world, checks, name: this.name }, key, action)
         .catch(replyOf)
         .then(tell)
-        .catch(this.#group.onDefect);
+        .catch(this.#group.world.fail);
     });
   }
 
@@ -323,7 +319,7 @@ export class SimulatedManager {
       raftId,
       members: known,
       meet,
-      seek: (sought, nodeId) => void strangers.seek(sought, nodeId).catch(this.#group.onDefect),
+      seek: (sought, nodeId) => void strangers.seek(sought, nodeId).catch(this.#group.world.fail),
       isRemoved: (id) => driver.isRemoved(id),
       isHealthy: (id) => ways.isHealthy(id),
       receive: (message) => driver.receive(message),
@@ -441,16 +437,14 @@ export class SimulatedManager {
 
   /** What a process does when its disk fails: it ends. */
   #end(life: Life, error: unknown): void {
-    if (!(error instanceof DiskFullError)) this.#group.onDefect(error);
+    if (!(error instanceof DiskFullError)) this.#group.world.fail(error);
     else if (this.#life === life) this.crash();
   }
 
   #turns(life: () => Life): Turns {
     const { world } = this.#group;
-    const later = (delayMs: number, run: () => void): Cancel => {
-      const planned = world.after(delayMs, () => this.#whenAwake(life(), run));
-      return planned.cancel;
-    };
+    const later = (delayMs: number, run: () => void): Cancel =>
+      world.after(delayMs, () => this.#whenAwake(life(), run));
     return {
       nowMs: () => world.nowMs,
       afterThis: (run) => void later(0, run),
@@ -479,6 +473,6 @@ export class SimulatedManager {
     if (life === undefined || this.#life !== life) return;
     const { world } = this.#group;
     if (world.nowMs >= this.#stalledUntilMs) run(life);
-    else world.at(this.#stalledUntilMs, () => this.#whenAwake(life, run));
+    else world.after(this.#stalledUntilMs - world.nowMs, () => this.#whenAwake(life, run));
   }
 }

@@ -24,7 +24,6 @@ export type OperatorOptions = {
   readonly managers: () => readonly SimulatedManager[];
   /** Another machine, which begins to ask to be let in. */
   readonly addManager: () => SimulatedManager;
-  readonly onDefect: (error: unknown) => void;
 };
 
 export type OperatorCounts = Record<'joins' | 'removals' | 'moves' | 'losses', number>;
@@ -50,12 +49,12 @@ export class Operator {
 
   /** Begins to work. */
   begin(): void {
-    const { world, managers, onDefect } = this.#options;
+    const { world, managers } = this.#options;
     const meanMs = world.pick([100, 300, 1_000]);
     const size = managers().length;
     this.#sizeMin = world.pick([1, 2, 3].filter((min) => min <= size));
     this.#sizeMax = Math.max(this.#sizeMin + 1, world.pick([3, 4, 5]));
-    this.#work(meanMs).catch(onDefect);
+    this.#work(meanMs).catch(world.fail);
   }
 
   /** Begins nothing more. */

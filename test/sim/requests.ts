@@ -52,9 +52,9 @@ async function mark({ store }: Server): Promise<void> {
 /** What this manager has applied is confirmed to be new enough. */
 async function confirm({ name, world, checks, driver, store }: Server): Promise<void> {
   const gone = new AbortController();
-  const timer = world.after(PATIENCE_MS, () => gone.abort(new ClientGone()));
+  const cancel = world.after(PATIENCE_MS, () => gone.abort(new ClientGone()));
   const floor = checks.committedIndex;
   await driver.readIndex(gone.signal);
-  timer.cancel();
+  cancel();
   checks.reads(name, floor, store.appliedIndex);
 }

@@ -19,7 +19,7 @@ import { SimulatedNetwork } from './network.ts';
 import { Operator } from './operator.ts';
 import type { OperatorCounts } from './operator.ts';
 import type { Listen } from './trace.ts';
-import { World } from './world.ts';
+import { errorOf, World } from './world.ts';
 
 const CLIMATES: readonly Climate[] = [
   'moving',
@@ -97,7 +97,6 @@ class Simulation {
   readonly #climate: Climate;
   readonly #engines: Make;
   readonly #hasEngines: boolean;
-  #defect: Error | null = null;
 
   constructor(world: World, judge: Judge) {
     this.world = world;
@@ -120,7 +119,6 @@ class Simulation {
         added.start();
         return added;
       },
-      onDefect: this.#group.onDefect,
     });
   }
 
@@ -146,15 +144,15 @@ class Simulation {
     const clients = this.#startClients();
     this.#faults.begin(this.#climate);
     if (this.#climate === 'moving') this.#operator.begin();
-    await this.#goOn(FAULTS_MS);
+    await this.world.pass(FAULTS_MS);
     this.#faults.end();
     this.#operator.end();
     const calmFrom = world.eventCount;
-    await this.#goOn(CALM_MS);
+    await this.world.pass(CALM_MS);
     await this.#until(() => (this.#answeredSince(calmFrom) > 0 ? null : 'no client is answered'));
     for (const client of clients) client.stop();
     // The last requests are answered or given up, too.
-    await this.#goOn(CALM_MS / 2);
+    await this.world.pass(CALM_MS / 2);
     await this.#until(() => this.#apartBy());
     const violation = findViolation(this.#history);
     world.note(`${this.#history.length} operations judged`);
@@ -185,9 +183,6 @@ class Simulation {
       onVoted: (manager) => this.#faults.voted(manager),
       onRemoved: (manager) => this.#faults.removed(manager),
       onSnapshot: (manager) => this.#faults.snapshot(manager),
-      onDefect: (error) => {
-        this.#defect ??= errorOf(error);
-      },
     };
   }
 
@@ -213,10 +208,9 @@ class Simulation {
         ? manager.foundAlone()
         : manager.found(members[at] ?? assert.fail('no such member'), members),
     );
-    await this.#goOn(20);
+    await this.world.pass(21);
     await Promise.all(founded);
     for (const manager of founders) manager.start();
-    await this.#goOn(1);
   }
 
   #startClients(): readonly SimulatedClient[] {
@@ -250,16 +244,10 @@ class Simulation {
     ).length;
   }
 
-  async #goOn(forMs: number): Promise<void> {
-    await this.world.run(this.world.nowMs + forMs, () => {
-      if (this.#defect !== null) throw this.#defect;
-    });
-  }
-
   /** Waits until nothing is `missing` any more. */
   async #until(missing: () => string | null): Promise<void> {
     const givenUpAtMs = this.world.nowMs + PATIENCE_MS;
-    while (missing() !== null && this.world.nowMs < givenUpAtMs) await this.#goOn(200);
+    while (missing() !== null && this.world.nowMs < givenUpAtMs) await this.world.pass(200);
     const why = missing();
     assert.ok(why === null, `${PATIENCE_MS} ms after all faults ${why}`);
   }
@@ -278,10 +266,6 @@ class Simulation {
     const behind = members.some(({ store }) => store?.appliedIndex !== committedIndex);
     return behind ? `not all have applied ${committedIndex}: ${indexes.join(', ')}` : null;
   }
-}
-
-function errorOf(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error('no error was thrown', { cause: thrown });
 }
 
 function print({ client, key, step, calledAt, answeredAt }: Operation): string {

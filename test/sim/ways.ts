@@ -72,7 +72,7 @@ export class Ways {
     const { network, world } = group;
     const { promise, resolve } = Promise.withResolvers<T | undefined>();
     const end = (answer: T | undefined): void => whenAwake(() => resolve(answer));
-    const timer = world.after(timeoutMs, () => end(undefined));
+    const cancel = world.after(timeoutMs, () => end(undefined));
     const to = group.at(address);
     if (to === undefined) return promise;
     // A transport that repeats a request gives it up.
@@ -82,7 +82,7 @@ export class Ways {
       asked = true;
       ask(to, (answer) => {
         const back = (): void => {
-          timer.cancel();
+          cancel();
           end(answer);
         };
         network.send({ from: to.name, to: from.name, deliver: back });

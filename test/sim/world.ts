@@ -3,34 +3,39 @@
  * promises settle, so the next one finds nothing half done; the same seed gives the same run.
  */
 import assert from 'node:assert/strict';
-import { setImmediate as promisesSettle } from 'node:timers/promises';
+import type { Cancel } from '../../src/main/kit/turns.ts';
+import { VirtualTime } from '../../src/main/leader/testing/virtual-time.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import { type Listen, Trace } from './trace.ts';
 
-type Event = { readonly atMs: number; readonly run: () => void; cancelled: boolean };
+/** What the clocks of machines show when a run begins. */
+export const EPOCH_MS = Date.UTC(2026, 0, 1);
 
-/** Something that is going to happen. */
-export type Planned = { readonly cancel: () => void };
+export const errorOf = (thrown: unknown): Error =>
+  thrown instanceof Error ? thrown : new Error('no error was thrown', { cause: thrown });
 
 export class World {
   readonly random: Random;
   /** For what a run is made of, so that the luck within it stays what it is. */
   readonly composition: Random;
+  readonly time: VirtualTime;
+  readonly #startMs: number;
   readonly #trace: Trace;
-  /** By time; those of one time in the order of planning. */
-  readonly #events: Event[] = [];
-  #nowMs = 0;
   #eventCount = 0;
+  #defect: Error | undefined;
 
   /** @param listen hears every line of the trace. */
-  constructor(seed: bigint, listen?: Listen) {
+  constructor(seed: bigint, listen?: Listen, startMs = 0) {
     this.random = new Random(seed);
     this.composition = new Random(~seed);
+    this.time = new VirtualTime(this.random, startMs);
+    this.#startMs = startMs;
     this.#trace = new Trace(listen);
   }
 
+  /** Since the run began. */
   get nowMs(): number {
-    return this.#nowMs;
+    return this.time.turns.nowMs() - this.#startMs;
   }
 
   get eventCount(): number {
@@ -39,7 +44,7 @@ export class World {
 
   /** Says what happens, and with what content: both become part of the run's digest. */
   note(what: string, content?: Uint8Array): void {
-    this.#trace.note(this.#nowMs, what, content);
+    this.#trace.note(this.nowMs, what, content);
   }
 
   /** What identifies the run so far. */
@@ -47,39 +52,32 @@ export class World {
     return this.#trace.digest();
   }
 
-  after(delayMs: number, run: () => void): Planned {
-    return this.at(this.#nowMs + delayMs, run);
-  }
+  /** Something is as it must not be: the run has failed, for the first such reason. */
+  readonly fail = (error: unknown): void => {
+    this.#defect ??= errorOf(error);
+  };
 
-  at(atMs: number, run: () => void): Planned {
-    assert(atMs >= this.#nowMs, 'nothing can be planned in the past');
-    const event: Event = { atMs, run, cancelled: false };
-    this.#events.splice(this.#placeOf(atMs), 0, event);
-    return {
-      cancel: () => {
-        event.cancelled = true;
-      },
-    };
+  after(delayMs: number, run: () => void): Cancel {
+    assert(delayMs >= 0, 'nothing can be planned in the past');
+    return this.time.after(delayMs, () => {
+      this.#throwDefect();
+      this.#eventCount += 1;
+      run();
+    });
   }
 
   pause(forMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(forMs, resolve));
   }
 
-  /** Lets everything happen that is planned until `untilMs`, and `afterEach` after each of it. */
-  async run(untilMs: number, afterEach: () => void): Promise<void> {
-    for (;;) {
-      const next = this.#events[0];
-      if (next === undefined || next.atMs > untilMs) break;
-      this.#events.shift();
-      if (next.cancelled) continue;
-      this.#nowMs = next.atMs;
-      this.#eventCount += 1;
-      next.run();
-      await promisesSettle();
-      afterEach();
-    }
-    this.#nowMs = untilMs;
+  /** Lets everything happen that is planned for so long. @throws what the run has failed for */
+  async pass(ms: number): Promise<void> {
+    await this.time.pass(ms);
+    this.#throwDefect();
+  }
+
+  #throwDefect(): void {
+    if (this.#defect !== undefined) throw this.#defect;
   }
 
   chance(percent: number): boolean {
@@ -95,16 +93,5 @@ export class World {
     const item = items[this.random.below(items.length)];
     assert(item !== undefined, 'nothing to pick from');
     return item;
-  }
-
-  #placeOf(atMs: number): number {
-    let low = 0;
-    let high = this.#events.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#events[middle]?.atMs ?? Infinity) <= atMs) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }
