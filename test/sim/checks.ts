@@ -9,7 +9,7 @@ import type { Entry, HardState, Message } from '../../src/shared/wire/gen/raftpb
 import type { LogStorage } from '../../src/main/raft/core/storage.ts';
 import { Invariants } from '../../src/main/raft/core/testing/invariants.ts';
 import type { ReplicatedStore } from '../../src/main/store/store.ts';
-import { printView } from './cells.ts';
+import type { View } from '../../src/main/store/view.ts';
 import { type Belief, Configurations } from './configurations.ts';
 import type { OnSave, SimulatedDisk } from './disk.ts';
 
@@ -22,6 +22,7 @@ export type Judge = 'all' | 'outcomes';
 export class Checks {
   readonly configurations = new Configurations();
   readonly #judge: Judge;
+  readonly #print: (view: View) => string;
   readonly #invariants = new Invariants(0);
   /** By applied index, the state that was reached there first. */
   readonly #states: string[] = [];
@@ -33,8 +34,10 @@ export class Checks {
   snapshots = 0;
   indexReads = 0;
 
-  constructor(judge: Judge) {
+  /** @param printView what of two stores is compared */
+  constructor(judge: Judge, printView: (view: View) => string) {
     this.#judge = judge;
+    this.#print = printView;
   }
 
   get committedIndex(): number {
@@ -91,7 +94,7 @@ export class Checks {
   /** `name`'s store has just applied an entry, or restored a snapshot. */
   holds(name: string, store: ReplicatedStore): void {
     const { appliedIndex } = store;
-    const state = store.view(printView);
+    const state = store.view(this.#print);
     const first = (this.#states[appliedIndex] ??= state);
     assert.equal(state, first, `${name} has another state at ${appliedIndex}`);
   }

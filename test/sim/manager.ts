@@ -15,6 +15,7 @@ import {
   type MessageType,
 } from '../../src/shared/wire/gen/raftpb.ts';
 import type { Cancel, Turns } from '../../src/main/kit/turns.ts';
+import { LeaderClock } from '../../src/main/leader/clock.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { RaftDriver, type DriverOptions } from '../../src/main/raft/driver.ts';
 import { foundLog } from '../../src/main/raft/found-log.ts';
@@ -50,6 +51,7 @@ export type Group = {
   readonly world: World;
   readonly network: SimulatedNetwork;
   readonly checks: Checks;
+  readonly tickMs: number;
   readonly settings: NonNullable<DriverOptions['settings']>;
   /** Entries between two snapshots, 0 for none, and how many before one are kept. */
   readonly snapshotEvery: { readonly interval: number; readonly keep: number };
@@ -70,13 +72,21 @@ export type Group = {
   readonly onRemoved: (manager: SimulatedManager) => void;
   /** A snapshot of a peer arrives, or an own one was stored. */
   readonly onSnapshot: (manager: SimulatedManager) => void;
+  readonly tenant?: (manager: SimulatedManager, life: Life) => Tenant;
 };
 
-const TICK_MS = 100;
+/** What else runs in a manager's process, for one life. */
+export type Tenant = {
+  /** An entry is about to be applied. */
+  readonly onCommitted: (index: number, bytes: Uint8Array | undefined) => void;
+  readonly onLeadership: (leads: boolean) => void;
+  readonly onCrash: () => void;
+};
 
 /** One life of a manager, from start to crash. */
 export type Life = {
   readonly log: SimulatedLog;
+  readonly clock: LeaderClock;
   readonly store: ReplicatedStore;
   readonly driver: RaftDriver;
   readonly ways: Ways;
@@ -90,6 +100,7 @@ export class SimulatedManager {
   readonly disk: SimulatedDisk;
   readonly #group: Group;
   #life: Life | undefined;
+  #tenant: Tenant | undefined;
   #port = 1;
   #met: ReadonlyMap<bigint, Met> = new Map();
   #stalledUntilMs = 0;
@@ -171,6 +182,7 @@ export class SimulatedManager {
     this.#group.world.note(`${this.name} starts`);
     const life = this.#begin();
     this.#life = life;
+    this.#tenant = this.#group.tenant?.(this, life);
     this.#run(life).catch((error: unknown) => this.#end(life, error));
   }
 
@@ -183,6 +195,7 @@ export class SimulatedManager {
     this.#met = new Map();
     this.busy = 0;
     this.disk.crash();
+    this.#tenant?.onCrash();
   }
 
   /** Its disk is lost, and it with it. */
@@ -199,7 +212,7 @@ export class SimulatedManager {
 
   /** Stands still: whatever comes in meanwhile is done afterwards. */
   stall(forMs: number): void {
-    this.#stalledUntilMs = this.#group.world.nowMs + forMs;
+    this.#stalledUntilMs = this.#group.world.time.turns.nowMs() + forMs;
   }
 
   /** A message of a peer is here. */
@@ -290,13 +303,11 @@ export class SimulatedManager {
     const randBelow = (limit: number): number => world.random.below(limit);
     const driver = new RaftDriver({ ...this.#driverOptions(life), log, randBelow, turns });
     if (this.make !== 'skein') sendNewestSnapshot(log, () => driver.status()?.voters ?? []);
-    const env = {
-      nowMs: () => Math.floor(EPOCH_MS + this.clockOffsetMs + world.nowMs * this.clockRate),
-      randBelow,
-      newId: () => `id${randBelow(0x1_0000_0000)}`,
-    };
+    const clock = new LeaderClock(() =>
+      Math.floor(EPOCH_MS + this.clockOffsetMs + world.nowMs * this.clockRate),
+    );
     const store = new ReplicatedStore({
-      env,
+      env: world.env(clock.nowMs),
       log: driver,
       defer: turns.soon,
       freeze: true,
@@ -325,15 +336,16 @@ export class SimulatedManager {
       receive: (message) => driver.receive(message),
     };
     const membership = membershipOf(this, life, this.#group);
-    const made: Life = { log, store, driver, ways, membership, receiver };
+    const made: Life = { log, clock, store, driver, ways, membership, receiver };
     return made;
   }
 
   #driverOptions(life: () => Life): Omit<DriverOptions, 'log' | 'randBelow' | 'turns'> {
-    const { world, checks, settings, snapshotEvery, onElected, onVoted } = this.#group;
+    const { world, checks, tickMs, settings, snapshotEvery, onElected, onVoted } = this.#group;
     return {
       machine: {
         committed: (index, bytes) => {
+          this.#tenantOf(life())?.onCommitted(index, bytes);
           life().store.committed(index, bytes);
           this.#applied(life(), index);
         },
@@ -347,7 +359,7 @@ export class SimulatedManager {
         },
       },
       logger: silentLog,
-      tickMs: TICK_MS,
+      tickMs,
       settings: {
         ...settings,
         trace: (event) => {
@@ -368,10 +380,17 @@ export class SimulatedManager {
         const newer = this.make === 'newer engine';
         life().ways.send(newer ? whole.map((each) => withMembersOfNow(each, voters)) : whole);
       },
-      onLeadership: (leads) => world.note(`${this.name} ${leads ? 'begins' : 'ceases'} to lead`),
+      onLeadership: (leads) => {
+        world.note(`${this.name} ${leads ? 'begins' : 'ceases'} to lead`);
+        this.#tenantOf(life())?.onLeadership(leads);
+      },
       onMembers: () => this.#noteRemoval(life()),
       onFatal: (error) => this.#end(life(), error),
     };
+  }
+
+  #tenantOf(life: Life): Tenant | undefined {
+    return this.#life === life ? this.#tenant : undefined;
   }
 
   #ways(life: () => Life, known: () => readonly RaftMember[]): Ways {
@@ -472,7 +491,8 @@ export class SimulatedManager {
   #whenAwake(life: Life | undefined, run: (life: Life) => void): void {
     if (life === undefined || this.#life !== life) return;
     const { world } = this.#group;
-    if (world.nowMs >= this.#stalledUntilMs) run(life);
-    else world.after(this.#stalledUntilMs - world.nowMs, () => this.#whenAwake(life, run));
+    const leftMs = this.#stalledUntilMs - world.time.turns.nowMs();
+    if (leftMs <= 0) run(life);
+    else world.after(leftMs, () => this.#whenAwake(life, run));
   }
 }

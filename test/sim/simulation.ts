@@ -4,7 +4,7 @@
  * is judged.
  */
 import assert from 'node:assert/strict';
-import { KEYS } from './cells.ts';
+import { KEYS, printView } from './cells.ts';
 import { Checks } from './checks.ts';
 import type { Judge } from './checks.ts';
 import { SimulatedClient } from './client.ts';
@@ -36,6 +36,7 @@ const SIZES = {
   elections: [3, 5, 5],
   deposed: [3, 5],
 } as const;
+const TICK_MS = 100;
 const FAULTS_MS = 8_000;
 /** After the last fault, how long clients go on at least. */
 const CALM_MS = 4_000;
@@ -102,7 +103,7 @@ class Simulation {
     this.world = world;
     this.#climate = world.pick(CLIMATES);
     this.#network = new SimulatedNetwork(world);
-    this.#checks = new Checks(judge);
+    this.#checks = new Checks(judge, printView);
     this.#faults = new Faults(world, this.#network, () => this.#managers);
     this.#group = this.#newGroup();
     const luck = world.composition;
@@ -166,6 +167,7 @@ class Simulation {
       world,
       network: this.#network,
       checks: this.#checks,
+      tickMs: TICK_MS,
       settings: {
         electionTicks: world.pick([3, 3, 6]),
         preVote: world.chance(50),

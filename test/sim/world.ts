@@ -5,6 +5,8 @@
 import assert from 'node:assert/strict';
 import type { Cancel } from '../../src/main/kit/turns.ts';
 import { VirtualTime } from '../../src/main/leader/testing/virtual-time.ts';
+import { idFrom } from '../../src/shared/kit/base36.ts';
+import type { Env } from '../../src/shared/kit/env.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import { type Listen, Trace } from './trace.ts';
 
@@ -78,6 +80,13 @@ export class World {
 
   #throwDefect(): void {
     if (this.#defect !== undefined) throw this.#defect;
+  }
+
+  /** With this world's luck. */
+  env(nowMs: () => number): Env {
+    const randBelow = (limit: number): number => this.random.below(limit);
+    const newId = (): string => idFrom(Uint8Array.from({ length: 17 }, () => randBelow(256)));
+    return { nowMs, randBelow, newId };
   }
 
   chance(percent: number): boolean {

@@ -8,9 +8,11 @@ import { RpcError } from '../../../src/main/rpc/errors.ts';
 import { hasEnded, isWanted } from '../../../src/main/leader/services/core/tasks.ts';
 import type { View } from '../../../src/main/store/view.ts';
 import { StoreError } from '../../../src/main/store/transaction.ts';
+import type { World } from '../world.ts';
+import type { SimulatedLeader } from './leader.ts';
 import { type Luck, nameIn } from './luck.ts';
 import { calmSpec, type Mode, modeOf, randomSlots, randomSpec } from './specs.ts';
-import type { LeaderStage } from './stage.ts';
+import type { Stage } from './stage.ts';
 
 const SERVICES_MAX = 6;
 const CPU = 1e9;
@@ -18,21 +20,21 @@ const CALM_TRIES = 10;
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
 
 export type OperatorOptions = {
-  readonly stage: LeaderStage;
+  readonly stage: Stage;
   readonly luck: Luck;
-  readonly note: (what: string) => void;
+  readonly world: World;
 };
 
 export class Operator {
-  readonly #stage: LeaderStage;
+  readonly #stage: Stage;
   readonly #luck: Luck;
-  readonly #note: (what: string) => void;
+  readonly #world: World;
   #names = 0;
 
-  constructor({ stage, luck, note }: OperatorOptions) {
+  constructor({ stage, luck, world }: OperatorOptions) {
     this.#stage = stage;
     this.#luck = luck;
-    this.#note = note;
+    this.#world = world;
   }
 
   /** Does something. What the leader does not take is not done. */
@@ -75,9 +77,9 @@ export class Operator {
   async disturb(): Promise<void> {
     const nodeId = this.#luck.pick(this.#nodes);
     await this.#setNode(DRAIN, 'ssd', nodeId);
-    await this.#wait(5000);
+    await this.#world.pause(5000);
     await this.#setNode(ACTIVE, 'ssd', nodeId);
-    await this.#wait(1000);
+    await this.#world.pause(1000);
     await this.#setNode(PAUSE, 'ssd', nodeId);
     for (const service of this.#services) {
       const mode = modeCase(service);
@@ -85,12 +87,8 @@ export class Operator {
       if (mode !== 'global') continue;
       await this.#update(service, calmSpec(this.#luck, { name, mode, isSpread: false }));
     }
-    await this.#wait(5000);
+    await this.#world.pause(5000);
     await this.#setNode(ACTIVE, 'ssd', nodeId);
-  }
-
-  #wait(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.#stage.time.after(ms, resolve));
   }
 
   /** Asks for all processors that are free, one for each task. */
@@ -195,15 +193,15 @@ export class Operator {
   /** @returns whether it was taken */
   async #ask(
     what: string,
-    call: (control: LeaderStage['control']) => Promise<unknown>,
+    call: (control: SimulatedLeader['control']) => Promise<unknown>,
   ): Promise<boolean> {
-    this.#note(`operator: ${what}`);
+    this.#world.note(`operator: ${what}`);
     try {
-      await call(this.#stage.control);
+      await call(this.#stage.leader().control);
       return true;
     } catch (error) {
       if (!(error instanceof RpcError) && !(error instanceof StoreError)) throw error;
-      this.#note(`refused: ${error.message}`);
+      this.#world.note(`refused: ${error.message}`);
       return false;
     }
   }

@@ -191,6 +191,12 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
       { right: 'const next = [...held.free(room, 0)];', wrong: 'const next: number[] = [];' },
     ],
   },
+  'followers-forget-when-they-heard': {
+    what: 'a manager that has a task from the log does not know when it was last heard of',
+    seed: 90,
+    file: 'src/main/store/rows/task-parts.ts',
+    changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
+  },
   'address-given-twice': {
     what: 'a network gives an address that somebody has',
     seed: 1,

@@ -3,26 +3,32 @@
  * without; then all must be as the specs say, and nothing more may happen.
  */
 import assert from 'node:assert/strict';
-import { RpcError } from '../../../src/main/rpc/errors.ts';
-import { type Change, type Commit, StoreError } from '../../../src/main/store/transaction.ts';
+import type { Change, Commit } from '../../../src/main/store/transaction.ts';
 import { Cluster, Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecMembership } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
-import { type Listen, Trace } from '../trace.ts';
+import type { Listen } from '../trace.ts';
+import { EPOCH_MS, errorOf, World } from '../world.ts';
+import { alone } from './alone.ts';
 import { Checks } from './checks.ts';
+import { GroupStage } from './group.ts';
 import { Luck, nameIn } from './luck.ts';
 import { Operator } from './operator.ts';
 import { linesOf } from './print.ts';
 import { unrest } from './rest.ts';
 import { Running } from './running.ts';
-import { LeaderStage } from './stage.ts';
+import type { Stage } from './stage.ts';
 import { createStock } from './stock.ts';
 import { SimulatedWorker } from './worker.ts';
 
+/** Every tenth seed has a group of managers: so `--from` and `--seed` can aim at one. */
+const GROUP_EVERY = 10n;
 const NODES_MAX = 4;
 const EVENTS = 25;
 /** Between two events. */
 const PAUSES_MS = [10, 300, 4000, 15_000] as const;
+/** From an event to the loss of the leadership in its midst, at most. */
+const MIDST_MS = [5, 50, 500] as const;
 /** After the last fault all must have come together by then. */
 const PATIENCE_MS = 600_000;
 /** Then nothing is written. Longer than the longest pause between two tries; what comes later shows in few seeds. */
@@ -39,16 +45,20 @@ export type RunResult = {
 
 /** Plays one seed. @param listen hears each line of the trace. */
 export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult> {
-  const simulation = new Simulation(seed, listen);
+  const world = new World(seed, listen, EPOCH_MS);
+  const stage = seed % GROUP_EVERY === 0n ? new GroupStage(world) : alone(world);
+  const simulation = new Simulation(world, stage, new Luck(~seed));
   let failure: Error | null = null;
   try {
     await simulation.run();
   } catch (error) {
     failure = errorOf(error);
-    simulation.note(`FAILED: ${failure.message}`);
-    simulation.noteStored();
+    world.note(`FAILED: ${failure.message}`);
+    stage.store.view((view) => {
+      for (const line of linesOf(view)) world.note(line);
+    });
   }
-  return { seed, digest: simulation.trace.digest(), counts: simulation.counts, failure };
+  return { seed, digest: world.digest(), counts: simulation.counts, failure };
 }
 
 /** Nodes come back to a new leader; until then there are other reasons why a task finds none. */
@@ -60,58 +70,44 @@ const isOfNodes = (change: Change): boolean =>
     change.old.state === TaskState.PENDING &&
     change.object.desiredState === change.old.desiredState);
 
-const errorOf = (thrown: unknown): Error =>
-  thrown instanceof Error ? thrown : new Error('no error was thrown', { cause: thrown });
-
 class Simulation {
-  readonly trace: Trace;
   readonly counts: Record<string, number> = {};
-  readonly #stage: LeaderStage;
+  readonly #world: World;
+  readonly #stage: Stage;
   readonly #luck: Luck;
   readonly #workers: readonly SimulatedWorker[];
   readonly #operator: Operator;
-  readonly #startMs: number;
   readonly #checks: Checks;
   readonly #running: Running;
   /** Nobody but a new leader has anything to write. */
   #isAtRest = false;
-  #defect: Error | undefined;
 
-  constructor(seed: bigint, listen?: Listen) {
-    this.trace = new Trace(listen);
-    const stage = (this.#stage = new LeaderStage(seed));
-    const luck = (this.#luck = new Luck(~seed));
-    this.#startMs = stage.time.nowMs();
-    const { time, random, calls, nodeCalls, store } = stage;
-    const note = (what: string): void => this.note(what);
-    const running = (this.#running = new Running(stage.store, stage.env.nowMs));
+  constructor(world: World, stage: Stage, luck: Luck) {
+    this.#world = world;
+    this.#stage = stage;
+    this.#luck = luck;
+    const { store, nowMs } = stage;
+    const running = (this.#running = new Running(store, nowMs));
+    const { time, random } = world;
+    const note = (what: string): void => world.note(what);
     const fail = (error: unknown): void => this.#fail(error);
-    const world = { time, random, calls, nodeCalls, note, store, running, fail };
+    const around = { time, random, leader: () => stage.leader(), note, store, running, fail };
     this.#workers = Array.from(
       { length: 1 + luck.below(NODES_MAX) },
-      (_, i) => new SimulatedWorker(`n${i + 1}`, world),
+      (_, i) => new SimulatedWorker(`n${i + 1}`, around),
     );
-    this.#operator = new Operator({ stage, luck, note });
-    this.#checks = new Checks(stage.env.nowMs);
-    stage.store.watch((commit) => this.#hear(commit));
-  }
-
-  note(what: string): void {
-    this.trace.note(this.#stage.time.turns.nowMs() - this.#startMs, what);
-  }
-
-  noteStored(): void {
-    this.#stage.store.view((view) => {
-      for (const line of linesOf(view)) this.note(line);
-    });
+    this.#operator = new Operator({ stage, luck, world });
+    this.#checks = new Checks(nowMs);
+    store.watch((commit) => this.#hear(commit));
   }
 
   async run(): Promise<void> {
     await this.#found();
     for (let i = 0; i < EVENTS; i += 1) {
-      await this.#pass(this.#luck.pick(PAUSES_MS));
+      await this.#world.pass(this.#luck.pick(PAUSES_MS));
       this.#recover();
       this.#happen();
+      if (this.#luck.chance(this.#stage.lossPercent)) await this.#interrupt();
     }
     await this.#calm();
     await this.#rest();
@@ -120,7 +116,9 @@ class Simulation {
   async #found(): Promise<void> {
     const stage = this.#stage;
     const spec = { orchestration: { taskHistoryRetentionLimit: this.#luck.pick([0, 1, 5]) } };
-    await stage.write((tx) => {
+    await this.#during(stage.open());
+    await this.#untilLed();
+    const founded = stage.leader().store.update((tx) => {
       tx.clusters.create(Cluster.create({ id: 'cluster', spec }));
       const membership = NodeSpecMembership.ACCEPTED;
       for (const { id } of this.#workers) {
@@ -128,15 +126,15 @@ class Simulation {
       }
       createStock(tx);
     });
-    stage.begin();
+    await this.#during(founded);
     for (const worker of this.#workers) worker.start();
   }
 
   /** What is down or cut off comes back before long: a cluster that stands still shows nothing. */
   #recover(): void {
     const luck = this.#luck;
-    if (!this.#stage.isLeading && luck.chance(60)) {
-      this.note('another leads');
+    if (!this.#stage.leader().isLeading && luck.chance(60)) {
+      this.#world.note('another leads');
       this.#stage.begin();
     }
     for (const worker of this.#workers) {
@@ -159,10 +157,10 @@ class Simulation {
       'a worker starts': () => worker.start(),
       'a device is replaced': () => worker.replaceDevice(),
       'the thread of a worker dies': () => worker.killThread(),
-      'placement dies': () => stage.breakThread('placement'),
-      'allocation dies': () => stage.breakThread('allocator'),
-      'commits take longer': () => (stage.commitMsMax = luck.pick([0, 5, 300])),
-      'the clock jumps': () => (stage.clockErrorMs = luck.pick([0, -60_000, 60_000])),
+      'placement dies': () => stage.leader().breakThread('placement'),
+      'allocation dies': () => stage.leader().breakThread('allocator'),
+      'commits take longer': () => stage.delayCommits(luck.pick([0, 5, 300])),
+      'the clock jumps': () => stage.setClock(luck.pick([0, -60_000, 60_000])),
       'reports are lost and doubled': () => (worker.faultPercent = luck.pick([0, 30])),
       'a worker is cut off': () => {
         worker.cut.there = luck.chance(50);
@@ -171,21 +169,30 @@ class Simulation {
     };
     const event = luck.chance(60) ? 'the operator acts' : luck.pick(Object.keys(events));
     this.#count(event);
-    if (event !== 'the operator acts') this.note(event);
+    if (event !== 'the operator acts') this.#world.note(event);
     (events[event] ?? act)();
   }
 
+  async #interrupt(): Promise<void> {
+    if (!this.#stage.leader().isLeading) return;
+    await this.#world.pass(this.#world.upTo(this.#luck.pick(MIDST_MS)));
+    this.#count('leadership is lost in the midst');
+    this.#world.note('leadership is lost');
+    this.#stage.end();
+  }
+
   async #calm(): Promise<void> {
-    this.note('no more faults');
+    this.#world.note('no more faults');
     this.#stage.begin();
-    this.#stage.commitMsMax = 0;
+    this.#stage.delayCommits(0);
     for (const worker of this.#workers) {
       worker.heal();
       worker.start();
     }
-    await this.#pass(20_000);
+    await this.#world.pass(40_000);
+    await this.#untilLed();
     await this.#during(this.#operator.calm());
-    await this.#pass(5000);
+    await this.#world.pass(5000);
     // What is as it should be by now is put to the test once more.
     this.#luck.pick(this.#workers).replaceDevice();
     await this.#during(this.#operator.disturb());
@@ -199,41 +206,43 @@ class Simulation {
     const stage = this.#stage;
     await this.#settle('after all faults');
     const index = stage.store.appliedIndex;
-    await this.#pass(this.#luck.chance(10) ? REST_MS.some : REST_MS.most);
+    await this.#world.pass(this.#luck.chance(10) ? REST_MS.some : REST_MS.most);
     assert.equal(stage.store.appliedIndex, index, 'somebody writes at rest');
     await this.#during(this.#operator.fill());
     await this.#settle('when all is filled');
-    const usage = await this.#during(stage.usage());
+    const usage = await this.#during(stage.leader().usage());
     this.#isAtRest = true;
     stage.begin();
-    await this.#pass(60_000);
-    assert.deepEqual(await this.#during(stage.usage()), usage, 'addresses are counted otherwise');
+    await this.#world.pass(60_000);
+    assert.deepEqual(
+      await this.#during(stage.leader().usage()),
+      usage,
+      'addresses are counted otherwise',
+    );
   }
 
   async #settle(when: string): Promise<void> {
     const { store } = this.#stage;
     for (let waitedMs = 0; store.view(unrest) !== undefined; waitedMs += 10_000) {
       assert.ok(waitedMs < PATIENCE_MS, `${when} ${store.view(unrest)}`);
-      await this.#pass(10_000);
+      await this.#world.pass(10_000);
     }
-    await this.#pass(60_000);
+    await this.#world.pass(60_000);
     for (const worker of this.#workers) worker.checkPayloads(true);
   }
 
   async #during<T>(work: Promise<T>): Promise<T> {
     const done = new AbortController();
     const finished = work.finally(() => done.abort());
-    while (!done.signal.aborted) await this.#pass(10);
+    while (!done.signal.aborted) await this.#world.pass(10);
     return await finished;
   }
 
-  async #pass(ms: number): Promise<void> {
-    await this.#stage.pass(ms);
-    for (const { error } of this.#stage.warnings.splice(0)) {
-      const isExpected = error instanceof StoreError || error instanceof RpcError;
-      if (error !== undefined && !isExpected) this.#fail(error);
+  async #untilLed(): Promise<void> {
+    for (let waitedMs = 0; !this.#stage.leader().isLeading; waitedMs += 100) {
+      assert.ok(waitedMs < PATIENCE_MS, 'nobody leads');
+      await this.#world.pass(100);
     }
-    if (this.#defect !== undefined) throw this.#defect;
   }
 
   #count(what: string): void {
@@ -241,8 +250,8 @@ class Simulation {
   }
 
   #fail(error: unknown): void {
-    this.note(`FAILED: ${String(error)}`);
-    this.#defect ??= errorOf(error);
+    this.#world.note(`FAILED: ${String(error)}`);
+    this.#world.fail(error);
   }
 
   #hear(commit: Commit): void {
@@ -264,7 +273,7 @@ class Simulation {
         'desiredState' in object
           ? `${object.slot} on ${object.nodeId} ${nameIn(TaskState, object.state)} of ${nameIn(TaskState, object.desiredState)}`
           : '';
-      this.note(`${action} ${kind} ${object.id} ${what}`);
+      this.#world.note(`${action} ${kind} ${object.id} ${what}`);
     }
   }
 }

@@ -193,6 +193,17 @@ export class SimulatedThreads<Out, In> implements Threads<Out> {
   #deliver(life: Life<Out, In>): void {
     const answers = life.answers.splice(0);
     if (answers.length === 0) return;
-    life.taken = life.taken.then(() => this.#options.onMessages(answers, life.lane, life.place));
+    life.taken = life.taken.then(() => this.#hand(life, answers));
+  }
+
+  /** Each piece has a turn of its own. */
+  async #hand({ lane, place }: Life<Out, In>, answers: readonly In[]): Promise<void> {
+    const { cut, onMessages } = this.#options;
+    const [first = [], ...later] = cut?.(answers) ?? [answers];
+    await onMessages(first, lane, place);
+    for (const piece of later) {
+      await new Promise<void>((resolve) => void this.#world.time.turns.soon(resolve));
+      await onMessages(piece, lane, place);
+    }
   }
 }

@@ -7,7 +7,7 @@ import { Assignments } from '../../../src/main/agent/assignments.ts';
 import { Dependencies } from '../../../src/main/agent/dependencies.ts';
 import { Reporter } from '../../../src/main/agent/reporter.ts';
 import { MemoryTasks } from '../../../src/main/agent/testing/memory-tasks.ts';
-import type { Calls, Inbox } from '../../../src/main/dispatcher/testing/calls.ts';
+import type { Inbox } from '../../../src/main/dispatcher/testing/calls.ts';
 import { silentLog } from '../../../src/main/log.ts';
 import type { Store } from '../../../src/main/store/transaction.ts';
 import { TaskThreads } from '../../../src/main/agent/tasks.ts';
@@ -17,16 +17,18 @@ import { type NodeDescription, NodeStatusState } from '../../../src/shared/wire/
 import { durationMs } from '../../../src/shared/model/time.ts';
 import { TasksEngine } from '../../../src/workers/tasks/engine.ts';
 import { simulatedExecutor } from '../../../src/workers/tasks/executors/simulated/executor.ts';
+import type { SimulatedLeader } from './leader.ts';
 import { checkPayloads } from './payloads.ts';
 import type { Running } from './running.ts';
 import { type Core, SimulatedThreads, type ThreadWorld } from './threads.ts';
 
+type Served = Pick<SimulatedLeader, 'calls' | 'nodeCalls'>;
+
 export type WorkerWorld = ThreadWorld & {
-  /** The leader, or who leads next. */
-  readonly calls: Calls<'Dispatcher'>;
-  readonly nodeCalls: Calls<'Nodes'>;
+  /** Whom a new session reaches. */
+  readonly leader: () => Served;
   readonly note: (what: string) => void;
-  /** What the leader knows, for checks. */
+  /** What is committed, for checks. */
   readonly store: Store;
   /** Sees what really runs. */
   readonly running: Running;
@@ -56,7 +58,8 @@ type Life = {
   readonly dependencies: Dependencies;
   readonly reporter: Reporter;
   sessionId: string;
-  hasSession: boolean;
+  /** With whom it has a session. */
+  session: Served | undefined;
   isLeaving: boolean;
   /** The word that it has left is on its way: as an agent does, it opens no other session meanwhile. */
   saysFarewell: boolean;
@@ -132,10 +135,11 @@ export class SimulatedWorker {
     for (const id of this.#tasks.ids()) life.left.add(id);
     await life.assignments.leave();
     while (life.left.size > 0 && !life.isOver) await this.#sleep(10);
-    if (life.isOver || !life.hasSession) return;
+    const { session } = life;
+    if (life.isOver || session === undefined) return;
     life.saysFarewell = true;
     await this.#pass('there');
-    await this.#world.nodeCalls.ask(this.id, 'Depart', { sessionId: life.sessionId });
+    await session.nodeCalls.ask(this.id, 'Depart', { sessionId: life.sessionId });
     if (life.isOver) return; // its next life may have registered
     const node = this.#world.store.view((view) => view.nodes.get(this.id));
     this.#check(() =>
@@ -216,7 +220,7 @@ export class SimulatedWorker {
       dependencies,
       reporter,
       sessionId: '',
-      hasSession: false,
+      session: undefined,
       isLeaving: false,
       saysFarewell: false,
       left: new Set(),
@@ -280,9 +284,11 @@ export class SimulatedWorker {
   }
 
   async #holdSession(life: Life): Promise<void> {
-    const { calls, note } = this.#world;
+    const { leader, note } = this.#world;
     const description = await life.controllers.describe();
     await this.#pass('there');
+    const served = leader();
+    const { calls } = served;
     const { sessionId: before, reporter } = life;
     const messages = calls.open(this.id, 'Session', { description, sessionId: before });
     const ends = [() => void messages.cancel()];
@@ -294,17 +300,18 @@ export class SimulatedWorker {
       if (!goesOn()) return;
       note(`${this.id} is registered`);
       life.sessionId = sessionId;
-      life.hasSession = true;
+      life.session = served;
       const ended = new Promise<never>((_, reject) => (life.endSession = reject));
       this.#reportAll(life);
-      reporter.open((updates) => this.#report(sessionId, updates));
+      reporter.open((updates) => this.#report(served, sessionId, updates));
       const assigned = calls.open(this.id, 'Assignments', { sessionId });
       ends.push(() => void assigned.cancel());
       const follow = this.#follow(life.assignments, assigned, goesOn);
-      await Promise.race([ended, messages.ended, this.#beat(sessionId, goesOn), follow]);
+      const beat = this.#beat(served, sessionId, goesOn);
+      await Promise.race([ended, messages.ended, beat, follow]);
     } finally {
       isOver = true;
-      life.hasSession = false;
+      life.session = undefined;
       reporter.close();
       for (const end of ends) end();
     }
@@ -319,10 +326,11 @@ export class SimulatedWorker {
   }
 
   async #report(
+    { calls }: Served,
     sessionId: string,
     updates: Parameters<Parameters<Reporter['open']>[0]>[0],
   ): Promise<void> {
-    const { calls, random } = this.#world;
+    const { random } = this.#world;
     const hasFault = random.below(100) < this.faultPercent;
     await this.#pass('there');
     await calls.ask(this.id, 'UpdateTaskStatus', { sessionId, updates });
@@ -336,11 +344,11 @@ export class SimulatedWorker {
     if (hasFault && random.below(2) === 0) throw new SessionEnded('the answer was lost');
   }
 
-  async #beat(sessionId: string, goesOn: () => boolean): Promise<void> {
+  async #beat({ calls }: Served, sessionId: string, goesOn: () => boolean): Promise<void> {
     while (goesOn()) {
       await this.#pass('there');
       if (!goesOn()) return;
-      const { period } = await this.#world.calls.ask(this.id, 'Heartbeat', { sessionId });
+      const { period } = await calls.ask(this.id, 'Heartbeat', { sessionId });
       await this.#pass('back');
       await this.#sleep(durationMs(period));
     }

@@ -7,11 +7,14 @@ export const PIECE_TASKS = 1_000;
 type Part = { readonly message: FromPlacement; readonly size: number };
 
 /** Says what the messages say, in their order. */
-export function* inPieces(messages: readonly FromPlacement[]): Generator<readonly FromPlacement[]> {
+export function* inPieces(
+  messages: readonly FromPlacement[],
+  most = PIECE_TASKS,
+): Generator<readonly FromPlacement[]> {
   let piece: FromPlacement[] = [];
   let tasks = 0;
-  for (const { message, size } of messages.values().flatMap(partsOf)) {
-    if (tasks + size > PIECE_TASKS) {
+  for (const { message, size } of messages.values().flatMap((each) => partsOf(each, most))) {
+    if (tasks + size > most) {
       yield piece;
       piece = [];
       tasks = 0;
@@ -22,15 +25,15 @@ export function* inPieces(messages: readonly FromPlacement[]): Generator<readonl
   yield piece;
 }
 
-function* partsOf(message: FromPlacement): Generator<Part> {
+function* partsOf(message: FromPlacement, most: number): Generator<Part> {
   switch (message.t) {
     case 'placed':
-      yield* decisionsOf(message);
+      yield* decisionsOf(message, most);
       return;
     case 'waiting':
       for (const { tasks: all, text } of message.explanations) {
-        for (let from = 0; from < all.length; from += PIECE_TASKS) {
-          const tasks = all.subarray(from, from + PIECE_TASKS);
+        for (let from = 0; from < all.length; from += most) {
+          const tasks = all.subarray(from, from + most);
           yield { message: { t: 'waiting', explanations: [{ tasks, text }] }, size: tasks.length };
         }
       }
@@ -40,11 +43,14 @@ function* partsOf(message: FromPlacement): Generator<Part> {
   }
 }
 
-function* decisionsOf(placed: Extract<FromPlacement, { t: 'placed' }>): Generator<Part> {
+function* decisionsOf(
+  placed: Extract<FromPlacement, { t: 'placed' }>,
+  most: number,
+): Generator<Part> {
   const held = new Map(placed.claims.map((one) => [one.task, one]));
-  for (let from = 0; from < placed.tasks.length; from += PIECE_TASKS) {
-    const tasks = placed.tasks.subarray(from, from + PIECE_TASKS);
-    const nodes = placed.nodes.subarray(from, from + PIECE_TASKS);
+  for (let from = 0; from < placed.tasks.length; from += most) {
+    const tasks = placed.tasks.subarray(from, from + most);
+    const nodes = placed.nodes.subarray(from, from + most);
     const claims = held.size === 0 ? [] : [...tasks].flatMap((task) => held.get(task) ?? []);
     yield { message: { t: 'placed', tasks, nodes, claims }, size: tasks.length };
   }

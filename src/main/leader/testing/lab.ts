@@ -27,8 +27,6 @@ export class LeaderLab {
   };
   /** The machine's clock may differ from the time that passes. */
   clockErrorMs = 0;
-  /** A commit takes up to so long. */
-  commitMsMax = 0;
   #clock: LeaderClock;
   #term: TermStore | undefined;
   #loop: LeaderLoop | undefined;
@@ -44,11 +42,7 @@ export class LeaderLab {
       newId: () => idFrom(Uint8Array.from({ length: 17 }, () => random.below(256))),
     };
     const defer = (run: () => void): void => void this.time.turns.soon(run);
-    const later = (commit: () => void): void => {
-      if (this.commitMsMax === 0) queueMicrotask(commit);
-      else this.time.after(random.unit() * this.commitMsMax, commit);
-    };
-    const { store, log } = openMemoryStore(this.env, { manual: isManual, later, defer });
+    const { store, log } = openMemoryStore(this.env, { manual: isManual, defer });
     this.store = store;
     this.raft = log;
   }

@@ -1,0 +1,209 @@
+/** What one manager runs whenever it leads: all of it is real, but for threads, time and who calls. */
+import { NO_AUTHORITIES } from '../../../src/main/ca/testing/no-authorities.ts';
+import { controlHandlers } from '../../../src/main/control/control.ts';
+import { Dispatcher } from '../../../src/main/dispatcher/dispatcher.ts';
+import { Calls } from '../../../src/main/dispatcher/testing/calls.ts';
+import { Allocation, type Usage } from '../../../src/main/leader/allocation/allocation.ts';
+import type { LeaderClock } from '../../../src/main/leader/clock.ts';
+import type { Leading } from '../../../src/main/leader/controller.ts';
+import { controllersOf } from '../../../src/main/leader/leader.ts';
+import { LeaderLoop } from '../../../src/main/leader/loop.ts';
+import { Nodes } from '../../../src/main/leader/nodes/nodes.ts';
+import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
+import { Placement } from '../../../src/main/leader/placement/placement.ts';
+import { type Log, silentLog } from '../../../src/main/log.ts';
+import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
+import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { implement, type Implementation } from '../../../src/main/rpc/service.ts';
+import { TermStore } from '../../../src/main/store/term-store.ts';
+import { type Store, StoreError } from '../../../src/main/store/transaction.ts';
+import type { Env } from '../../../src/shared/kit/env.ts';
+import type { Cut } from '../../../src/shared/lanes/listen.ts';
+import type { FromPlacement } from '../../../src/shared/lanes/placement.ts';
+import { Allocator } from '../../../src/workers/allocator/core/allocator.ts';
+import { Turns as PlacementTurns } from '../../../src/workers/placement/turns.ts';
+import type { World } from '../world.ts';
+import { SimulatedThreads } from './threads.ts';
+import { storeOf, watchedController } from './writers.ts';
+
+/** Into pieces so small that the answers for a few tasks are cut too. */
+const cut: Cut<FromPlacement> = (messages) => inPieces(messages, 2);
+
+/** The manager's process. */
+export type Host = {
+  readonly name: string;
+  readonly world: World;
+  readonly store: Store;
+  /** That of the term that begins now. */
+  readonly clock: () => LeaderClock;
+  /** How far the machine's clock is off. */
+  readonly clockErrorMs: () => number;
+};
+
+export type Thread = 'allocator' | 'placement';
+
+/** What runs while this manager leads. */
+type Term = {
+  readonly loop: LeaderLoop;
+  readonly allocation: Allocation;
+};
+
+export class SimulatedLeader {
+  readonly calls: Calls<'Dispatcher'>;
+  readonly nodeCalls: Calls<'Nodes'>;
+  readonly control: Calls<'Control'>;
+  /** For writes that no client could make. */
+  readonly store: Store;
+  readonly #host: Host;
+  readonly #env: Env;
+  readonly #log: Log;
+  readonly #dispatcher: Dispatcher;
+  /** What serves term after term. */
+  readonly #served: TermStore;
+  readonly #threads = new Map<Thread, { breakNext: boolean }>();
+  /** From the moment in which leadership was gained until it is lost. */
+  #granted: TermStore | undefined;
+  /** The last one that began. */
+  #term: Term | undefined;
+  /** Leadership comes and goes faster than parts begin and end: one after the other. */
+  #transition: Promise<void> = Promise.resolve();
+
+  constructor(host: Host) {
+    const { name, world, store, clock } = (this.#host = host);
+    this.store = store;
+    this.#env = world.env(() => clock().nowMs());
+    this.#log = logOf(world);
+    this.#served = new TermStore(store);
+    this.#served.end();
+    this.#dispatcher = new Dispatcher({
+      secretDrivers: secretDrivers([]),
+      store: storeOf('dispatcher', this.#served),
+      env: this.#env,
+      log: this.#log,
+      nodeId: name,
+      managers: () => [{ peer: { nodeId: name, addr: '10.0.0.1:2377' }, weight: 10 }],
+      turns: world.time.turns,
+    });
+    this.calls = new Calls('Dispatcher', this.#dispatcher.implementations);
+    this.nodeCalls = new Calls('Nodes', this.#dispatcher.implementations);
+    this.control = new Calls('Control', [this.#controlService()]);
+  }
+
+  get isLeading(): boolean {
+    return this.#granted !== undefined;
+  }
+
+  /** It begins to lead, once what ran before has ended. */
+  begin(): void {
+    const store = (this.#granted = new TermStore(this.store));
+    this.#next(() => this.#begin(store));
+  }
+
+  /** Leadership is lost at this very moment. */
+  end(): void {
+    this.#granted?.end();
+    this.#granted = undefined;
+    this.#served.end();
+    this.#threads.clear();
+    this.#next(() => this.#end());
+  }
+
+  /** How full each network is, as the allocator counts. */
+  async usage(): Promise<ReadonlyMap<string, Usage>> {
+    return (await this.#term?.allocation.usage()) ?? new Map<string, Usage>();
+  }
+
+  /** A thread dies in the midst of what it says. */
+  breakThread(which: Thread): void {
+    const threads = this.#threads.get(which);
+    if (threads !== undefined) threads.breakNext = true;
+  }
+
+  #next(change: () => Promise<void>): void {
+    this.#transition = this.#transition.then(change).catch(this.#host.world.fail);
+  }
+
+  async #begin(store: TermStore): Promise<void> {
+    if (store.signal.aborted) return;
+    const { turns } = this.#host.world.time;
+    const log = this.#log;
+    const leading = { store, env: this.#env, log };
+    const partOf = (name: string): Leading => ({ ...leading, store: storeOf(name, store) });
+    const allocation = this.#allocation(partOf('allocation'));
+    const placement = this.#placement(partOf('placement'));
+    const nodes = new Nodes(partOf('nodes'), { callersWait: () => false, turns });
+    const loop = new LeaderLoop({ store, clock: this.#host.clock(), turns, log });
+    this.#term = { loop, allocation };
+    this.#served.begin();
+    loop.start([...controllersOf(leading), allocation, placement, nodes].map(watchedController));
+    await loop.open();
+    // Leadership may have been lost meanwhile.
+    if (!store.signal.aborted) this.#dispatcher.start(nodes);
+  }
+
+  async #end(): Promise<void> {
+    const term = this.#term;
+    this.#term = undefined;
+    await this.#dispatcher.stop(false);
+    await term?.loop.close();
+  }
+
+  #allocation(leading: Leading): Allocation {
+    return new Allocation(leading, (options) => {
+      const threads = new SimulatedThreads(options, this.#host.world, (lane) => {
+        const core = new Allocator();
+        return {
+          handle: (messages) => {
+            for (const answer of core.step(messages)) lane.send(answer);
+            return undefined;
+          },
+        };
+      });
+      this.#threads.set('allocator', threads);
+      return threads;
+    });
+  }
+
+  #placement(leading: Leading): Placement {
+    const { world, clockErrorMs } = this.#host;
+    return new Placement(leading, (options) => {
+      const threads = new SimulatedThreads({ ...options, cut }, world, (lane) => {
+        const core = new PlacementTurns();
+        return {
+          handle: (messages) => {
+            const errorMs = clockErrorMs();
+            const againMs = core.handle(messages, lane, world.time.nowMs() + errorMs);
+            return againMs === undefined ? undefined : againMs - errorMs;
+          },
+        };
+      });
+      this.#threads.set('placement', threads);
+      return threads;
+    });
+  }
+
+  #controlService(): Implementation {
+    const { turns } = this.#host.world.time;
+    return implement(
+      'Control',
+      controlHandlers({
+        store: this.store,
+        env: this.#env,
+        members: { byNode: () => undefined, judgeRemoval: () => ({ allowed: true, missing: '' }) },
+        keys: { newJoinToken: () => 'token', newUnlockKey: () => Uint8Array.of(1) },
+        authorities: NO_AUTHORITIES,
+        secretDriverProblem: async () => 'not found',
+        nextTurn: () => new Promise((resolve) => void turns.soon(resolve)),
+      }),
+    );
+  }
+}
+
+/** Refusals are a leader's daily bread; any other error that it warns of is a defect. */
+function logOf(world: World): Log {
+  const judge = ({ error }: Readonly<Record<string, unknown>>): void => {
+    const isExpected = error instanceof StoreError || error instanceof RpcError;
+    if (error !== undefined && !isExpected) world.fail(error);
+  };
+  return { ...silentLog, warn: judge, error: judge };
+}
