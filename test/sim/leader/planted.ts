@@ -19,7 +19,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: PLAN,
     changes: [
       {
-        right: 'Math.min(againMs ?? Infinity, stays ? provenAtMs : Infinity)',
+        right: 'Math.min(againMs ?? Infinity, stays ? provenMs : Infinity)',
         wrong: 'againMs ?? Infinity',
       },
     ],
@@ -178,7 +178,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: PLAN,
     changes: [
       {
-        right: 'runs ? lastHeardMs(fresh) + rules.monitorMs : Infinity',
+        right: 'runs ? provenAtMs(fresh, sorted.nodeOf(fresh), watch) : Infinity',
         wrong: 'runs ? 0 : Infinity',
       },
     ],

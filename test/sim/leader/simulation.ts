@@ -233,9 +233,9 @@ class Simulation {
 
   async #during<T>(work: Promise<T>): Promise<T> {
     const done = new AbortController();
-    const finished = work.finally(() => done.abort());
+    void Promise.allSettled([work]).then(() => done.abort());
     while (!done.signal.aborted) await this.#world.pass(10);
-    return await finished;
+    return await work;
   }
 
   async #untilLed(): Promise<void> {

@@ -8,7 +8,7 @@ import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { isDead } from '../services/core/tasks.ts';
 import { type Part, eachTask, rowsOf } from '../services/rows.ts';
-import { isHistory, isRemovable, retention, surplus } from './core/retention.ts';
+import { isHistory, isRemovable, isUnprepared, retention, surplus } from './core/retention.ts';
 
 /** How long work is gathered: so whoever watches a task sees how it ended. */
 const GATHER_MS = 250;
@@ -36,6 +36,8 @@ export class History implements Controller {
   /** Slots that may have too many. */
   readonly #slots = new Map<string, SlotOfTask>();
   #sinceMs = 0;
+  /** Whether the limit is so low that a try is kept beyond it: only then it matters that a task is prepared. */
+  #isShort = false;
 
   constructor(leading: Leading) {
     this.#leading = leading;
@@ -47,8 +49,9 @@ export class History implements Controller {
       if (change.kind === 'task') this.#hearTask(change);
       else if (change.kind === 'node') {
         if (change.action === 'remove' || isDead(change.object)) this.#hearLost(change.object.id);
-      } else if (change.kind === 'cluster' && change.action === 'update') {
-        if (limitOf(change.old) !== limitOf(change.object)) mark(ALL);
+      } else if (change.kind === 'cluster') {
+        this.#isShort = limitOf(change.object) < 2;
+        if (change.action === 'update' && limitOf(change.old) !== limitOf(change.object)) mark(ALL);
       } else if (change.kind === 'service' && change.action === 'update') {
         if (attemptsOf(change.old) !== attemptsOf(change.object)) mark(change.object.id);
       }
@@ -68,7 +71,7 @@ export class History implements Controller {
     if (mayGo) {
       // One that still runs is heard of again: when it ends, or when its node is lost.
       if (this.#leading.store.view((view) => mayDelete(view, row))) this.#tasks.add(row.id);
-    } else if (isNew ? this.#hasOthers(row) : freesHistory(row, change.old)) {
+    } else if (isNew ? this.#hasOthers(row) : this.#freesHistory(row, change.old)) {
       this.#noteSlot(row);
     }
   }
@@ -80,6 +83,13 @@ export class History implements Controller {
   #hasOthers({ serviceId, slot }: TaskRow): boolean {
     if (slot === 0) return serviceId !== '';
     return this.#leading.store.view((view) => view.tasks.bySlot(serviceId, slot).length > 1);
+  }
+
+  /** Whether the task has become history, or has no more need of one that was kept for its sake. */
+  #freesHistory(row: TaskRow, old: TaskRow): boolean {
+    if (isHistory(row) && !isHistory(old)) return true;
+    if (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY) return true;
+    return this.#isShort && isUnprepared(old) && !isUnprepared(row) && this.#hasOthers(row);
   }
 
   #noteSlot({ serviceId, slot, nodeId }: SlotOfTask): void {
@@ -164,11 +174,6 @@ export class History implements Controller {
     }
   }
 }
-
-/** Whether the task has become history, or waits no more for one that was kept for its sake. */
-const freesHistory = (row: TaskRow, old: TaskRow): boolean =>
-  (isHistory(row) && !isHistory(old)) ||
-  (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY);
 
 const limitOf = (cluster: Cluster | undefined): number =>
   cluster?.spec.orchestration.taskHistoryRetentionLimit ?? LIMIT;

@@ -12,14 +12,15 @@ import {
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
+import { newestFirst } from './core/tasks.ts';
 import { Fleet } from './testing/fleet.ts';
 
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
-const { READY, DOWN } = NodeStatusState;
+const { UNKNOWN, READY, DOWN } = NodeStatusState;
 const { NONE, ANY, ON_FAILURE } = RestartPolicyRestartCondition;
 const { CONTINUE, ROLLBACK } = UpdateConfigFailureAction;
 const { UPDATING, COMPLETED, PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
-const { START_FIRST } = UpdateConfigUpdateOrder;
+const { STOP_FIRST, START_FIRST } = UpdateConfigUpdateOrder;
 
 const replicas = (count: number): Init<ServiceSpec> => ({
   mode: { case: 'replicated', value: { replicas: BigInt(count) } },
@@ -417,4 +418,111 @@ test('[SVC2] the restart delay holds when a node that was away tells of one atte
   fleet.endTask(first, TaskState.FAILED);
   await fleet.pass(10_000);
   assert.equal(fleet.running(), 0, fleet.print());
+});
+
+test('[SVC23] a node that never had room for its task of a global service holds no update up', async () => {
+  const fleet = new Fleet();
+  fleet.fullNodes.add('n1').add('n2');
+  void fleet.apply('a', everywhere);
+  await fleet.pass(10_000);
+  void fleet.apply('b', everywhere);
+  await fleet.pass(60_000);
+  assert.deepEqual([fleet.running('a'), fleet.running('b')], [0, 1], fleet.print());
+  assert.equal(stateOf(fleet), COMPLETED, fleet.print());
+});
+
+test('[SVC6] what is to run once and ends well has not failed, however soon that is', async () => {
+  for (const condition of [NONE, ON_FAILURE]) {
+    for (const order of [STOP_FIRST, START_FIRST]) {
+      const update = { parallelism: 1, order, failureAction: ROLLBACK };
+      const spec = { ...replicas(3), ...restart(condition), update };
+      const fleet = await running('a', spec);
+      void fleet.apply('done 100', spec);
+      await fleet.pass(60_000);
+      assert.equal(fleet.service?.updateStatus?.message, 'update completed', fleet.print());
+      assert.deepEqual([fleet.created, fleet.running()], [6, 0], fleet.print());
+    }
+  }
+});
+
+test('[SVC6] what is to run for ever and ends well within the monitor time has failed', async () => {
+  const fleet = await running('a', replicas(1));
+  void fleet.apply('done 100', replicas(1));
+  await fleet.pass(60_000);
+  assert.equal(stateOf(fleet), PAUSED, fleet.print());
+});
+
+/** Nobody leads from half a second after an update began; a minute later its node tells what has become of the task. */
+async function updateInOutage(
+  order: UpdateConfigUpdateOrder,
+  failsAfterMs: number | undefined,
+): Promise<Fleet> {
+  const spec = { ...replicas(1), update: { order, failureAction: ROLLBACK }, rollback: { order } };
+  const fleet = await running('a', spec, 1);
+  const [old] = fleet.wanted;
+  void fleet.apply('b', spec);
+  await fleet.pass(500);
+  const tried = fleet.wanted.find((id) => id !== old) ?? assert.fail();
+  const startedMs = fleet.env.nowMs();
+  fleet.depose();
+  await fleet.pass(60_000);
+  fleet.begin();
+  await fleet.pass(10);
+  fleet.setNode('n1', UNKNOWN, ACTIVE);
+  await fleet.pass(8000);
+  fleet.setNode('n1', READY, ACTIVE);
+  await fleet.pass(300);
+  if (failsAfterMs !== undefined) fleet.endTask(tried, TaskState.FAILED, startedMs + failsAfterMs);
+  await fleet.pass(20_000);
+  return fleet;
+}
+
+test('[SVC25] a task that failed while nobody led is not proven by the silence', async () => {
+  for (const order of [STOP_FIRST, START_FIRST]) {
+    const fleet = await updateInOutage(order, 3000);
+    assert.equal(stateOf(fleet), ROLLBACK_COMPLETED, fleet.print());
+    assert.equal(fleet.running('a'), 1);
+    const first = fleet.store.view((view) => newestFirst(view.tasks.byService('web')).at(-1)?.id);
+    assert.equal(fleet.wanted[0] === first, order === START_FIRST, fleet.print());
+  }
+});
+
+test('[SVC25] one that ran for its monitor time meanwhile is, once its node is back', async () => {
+  for (const order of [STOP_FIRST, START_FIRST]) {
+    for (const failsAfterMs of [undefined, 30_000]) {
+      const fleet = await updateInOutage(order, failsAfterMs);
+      assert.equal(fleet.service?.updateStatus?.message, 'update completed', fleet.print());
+      assert.deepEqual([fleet.running('a'), fleet.running('b')], [0, 1], fleet.print());
+    }
+  }
+});
+
+test('[SVC2] the pause grows to a minute however short the history is', async () => {
+  const fleet = new Fleet();
+  await keepNoHistory(fleet);
+  void fleet.apply('reject', { ...replicas(1), ...restart(ANY, 0) });
+  await fleet.pass(600_000);
+  // Seven pauses take 63.5 s.
+  assert.equal(fleet.created, 16, fleet.print());
+  void fleet.apply('a', replicas(1));
+  await fleet.pass(10_000);
+  assert.equal(
+    fleet.store.view((view) => view.tasks.size),
+    1,
+    fleet.print(),
+  );
+});
+
+test('[SVC6] a task that never ran has failed, however long its pull or its health check took', async () => {
+  for (const state of [TaskState.FAILED, TaskState.REJECTED]) {
+    const spec = { ...replicas(2), update: { parallelism: 1, failureAction: ROLLBACK } };
+    const fleet = await running('a', spec);
+    const before = new Set(fleet.wanted);
+    void fleet.apply('late 999999', spec);
+    await fleet.pass(90_000);
+    fleet.endTask(fleet.wanted.find((id) => !before.has(id)) ?? assert.fail(), state);
+    await fleet.pass(60_000);
+    assert.equal(stateOf(fleet), ROLLBACK_COMPLETED, fleet.print());
+    assert.equal(fleet.running('a'), 2);
+  }
 });

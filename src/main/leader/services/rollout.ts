@@ -5,6 +5,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ReplicatedJob } from '../../../shared/wire/gen/specs.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { Mark, Write } from '../controller.ts';
+import { toldAtMs } from './core/proof.ts';
 import { planRollout, type RolloutStatus } from './core/rollout.ts';
 import { isLost, isWanted } from './core/tasks.ts';
 import type { Record } from './records.ts';
@@ -33,7 +34,8 @@ export function* leadRollout(
       return undefined;
     }
     const nowMs = leading.env.nowMs();
-    const { begin, status, againMs } = planRollout(service, record.ledger, nowMs, running);
+    const known = { running, toldAtMs: allToldAtMs(slots, record, nowMs) };
+    const { begin, status, againMs } = planRollout(service, record.ledger, nowMs, known);
     if (status !== undefined) yield tell(service, status, nowMs);
     else if (begin.length > 0) yield* slots.lookAtAll(service, begin, mark, { mayBegin: true });
     else {
@@ -41,6 +43,19 @@ export function* leadRollout(
       return againMs;
     }
   }
+}
+
+/** By when the unheard nodes of an update will have told of its tasks. Those that have are unheard no more. */
+function allToldAtMs({ leading, ledSinceMs }: Slots, { ledger }: Record, nowMs: number): number {
+  let latestMs = 0;
+  for (const nodeId of ledger.unheard) {
+    const atMs = leading.store.head((view) =>
+      toldAtMs(view.nodes.get(nodeId), { ledSinceMs, nowMs }),
+    );
+    if (atMs <= nowMs) ledger.unheard.delete(nodeId);
+    latestMs = Math.max(latestMs, atMs);
+  }
+  return latestMs;
 }
 
 /** How many tasks of a service run, if it matters: while some of its slots find no room. */

@@ -12,7 +12,7 @@ import { tasksPerWrite } from './batch.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { isGlobal } from './core/rules.ts';
 import { slotOf } from './core/survey.ts';
-import { hasEnded, isLost, isWanted, lastHeardMs } from './core/tasks.ts';
+import { endedByItself, hasEnded, isLost, isWanted } from './core/tasks.ts';
 import {
   areSlotsTogether,
   nodeKey,
@@ -26,7 +26,7 @@ import {
 import { isOf } from './records.ts';
 import { leadRollout } from './rollout.ts';
 import type { Part } from './rows.ts';
-import { Slots } from './slots.ts';
+import { isUpdating, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 
@@ -77,7 +77,7 @@ export class Services implements Controller {
     this.#slots.canaries.hearTask(row, old, mark);
     if (this.#waits.isToTell(row)) this.#markSlot(row, mark);
     const hasRun = old.state === TaskState.RUNNING;
-    if (hasEnded(row) && !hasEnded(old)) this.#markSlot(row, mark, hasRun ? old : undefined);
+    if (hasEnded(row) && !hasEnded(old)) this.#markSlot(row, mark, ranMsOf(row, old));
     // That a task runs, or finds no node, matters only to an update.
     const isStart = row.state === TaskState.RUNNING && !hasRun;
     const isToldWhy = old.state === TaskState.PENDING && row.err !== old.err;
@@ -96,8 +96,8 @@ export class Services implements Controller {
     return this.#leading.store.head((view) => view.services.get(serviceId));
   }
 
-  /** @param ran the task as it was when it ran, if it has just ended */
-  #markSlot(row: TaskRow, mark: Mark, ran?: TaskRow): void {
+  /** @param ranMs for how long it ran, if it has just ended */
+  #markSlot(row: TaskRow, mark: Mark, ranMs?: number): void {
     if (row.desiredState >= TaskState.REMOVE) return;
     const service = this.#serviceOf(row);
     if (service === undefined) {
@@ -106,9 +106,11 @@ export class Services implements Controller {
     }
     const slot = slotOf(row, { isGlobal: isGlobal(service) });
     mark(slotKey(service.id, slot));
-    if (ran === undefined) return;
-    const ranMs = this.#leading.env.nowMs() - lastHeardMs(ran);
-    this.#slots.records.get(service)?.ledger.noteEnd(slot, row.id, ranMs);
+    if (ranMs === undefined || !endedByItself(row)) return;
+    // A new leader may hear this before it has come to the service.
+    const { records } = this.#slots;
+    const record = isUpdating(service) ? records.open(service) : records.get(service);
+    record?.ledger.noteEnd(slot, row.id, ranMs);
   }
 
   readonly goTogether = areSlotsTogether;
@@ -208,6 +210,10 @@ export class Services implements Controller {
     return slots;
   }
 }
+
+/** By its node's clock, since that may tell it late. What nobody has seen running has shown nothing. */
+const ranMsOf = (ended: TaskRow, before: TaskRow): number =>
+  before.state === TaskState.RUNNING ? ended.statusAtMs - before.statusAtMs : 0;
 
 /** Whether a change of a node can move tasks, or make room for those of global services. */
 function concernsSlots(change: Extract<Change, { readonly kind: 'node' }>): boolean {

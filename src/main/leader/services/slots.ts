@@ -9,9 +9,10 @@ import { Batch } from './batch.ts';
 import { Canaries } from './canaries.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
+import { isHearsay } from './core/proof.ts';
 import { type Rules, rulesOf } from './core/rules.ts';
 import { gateOf } from './core/survey.ts';
-import { endedByItself, hasEnded, isWanted, newestFirst } from './core/tasks.ts';
+import { endedByItself, hasEnded, isWanted, newestFirst, wasPlaced } from './core/tasks.ts';
 import { rolloutKey, slotKey } from './keys.ts';
 import { isOf, Records } from './records.ts';
 import { type Part, rowsOf } from './rows.ts';
@@ -38,12 +39,16 @@ export class Slots {
   readonly canaries = new Canaries();
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
-  /** Of its first look: by then the leader's clock is past all that is stored. */
   #ledSinceMs: number | undefined;
 
   constructor(leading: Leading, waits: Waits) {
     this.leading = leading;
     this.#waits = waits;
+  }
+
+  /** The time of the first look: by then the leader's clock is past all that is stored. */
+  get ledSinceMs(): number {
+    return (this.#ledSinceMs ??= this.leading.env.nowMs());
   }
 
   rulesOf(service: Service): Rules {
@@ -119,7 +124,7 @@ export class Slots {
         asked.gate ?? (typeof slot === 'number' ? 'open' : gateOf(view.nodes.get(slot), rules));
       const mayBegin = asked.mayBegin === true;
       const plan = planSlot(
-        { rows, gate, nodeOf, obstacle, canariesFail },
+        { rows, gate, nodeOf, obstacle, canariesFail, ledSinceMs: this.ledSinceMs },
         rules,
         env.nowMs(),
         mayBegin,
@@ -139,7 +144,6 @@ export class Slots {
   /** Corrects what is known of a slot to the update of its service. */
   #note(service: Service, slot: SlotKey, found: Found): void {
     const { plan, gate, isFresh } = found;
-    const ledSinceMs = (this.#ledSinceMs ??= this.leading.env.nowMs());
     const isConcerned = plan.isDue || plan.isPair || isUpdating(service);
     const record = isConcerned ? this.records.open(service) : this.records.get(service);
     if (record === undefined) return;
@@ -158,9 +162,9 @@ export class Slots {
     else ledger.due.delete(slot);
     const rows = newestFirst(found.rows.filter((row) => row.desiredState < TaskState.REMOVE));
     const old = rows.find((row) => !isFresh(row));
-    const runs = rows.some((row) => row.nodeId !== '' && isWanted(row) && !hasEnded(row));
+    const runs = rows.some((row) => wasPlaced(row) && isWanted(row) && !hasEnded(row));
     if (plan.isDue && runs) ledger.idle.delete(slot);
-    else if (plan.isDue || (old !== undefined && (old.nodeId === '' || endedByItself(old)))) {
+    else if (plan.isDue || (old !== undefined && (!wasPlaced(old) || endedByItself(old)))) {
       ledger.idle.add(slot);
     }
     if (plan.isDue && ledger.idle.has(slot)) ledger.dueFirst.add(slot);
@@ -168,10 +172,15 @@ export class Slots {
     if (service.updateStatus === undefined) return;
     const { monitorMs } = this.rulesOf(service);
     const { isOver } = plan;
+    const { ledSinceMs } = this;
     const sinceMs = millisOf(service.updateStatus.startedAt);
     const tried = ledger.tryOf(slot, rows, { sinceMs, ledSinceMs, monitorMs, isFresh, isOver });
     if (tried !== undefined) ledger.note(slot, tried, monitorMs);
-    if (ledger.busy.has(slot) && !plan.isPair && findsNoNode(rows[0])) ledger.stuck.add(slot);
+    const [newest] = rows;
+    const isRunning = tried !== undefined && newest?.state === TaskState.RUNNING;
+    if (isRunning && isHearsay(newest, { monitorMs, ledSinceMs }))
+      ledger.unheard.add(newest.nodeId);
+    if (ledger.busy.has(slot) && !plan.isPair && findsNoNode(newest)) ledger.stuck.add(slot);
     else ledger.stuck.delete(slot);
   }
 }

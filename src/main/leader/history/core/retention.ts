@@ -25,9 +25,17 @@ const counts = ({ state, message }: TaskRow): boolean =>
   state === TaskState.FAILED ||
   (state === TaskState.REJECTED && message !== UNFIT_MESSAGE);
 
+/** Whether it is yet to be prepared, or could not be and waits for the next try. */
+export const isUnprepared = ({ state, desiredState }: TaskRow): boolean =>
+  desiredState <= TaskState.COMPLETE && (state < TaskState.READY || state === TaskState.REJECTED);
+
+/** The time between such two tries tells how long the next pause is. */
+const isTriedAgain = ([newest, before]: readonly TaskRow[]): boolean =>
+  newest !== undefined && isUnprepared(newest) && before?.state === TaskState.REJECTED;
+
 /**
  * The tasks of a slot that are too many, those that say least first. What decides of the slot stays, whatever
- * the limit: its newest task, and the one that a waiting task follows.
+ * the limit: its newest task, the one that a waiting task follows, and the try before one that is not prepared yet.
  *
  * @param limit tasks kept; negative keeps all
  */
@@ -40,7 +48,7 @@ export function surplus(rows: readonly TaskRow[], limit: number): string[] {
   // An old one that goes on beside the newest takes no attempt's place.
   const beside = newestFirst.slice(1).filter((row) => !isHistory(row)).length;
   return newestFirst
-    .slice(waits ? 2 : 1)
+    .slice(waits || isTriedAgain(newestFirst) ? 2 : 1)
     .filter(isHistory)
     .toSorted((a, b) => Number(counts(a)) - Number(counts(b)) || a.createdAtMs - b.createdAtMs)
     .slice(0, Math.max(0, rows.length - beside - limit))

@@ -4,7 +4,7 @@
  */
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
-import { endedByItself, lastHeardMs } from './tasks.ts';
+import { endedByItself, hasFinished, lastHeardMs } from './tasks.ts';
 
 /** The number of a slot, or the id of its node. */
 export type SlotKey = number | string;
@@ -14,7 +14,7 @@ export type Try = {
   readonly taskId: string;
   /** Since when it has run, or when it ended; undefined while it has done neither. */
   readonly settledMs: number | undefined;
-  /** Whether it ended before it had run for long enough. */
+  /** Whether it ended before it had run for long enough, and not as it was meant to. */
   readonly hasFailed: boolean;
 };
 
@@ -33,8 +33,10 @@ export class Ledger {
   readonly idle = new Set<SlotKey>();
   /** The task that failed, for each slot where one did; the latest last. */
   readonly failed = new Map<SlotKey, string>();
-  /** Slots whose new task has run or ended, and when it first did. */
-  readonly #settled = new Map<SlotKey, number>();
+  /** Nodes with new tasks of which only an earlier leader has heard that they run. */
+  readonly unheard = new Set<string>();
+  /** Slots whose new task has run or ended: which one first did, and when. */
+  readonly #settled = new Map<SlotKey, { readonly taskId: string; readonly atMs: number }>();
   #restedFromMs: number[] = [];
   /** The last task that ended in each slot, and for how long it had run. */
   readonly #ends = new Map<SlotKey, { readonly taskId: string; readonly ranMs: number }>();
@@ -78,14 +80,15 @@ export class Ledger {
       if (!this.#settled.has(slot)) this.busy.add(slot);
       return;
     }
-    const firstMs = this.#settled.get(slot);
-    if (firstMs === undefined) {
+    const first = this.#settled.get(slot);
+    if (first === undefined) {
       this.busy.delete(slot);
-      this.#settled.set(slot, settledMs);
+      this.#settled.set(slot, { taskId, atMs: settledMs });
       this.#restedFromMs.push(settledMs);
       this.settledMs = Math.max(this.settledMs, settledMs);
     }
-    const isProven = firstMs !== undefined && settledMs > firstMs + monitorMs;
+    const isProven =
+      first !== undefined && first.taskId !== taskId && settledMs > first.atMs + monitorMs;
     if (hasFailed && !isProven && !this.failed.has(slot)) this.failed.set(slot, taskId);
   }
 
@@ -127,11 +130,12 @@ export class Ledger {
     const endMs = lastHeardMs(tried);
     const hasEnded = endedByItself(tried);
     const heard = this.#ends.get(slot);
-    const ranMs = heard?.taskId === tried.id ? heard.ranMs : endMs - tried.createdAtMs;
+    const atMostMs = tried.state === TaskState.REJECTED ? 0 : endMs - tried.createdAtMs;
+    const ranMs = heard?.taskId === tried.id ? heard.ranMs : atMostMs;
     return {
       taskId: tried.id,
       settledMs: hasEnded || isOver || tried.state === TaskState.RUNNING ? endMs : undefined,
-      hasFailed: hasEnded && ranMs <= monitorMs,
+      hasFailed: hasEnded && !hasFinished(tried) && ranMs <= monitorMs,
     };
   }
 }

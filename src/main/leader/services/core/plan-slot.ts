@@ -7,9 +7,18 @@ import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
+import { provenAtMs } from './proof.ts';
 import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
-import { hasEnded, isDead, isLost, isWanted, lastHeardMs, newestFirst } from './tasks.ts';
+import {
+  hasEnded,
+  hasFinished,
+  isDead,
+  isLost,
+  isWanted,
+  lastHeardMs,
+  newestFirst,
+} from './tasks.ts';
 
 /** How long a task waits for the one before it to stop, once it could start. */
 const PATIENCE_MS = 60_000;
@@ -32,6 +41,8 @@ export type Slot = {
   readonly obstacle?: string | undefined;
   /** Whether none of the service's canaries could be prepared at its last try. */
   readonly canariesFail?: boolean;
+  /** When this leader began. */
+  readonly ledSinceMs: number;
 };
 
 export type Step =
@@ -133,6 +144,8 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   if (newest === undefined && !rules.isGlobal) return STILL;
   const isNewestFresh = newest !== undefined && rules.isFresh(newest, sorted.nodeOf(newest));
   const isTried = old !== undefined && isNewestFresh;
+  if (isTried && hasFinished(newest))
+    return { ...STILL, steps: [...ended, ...end([old])], isOver: true };
   const isDue = newest !== undefined && !isNewestFresh;
   if (isDue && mayBegin) return replace(sorted);
   // An old one waits for its permit, and stays while an update is paused that has tried the new one.
@@ -152,18 +165,19 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
 
 /** There is a task as the service wants it: what is beside it ends, and it runs once its time has come. */
 function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
-  const { over, surplus, old, rules, nowMs } = sorted;
+  const { over, surplus, old, rules, ledSinceMs, nowMs } = sorted;
   const runs = fresh.state === TaskState.RUNNING;
-  const provenAtMs = runs ? lastHeardMs(fresh) + rules.monitorMs : Infinity;
+  const watch = { monitorMs: rules.monitorMs, ledSinceMs, nowMs };
+  const provenMs = runs ? provenAtMs(fresh, sorted.nodeOf(fresh), watch) : Infinity;
   const isShutOut = sorted.gate === 'held' && fresh.state < TaskState.ASSIGNED;
   const isHeld = isShutOut || (fresh.desiredState < rules.goal && isInTheWay(sorted));
   const stays =
     old !== undefined &&
     old.state >= TaskState.STARTING &&
-    ((rules.startsFirst && provenAtMs > nowMs) || isHeld);
+    ((rules.startsFirst && provenMs > nowMs) || isHeld);
   const ended = end([...over, ...surplus, ...(old === undefined || stays ? [] : [old])]);
   const { steps, againMs } = start(sorted, fresh, stays ? old : undefined);
-  const nextMs = Math.min(againMs ?? Infinity, stays ? provenAtMs : Infinity);
+  const nextMs = Math.min(againMs ?? Infinity, stays ? provenMs : Infinity);
   return {
     ...STILL,
     steps: [...ended, ...steps],

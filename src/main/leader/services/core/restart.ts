@@ -92,9 +92,12 @@ function attempts(rows: readonly TaskRow[], windowMs: number): number {
  * prepare at once, and fail as fast.
  */
 function pauseMs(rows: readonly TaskRow[], delayMs: number): number {
-  const tries = sameVersion(rows);
-  const others = tries.findIndex((row) => !couldNotPrepare(row));
-  const failures = others === -1 ? tries.length : others;
-  const growingMs = Math.max(delayMs, RESTART.retryMinMs) * 2 ** (failures - 1);
+  const leastMs = Math.max(delayMs, RESTART.retryMinMs);
+  const [newest, before] = sameVersion(rows);
+  // The last pause tells how far they have grown: the history need not keep every try.
+  const isAgain = newest !== undefined && before !== undefined && couldNotPrepare(before);
+  const lastMs = isAgain ? newest.createdAtMs - lastHeardMs(before) : 0;
+  const growingMs =
+    lastMs < leastMs ? leastMs : 2 * leastMs * 2 ** Math.floor(Math.log2(lastMs / leastMs));
   return Math.max(delayMs, Math.min(growingMs, RESTART.retryMaxMs));
 }

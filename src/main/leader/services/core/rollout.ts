@@ -27,12 +27,18 @@ export type RolloutPlan = {
 
 const NOTHING: RolloutPlan = { begin: [], status: undefined, againMs: undefined };
 
-/** @param running tasks of the service; asked for only while some of its slots are stuck */
+export type Known = {
+  /** Tasks of the service that run; counted only while some of its slots are stuck. */
+  readonly running: number;
+  /** By when the nodes that the ledger has as unheard will have told of their tasks. */
+  readonly toldAtMs: number;
+};
+
 export function planRollout(
   service: Service,
   ledger: Ledger,
   nowMs: number,
-  running = 0,
+  { running, toldAtMs }: Known,
 ): RolloutPlan {
   const state = service.updateStatus?.state ?? UNKNOWN;
   if (state === PAUSED || state === ROLLBACK_PAUSED) return NOTHING;
@@ -46,7 +52,7 @@ export function planRollout(
   const busy = ledger.busy.size - ledger.harmless(running);
   if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
   if (!isUnderWay || busy > 0) return NOTHING;
-  const provenAtMs = ledger.settledMs + monitorMsOf(service);
+  const provenAtMs = Math.max(ledger.settledMs + monitorMsOf(service), toldAtMs);
   if (provenAtMs > nowMs) return { ...NOTHING, againMs: provenAtMs };
   return { ...NOTHING, status: completion(service, ledger) };
 }

@@ -2,7 +2,11 @@
 import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
+import {
+  NodeStatusState,
+  RestartPolicyRestartCondition,
+  TaskState,
+} from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 
 /** Whether a task is meant to run, or to wait for its turn to run. */
@@ -15,6 +19,17 @@ export function endedByItself({ state, message }: TaskRow): boolean {
   if (state === TaskState.REJECTED) return message !== UNFIT_MESSAGE;
   return state === TaskState.COMPLETE || state === TaskState.FAILED;
 }
+
+/** Whether it was to run to its end, and has: where the policy restarts nothing that ends well. */
+export function hasFinished(row: TaskRow): boolean {
+  if (row.state !== TaskState.COMPLETE) return false;
+  const { ANY } = RestartPolicyRestartCondition;
+  return (row.shared().spec.restart?.condition ?? ANY) !== ANY;
+}
+
+/** Whether a node has, or had, it. One of a global service names its node long before. */
+export const wasPlaced = (row: TaskRow): boolean =>
+  hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
 
 /** Whether it never got ready to run: for a missing image, say. */
 export const couldNotPrepare = (row: TaskRow): boolean =>

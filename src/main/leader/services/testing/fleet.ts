@@ -30,6 +30,8 @@ const STEP_MS = 40;
 export class Fleet extends LeaderLab {
   /** Tasks of any service that a node takes. */
   roomPerNode = Infinity;
+  /** Nodes that take none. */
+  readonly fullNodes = new Set<string>();
   /** Which tasks can't be prepared, beside those whose image says so. */
   rejects: (row: TaskRow) => boolean = () => false;
   /** Tasks that were made. */
@@ -152,9 +154,9 @@ export class Fleet extends LeaderLab {
     });
   }
 
-  /** A task ends by itself. */
-  endTask(id: string, state: TaskState): void {
-    this.#report(id, (row) => (row.state <= TaskState.RUNNING ? state : undefined));
+  /** A task ends by itself. @param atMs when that was, if its node tells it late */
+  endTask(id: string, state: TaskState, atMs?: number): void {
+    this.#report(id, (row) => (row.state <= TaskState.RUNNING ? state : undefined), atMs);
   }
 
   print(): string {
@@ -221,20 +223,21 @@ export class Fleet extends LeaderLab {
     return Array.from(view.nodes.all())
       .filter((node) => isUp(node) && node.spec.availability === Availability.ACTIVE)
       .filter(({ id }) => row.nodeId === '' || row.nodeId === id)
-      .filter(({ id }) => load(id) < this.roomPerNode)
+      .filter(({ id }) => load(id) < this.roomPerNode && !this.fullNodes.has(id))
       .toSorted((a, b) => load(a.id) - load(b.id))
       .at(0)?.id;
   }
 
   /** A node reports a state, if it is up. */
-  #report(id: string, stateOf: (row: TaskRow) => TaskState | undefined): void {
+  #report(id: string, stateOf: (row: TaskRow) => TaskState | undefined, atMs?: number): void {
     void this.#write((tx) => {
       const row = tx.tasks.get(id);
       const state = row === undefined ? undefined : stateOf(row);
       if (row === undefined || state === undefined || !isUp(tx.nodes.get(row.nodeId))) return;
       const now = timestampOf(this.env.nowMs());
+      const timestamp = atMs === undefined ? now : timestampOf(atMs);
       tx.tasks.patch(id, {
-        status: { ...row.status(), state, err: '', timestamp: now, appliedAt: now },
+        status: { ...row.status(), state, err: '', timestamp, appliedAt: now },
       });
       if (state === TaskState.RUNNING) this.#runToEnd(id, imageOf(row));
       if (state === TaskState.STARTING) this.#becomeHealthy(id, imageOf(row));
