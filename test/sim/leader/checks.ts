@@ -6,7 +6,6 @@ import { RESTART } from '../../../src/main/leader/services/core/restart.ts';
 import {
   endedByItself,
   hasEnded,
-  hasFinished,
   isLost,
   isWanted,
   lastHeardMs,
@@ -133,10 +132,7 @@ export class Checks {
     const hasElder = others.some(
       (other) => other.state === TaskState.RUNNING && other.createdAtMs < row.createdAtMs,
     );
-    const isDone = rowsOf(view, service.id, slotOf(row, rules)).some(
-      (other) => hasFinished(other) && other.createdAtMs >= row.createdAtMs,
-    );
-    assert.ok(isProven || isDone || hasElder, `${row.id} ends for none that is proven`);
+    assert.ok(isProven || hasElder, `${row.id} ends for none that is proven`);
   }
 
   /** A task that is not to be restarted starts once in its slot, until there was one of another version. */

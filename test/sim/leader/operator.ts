@@ -69,6 +69,7 @@ export class Operator {
       // The leader may write the service in between.
       for (let tries = 1; !(await this.#update(this.#service(id), calm)); tries += 1) {
         assert.ok(tries < CALM_TRIES, 'the leader takes no spec');
+        await this.#world.pause(10);
       }
     }
   }

@@ -431,25 +431,28 @@ test('[SVC23] a node that never had room for its task of a global service holds 
   assert.equal(stateOf(fleet), COMPLETED, fleet.print());
 });
 
-test('[SVC6] what is to run once and ends well has not failed, however soon that is', async () => {
+test('[SVC6] what has run once and does so again has not failed, however soon it ends', async () => {
   for (const condition of [NONE, ON_FAILURE]) {
     for (const order of [STOP_FIRST, START_FIRST]) {
       const update = { parallelism: 1, order, failureAction: ROLLBACK };
       const spec = { ...replicas(3), ...restart(condition), update };
-      const fleet = await running('a', spec);
+      const fleet = await running('done 200', spec);
       void fleet.apply('done 100', spec);
       await fleet.pass(60_000);
       assert.equal(fleet.service?.updateStatus?.message, 'update completed', fleet.print());
-      assert.deepEqual([fleet.created, fleet.running()], [6, 0], fleet.print());
+      assert.equal(fleet.created, 6, fleet.print());
     }
   }
 });
 
-test('[SVC6] what is to run for ever and ends well within the monitor time has failed', async () => {
-  const fleet = await running('a', replicas(1));
-  void fleet.apply('done 100', replicas(1));
-  await fleet.pass(60_000);
-  assert.equal(stateOf(fleet), PAUSED, fleet.print());
+test('[SVC6] what takes the place of a running task and quits at once has failed, also with code 0', async () => {
+  for (const condition of [ANY, ON_FAILURE]) {
+    const spec = { ...replicas(1), ...restart(condition) };
+    const fleet = await running('a', spec);
+    void fleet.apply('done 100', spec);
+    await fleet.pass(60_000);
+    assert.equal(stateOf(fleet), PAUSED, fleet.print());
+  }
 });
 
 /** Nobody leads from half a second after an update began; a minute later its node tells what has become of the task. */

@@ -132,10 +132,12 @@ export class Ledger {
     const heard = this.#ends.get(slot);
     const atMostMs = tried.state === TaskState.REJECTED ? 0 : endMs - tried.createdAtMs;
     const ranMs = heard?.taskId === tried.id ? heard.ranMs : atMostMs;
+    // In the place of one that ran it is a server that has quit.
+    const isMeant = hasFinished(tried) && this.idle.has(slot);
     return {
       taskId: tried.id,
       settledMs: hasEnded || isOver || tried.state === TaskState.RUNNING ? endMs : undefined,
-      hasFailed: hasEnded && !hasFinished(tried) && ranMs <= monitorMs,
+      hasFailed: hasEnded && !isMeant && ranMs <= monitorMs,
     };
   }
 }

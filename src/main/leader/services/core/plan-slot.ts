@@ -10,15 +10,7 @@ import type { TaskRow } from '../../../store/view.ts';
 import { provenAtMs } from './proof.ts';
 import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
-import {
-  hasEnded,
-  hasFinished,
-  isDead,
-  isLost,
-  isWanted,
-  lastHeardMs,
-  newestFirst,
-} from './tasks.ts';
+import { hasEnded, isDead, isLost, isWanted, lastHeardMs, newestFirst } from './tasks.ts';
 
 /** How long a task waits for the one before it to stop, once it could start. */
 const PATIENCE_MS = 60_000;
@@ -144,8 +136,6 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   if (newest === undefined && !rules.isGlobal) return STILL;
   const isNewestFresh = newest !== undefined && rules.isFresh(newest, sorted.nodeOf(newest));
   const isTried = old !== undefined && isNewestFresh;
-  if (isTried && hasFinished(newest))
-    return { ...STILL, steps: [...ended, ...end([old])], isOver: true };
   const isDue = newest !== undefined && !isNewestFresh;
   if (isDue && mayBegin) return replace(sorted);
   // An old one waits for its permit, and stays while an update is paused that has tried the new one.
