@@ -2,7 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { durationOf } from '../../../shared/model/time.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
-import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
+import {
+  Placement,
+  RestartPolicyRestartCondition,
+  TaskState,
+} from '../../../shared/wire/gen/types.ts';
 import { global, noErrors, replicated, scale, slots, world } from './testing/words.ts';
 
 const { ANY } = RestartPolicyRestartCondition;
@@ -76,6 +80,24 @@ test('[SVC12] scaling down keeps the spread and what runs', async () => {
   await w.update(service.id, scale(3n));
   assert.deepEqual(slots(w.wanted()), [1, 2, 4]);
   noErrors(w);
+});
+
+test('[SVC12] scaling down keeps to what the service prefers', async () => {
+  for (const [spreadDescriptor, staying] of [
+    ['pack', [2, 3]],
+    ['affinity=node.id==node1', [2, 3]],
+    ['affinity=node.id==node2', [1, 2]],
+  ] as const) {
+    using w = await world();
+    await w.node();
+    const service = await w.service({ mode: replicated(4n) });
+    await w.run((fact) => (fact.slot > 1 ? 'node1' : 'node2'));
+    const placement = Placement.create({
+      preferences: [{ preference: { case: 'spread', value: { spreadDescriptor } } }],
+    });
+    await w.update(service.id, (spec) => scale(2n)({ ...spec, task: { ...spec.task, placement } }));
+    assert.deepEqual(slots(w.wanted()), staying, spreadDescriptor);
+  }
 });
 
 test('[SVC13] [HIST2] tasks of a deleted service end and vanish', async () => {

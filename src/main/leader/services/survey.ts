@@ -18,9 +18,10 @@ export function* surveyService(slots: Slots, service: Service, mark: Mark): Part
   const wanted = replicasOf(service);
   const surplus = new Set<SlotKey>();
   if (wanted !== undefined && survey.held.size > wanted) {
-    const standings = new Standings();
+    const standings = new Standings(service);
     yield* eachTask(leading, service, (row) => standings.meet(row));
-    for (const slot of standings.surplus(wanted)) surplus.add(slot);
+    const going = store.head((view) => standings.surplus(wanted, (id) => view.nodes.get(id)));
+    for (const slot of going) surplus.add(slot);
     yield* slots.lookAtAll(service, surplus, mark, { gate: 'gone' });
   }
   const nodeIds = store.head((view) => Array.from(view.nodes.all(), ({ id }) => id));

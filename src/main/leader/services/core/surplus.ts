@@ -1,4 +1,7 @@
 /** Which slots go when a service has too many. */
+import { constraintSubject, matchesConstraints } from '../../../../shared/model/constraints.ts';
+import { type Preference, preferenceOf } from '../../../../shared/model/preferences.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { isWanted } from './tasks.ts';
@@ -12,8 +15,20 @@ type Standing = {
   nodeId: string;
 };
 
+const byWorth = (a: Standing, b: Standing): number =>
+  Number(b.runs) - Number(a.runs) || a.slot - b.slot;
+
+const isSettled = ({ tasks, nodeId }: Standing): boolean => tasks === 1 && nodeId !== '';
+
 export class Standings {
   readonly #slots = new Map<number, Standing>();
+  readonly #preferences: readonly Preference[];
+
+  constructor({ spec }: Service) {
+    this.#preferences = (spec.task.placement?.preferences ?? []).flatMap(
+      ({ preference }) => preferenceOf(preference?.value.spreadDescriptor ?? '') ?? [],
+    );
+  }
 
   meet(row: TaskRow): void {
     if (row.desiredState >= TaskState.REMOVE) return;
@@ -31,23 +46,39 @@ export class Standings {
   }
 
   /**
-   * All slots but `replicas`. Those stay that run, on the nodes with the fewest of this service, by lower
-   * number; slots in the middle of an update or not placed yet go first of all.
+   * All slots but `replicas`. Those stay that run, on the nodes that the service likes, then on those with the fewest
+   * of it or, if it packs, the most; then by lower number. Slots in the middle of an update or not placed yet go
+   * first of all.
    */
-  surplus(replicas: number): number[] {
-    const slots = [...this.#slots.values()].toSorted(
-      (a, b) => Number(b.runs) - Number(a.runs) || a.slot - b.slot,
-    );
-    const copies = new Map<string, number>();
-    const ranked = slots.map(({ slot, tasks, nodeId }) => {
-      if (tasks !== 1 || nodeId === '') return { slot, rank: Number.MAX_SAFE_INTEGER };
-      const rank = copies.get(nodeId) ?? 0;
-      copies.set(nodeId, rank + 1);
-      return { slot, rank };
+  surplus(replicas: number, nodeOf: (id: string) => Node | undefined): number[] {
+    const slots = [...this.#slots.values()].toSorted(byWorth);
+    const onNodes = Map.groupBy(slots.filter(isSettled), ({ nodeId }) => nodeId);
+    const packs = this.#preferences.some(({ by }) => by === 'pack');
+    const ranked = [...onNodes].flatMap(([nodeId, onNode], at) => {
+      const dislike = this.#dislike(nodeOf(nodeId));
+      // Of nodes with as many, one is emptied before the next loses any.
+      const packed = at - onNode.length * onNodes.size;
+      return onNode.map((standing, copy) => ({ standing, dislike, rank: packs ? packed : copy }));
     });
-    return ranked
-      .toSorted((a, b) => a.rank - b.rank)
+    const staysFirst = ranked
+      .toSorted(
+        (a, b) => a.dislike - b.dislike || a.rank - b.rank || byWorth(a.standing, b.standing),
+      )
+      .map(({ standing }) => standing);
+    return [...staysFirst, ...slots.filter((standing) => !isSettled(standing))]
       .slice(replicas)
       .map(({ slot }) => slot);
+  }
+
+  /** Lower for a node that meets the affinities; an earlier one counts more than all later ones. */
+  #dislike(node: Node | undefined): number {
+    let dislike = 0;
+    for (const preference of this.#preferences) {
+      if (preference.by !== 'affinity') continue;
+      const meets =
+        node !== undefined && matchesConstraints([preference.constraint], constraintSubject(node));
+      dislike = 2 * dislike + Number(!meets);
+    }
+    return dislike;
   }
 }
