@@ -17,35 +17,54 @@ export const seenMs = ({ meta, jobStatus, updateStatus }: Service): number =>
 
 const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
-/**
- * The service with its next run begun, or with a note that it was skipped. Jobs have no updates, so what is to be
- * told of their runs stands in the update status, where every client shows it.
- */
-export function nextRun(
-  service: Service,
-  outcome: Outcome,
-  dueMs: number,
-  nowMs: number,
-): { readonly changed: Service; readonly notes: readonly string[] } {
-  const isFirst = awaitsFirstRun(service);
-  const isBusy = !isFirst && outcome.kind === 'open';
-  const notes: string[] = [];
-  if (isBusy) notes.push(`run of ${timeText(dueMs)} skipped: the one before had not ended`);
-  else {
-    const lastMs = millisOf(service.jobStatus?.lastExecution);
-    if (!isFirst && outcome.kind === 'failed') {
-      notes.push(`run of ${timeText(lastMs)} failed: ${outcome.err}`);
-    }
-    if (nowMs - dueMs > LATE_MS) {
-      notes.push(`run of ${timeText(dueMs)} missed, and made up for at ${timeText(nowMs)}`);
-    }
-  }
+/** What has become of the last run. */
+export type Last =
+  | Outcome
+  /** What is left of it finds no node, and asks for one as the job does no more. */
+  | { readonly kind: 'stuck'; readonly err: string };
+
+/** The service, and what is new among its notes. */
+export type Told = { readonly changed: Service; readonly notes: readonly string[] };
+
+/** What has become of which run, without the reason. */
+const gistOf = (note: string): string | undefined => note.split(': ')[0];
+
+/** Jobs have no updates, so what is to be told of their runs stands in the update status, where every client shows it. */
+function withNotes(service: Service, all: readonly string[]): Told {
   const told = (service.updateStatus?.message ?? '').split('\n').filter((note) => note !== '');
-  const now = timestampOf(nowMs);
+  const notes = all.filter((note) => !told.map(gistOf).includes(gistOf(note)));
   const message = [...told, ...notes].slice(-NOTES_MAX).join('\n');
-  const changed = { ...service, updateStatus: UpdateStatus.create({ startedAt: now, message }) };
-  if (isBusy) return { changed, notes };
+  const updateStatus = UpdateStatus.create({ startedAt: service.updateStatus?.startedAt, message });
+  return { changed: { ...service, updateStatus }, notes };
+}
+
+function endNotes({ jobStatus }: Service, last: Last): readonly string[] {
+  if (last.kind !== 'failed' && last.kind !== 'stuck') return [];
+  const what = last.kind === 'failed' ? 'failed' : 'given up';
+  const why = last.err.replaceAll('\n', ' ');
+  return [`run of ${timeText(millisOf(jobStatus?.lastExecution))} ${what}: ${why}`];
+}
+
+/** The service with a note if its last run has failed, and that is not told yet. */
+export const withFailure = (service: Service, last: Last): Told =>
+  withNotes(service, last.kind === 'failed' ? endNotes(service, last) : []);
+
+/** The service with its next run begun, or with a note that it was skipped. */
+export function nextRun(service: Service, last: Last, dueMs: number, nowMs: number): Told {
+  const now = timestampOf(nowMs);
+  const seen = {
+    ...service,
+    updateStatus: UpdateStatus.create({ ...service.updateStatus, startedAt: now }),
+  };
+  const isFirst = awaitsFirstRun(service);
+  if (!isFirst && last.kind === 'open') {
+    return withNotes(seen, [`run of ${timeText(dueMs)} skipped: the one before had not ended`]);
+  }
+  const notes = [...endNotes(service, last)];
+  if (nowMs - dueMs > LATE_MS) {
+    notes.push(`run of ${timeText(dueMs)} missed, and made up for at ${timeText(nowMs)}`);
+  }
   const index = (service.jobStatus?.jobIteration.index ?? 0) + (isFirst ? 0 : 1);
   const jobStatus = JobStatus.create({ jobIteration: { index }, lastExecution: now });
-  return { changed: { ...changed, jobStatus }, notes };
+  return withNotes({ ...seen, jobStatus }, notes);
 }

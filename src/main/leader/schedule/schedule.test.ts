@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { durationOf } from '../../../shared/model/time.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
+import { Placement, RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { Fleet } from '../services/testing/fleet.ts';
 
@@ -55,4 +55,31 @@ test('[SCD3] [SCD4] what still runs is not run again, and failures are told', as
   await fleet.pass(9 * MINUTE);
   assert.equal(fleet.created, 2, fleet.print());
   assert.match(notes(fleet)[1] ?? '', /^run of 20 failed/);
+});
+
+test('[SCD4] a run that has failed is told at once, and once', async () => {
+  const fleet = new Fleet();
+  void fleet.apply('crash 1000', every('*/10 * * * *'));
+  await fleet.pass(7 * MINUTE);
+  const told = () => notes(fleet).map((note) => note.split(':')[0]);
+  assert.deepEqual(told(), ['run of 20 failed']);
+  fleet.begin();
+  await fleet.pass(10 * MINUTE);
+  assert.deepEqual(told(), ['run of 20 failed', 'run of 30 failed']);
+});
+
+test('[SCD3] a run that finds no node is waited for, until the job is changed', async () => {
+  const fleet = new Fleet();
+  fleet.roomPerNode = 0;
+  void fleet.apply('done 1000', every('*/10 * * * *'));
+  await fleet.pass(20 * MINUTE);
+  assert.deepEqual(notes(fleet), ['run of 30 skipped: the one before had not ended']);
+  await fleet.write((tx) => {
+    const stored = fleet.service ?? assert.fail();
+    const spec = { ...stored.spec, task: { ...stored.spec.task, placement: Placement.create() } };
+    tx.services.update({ ...stored, spec, specVersion: stored.meta.version });
+  });
+  await fleet.pass(10 * MINUTE);
+  assert.equal(notes(fleet)[1], 'run of 20 given up: no suitable node');
+  assert.equal(fleet.created, 2, fleet.print());
 });

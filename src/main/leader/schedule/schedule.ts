@@ -1,41 +1,79 @@
 /** Begins the runs of jobs that have a schedule. */
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
-import { scheduleOf } from '../../../shared/model/schedule.ts';
+import { dirtyTest } from '../../../shared/model/dirty.ts';
+import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ScheduleError, type Times, timesOf } from '../../kit/cron.ts';
-import type { Controller, Leading } from '../controller.ts';
+import type { Controller, Leading, Look } from '../controller.ts';
+import { findsNoNode, hasEnded, isWanted } from '../services/core/tasks.ts';
 import { readProgress } from '../services/progress.ts';
-import { nextRun, seenMs } from './run.ts';
+import { eachTask, type Part } from '../services/rows.ts';
+import { type Last, nextRun, seenMs, withFailure } from './run.ts';
 
 const asksSame = (old: Service, service: Service): boolean =>
   old.spec === service.spec &&
   old.jobStatus === service.jobStatus &&
   old.updateStatus === service.updateStatus;
 
-export const schedule = ({ store, env, log }: Leading): Controller => ({
-  name: 'schedule',
-  hear(changes, mark) {
-    for (const change of changes) {
-      if (change.kind !== 'service' || change.action === 'remove') continue;
-      if (change.action === 'update' && asksSame(change.old, change.object)) continue;
-      if (scheduleOf(change.object.spec) !== undefined) mark(change.object.id);
-    }
-  },
-  *look(serviceId) {
-    const service = store.head((view) => view.services.get(serviceId));
-    const times = service === undefined ? undefined : timesOfJob(service, log);
-    if (service === undefined || times === undefined) return undefined;
-    const dueMs = times(seenMs(service));
-    if (dueMs === undefined || dueMs > env.nowMs()) return dueMs;
-    const { outcome } = yield* readProgress({ store }, service, ({ isBusy }) => isBusy);
-    // Who has changed it meanwhile has marked it.
-    if (store.head((view) => view.services.get(serviceId)) !== service) return env.nowMs();
-    const { changed, notes } = nextRun(service, outcome, dueMs, env.nowMs());
-    for (const note of notes) log.warn({ service: service.spec.annotations.name }, note);
-    yield (tx) => tx.services.update(changed);
-    return times(env.nowMs());
-  },
-});
+/** Ends of tasks are gathered for so long: to judge a run, all of its tasks may have to be read. */
+const GATHER_MS = 1000;
+
+export function schedule(leading: Leading): Controller {
+  /** Services that have one. */
+  const scheduled = new Set<string>();
+  return {
+    name: 'schedule',
+    hear(changes, mark) {
+      for (const change of changes) {
+        if (change.kind === 'service') {
+          const { id, spec } = change.object;
+          if (change.action === 'remove' || scheduleOf(spec) === undefined) scheduled.delete(id);
+          else if (change.action !== 'update' || !asksSame(change.old, change.object)) {
+            scheduled.add(id);
+            mark(id);
+          }
+        } else if (scheduled.size > 0 && change.kind === 'task' && hasEnded(change.object)) {
+          const { serviceId } = change.object;
+          if (scheduled.has(serviceId)) mark(serviceId, leading.env.nowMs() + GATHER_MS);
+        }
+      }
+    },
+    look: (serviceId) => lookAtJob(leading, serviceId),
+  };
+}
+
+function* lookAtJob({ store, env, log }: Leading, serviceId: string): Look {
+  const service = store.head((view) => view.services.get(serviceId));
+  const times = service === undefined ? undefined : timesOfJob(service, log);
+  if (service === undefined || times === undefined) return undefined;
+  const last = yield* lastRun({ store }, service);
+  // Who has changed it meanwhile has marked it.
+  if (store.head((view) => view.services.get(serviceId)) !== service) return env.nowMs();
+  const dueMs = times(seenMs(service));
+  const nowMs = env.nowMs();
+  const isDue = dueMs !== undefined && dueMs <= nowMs;
+  const { changed, notes } = isDue
+    ? nextRun(service, last, dueMs, nowMs)
+    : withFailure(service, last);
+  for (const note of notes) log.warn({ service: service.spec.annotations.name }, note);
+  if (isDue || notes.length > 0) yield (tx) => tx.services.update(changed);
+  return isDue ? times(nowMs) : dueMs;
+}
+
+function* lastRun(leading: Pick<Leading, 'store'>, service: Service): Part<Last> {
+  if (awaitsFirstRun(service)) return { kind: 'open' };
+  const { progress, outcome } = yield* readProgress(leading, service, ({ isBusy }) => isBusy);
+  if (!progress.isBusy) return outcome;
+  const isDirty = dirtyTest(service);
+  let last: Last = outcome;
+  yield* eachTask(leading, service, (row) => {
+    if (!isWanted(row) || hasEnded(row)) return false;
+    const isStuck = findsNoNode(row) && isDirty(row, undefined);
+    last = isStuck ? { kind: 'stuck', err: row.err } : outcome;
+    return !isStuck;
+  });
+  return last;
+}
 
 /** A schedule that is wrong was let in by a manager that does not know of schedules. */
 function timesOfJob({ spec }: Service, log: Leading['log']): Times | undefined {

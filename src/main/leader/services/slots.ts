@@ -12,7 +12,14 @@ import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
 import { isHearsay } from './core/proof.ts';
 import { type Rules, rulesOf } from './core/rules.ts';
 import { gateOf } from './core/survey.ts';
-import { endedByItself, hasEnded, isWanted, newestFirst, wasPlaced } from './core/tasks.ts';
+import {
+  endedByItself,
+  findsNoNode,
+  hasEnded,
+  isWanted,
+  newestFirst,
+  wasPlaced,
+} from './core/tasks.ts';
 import { rolloutKey, slotKey } from './keys.ts';
 import { isOf, Records } from './records.ts';
 import { type Part, rowsOf } from './rows.ts';
@@ -184,10 +191,6 @@ export class Slots {
     else ledger.stuck.delete(slot);
   }
 }
-
-/** Whether a task was told that no node can take it. */
-const findsNoNode = (row: TaskRow | undefined): boolean =>
-  row?.state === TaskState.PENDING && row.err !== '';
 
 /** What a look at a slot has found. */
 type Found = {

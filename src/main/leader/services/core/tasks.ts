@@ -31,6 +31,10 @@ export function hasFinished(row: TaskRow): boolean {
 export const wasPlaced = (row: TaskRow): boolean =>
   hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
 
+/** Whether a task was told that no node can take it. */
+export const findsNoNode = (row: TaskRow | undefined): boolean =>
+  row?.state === TaskState.PENDING && row.err !== '';
+
 /** Whether it never got ready to run: for a missing image, say. */
 export const couldNotPrepare = (row: TaskRow): boolean =>
   row.state === TaskState.REJECTED && endedByItself(row);
