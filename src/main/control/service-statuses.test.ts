@@ -7,20 +7,24 @@ import { Bench } from './testing/bench.ts';
 
 const { RUNNING, COMPLETE, FAILED, SHUTDOWN } = TaskState;
 type Mode = Init<Service['spec']['mode']>;
-type Row = readonly [state: TaskState, desired: TaskState, iteration?: number];
+type Row = readonly [state: TaskState, desired: TaskState, iteration?: number, slot?: number];
 
-async function statusOf(mode: Mode, rows: readonly Row[]) {
+/** @param nodes how many of the tasks' nodes are there */
+async function statusOf(mode: Mode, rows: readonly Row[], nodes = 0) {
   const bench = new Bench();
   const id = 's';
   const isJob = mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
   const jobStatus = isJob ? { jobIteration: { index: 2 } } : undefined;
   await bench.write((tx) => {
     if (mode !== undefined) tx.services.create(Service.create({ id, spec: { mode }, jobStatus }));
-    for (const [index, [state, desiredState, iteration]] of rows.entries()) {
+    for (let n = 1; n <= nodes; n += 1) tx.nodes.create(Node.create({ id: `n${n}` }));
+    for (const [index, [state, desiredState, iteration, slot = index + 1]] of rows.entries()) {
       const jobIteration = iteration === undefined ? undefined : { index: iteration };
       const task = {
         id: `t${index}`,
         serviceId: id,
+        slot,
+        nodeId: `n${slot}`,
         status: { state },
         desiredState,
         jobIteration,
@@ -67,6 +71,30 @@ test('[CTL84] desired, running and completed tasks of each mode', async () => {
   ];
   for (const [mode, rows, expected] of cases) {
     assert.deepEqual(await statusOf(mode, rows), expected, mode?.case ?? 'unknown');
+  }
+});
+
+test('[CTL84] a slot counts once, and a node also where its task has failed for good', async () => {
+  const global: Mode = { case: 'global', value: {} };
+  const globalJob: Mode = { case: 'globalJob', value: {} };
+  const job: Mode = { case: 'replicatedJob', value: { maxConcurrent: 1n } };
+  const failed: readonly Row[] = [
+    [FAILED, SHUTDOWN, 2],
+    [FAILED, SHUTDOWN, 2],
+    [FAILED, SHUTDOWN, 2],
+  ];
+  const toldLate: Row = [COMPLETE, SHUTDOWN, 2, 1];
+  const runs: Row = [RUNNING, RUNNING, 2, 1];
+  const cases: readonly (readonly [string, Mode, readonly Row[], readonly number[]])[] = [
+    ['the third node is gone', global, failed, [2, 0, 0]],
+    ['the third node is gone', globalJob, failed, [2, 0, 0]],
+    ['a new one beside the old', global, [runs, runs], [1, 2, 0]],
+    ['its successor runs', job, [toldLate, [RUNNING, COMPLETE, 2, 1]], [1, 1, 0]],
+    ['both have ended', job, [toldLate, [COMPLETE, COMPLETE, 2, 1]], [1, 0, 1]],
+    ['both have ended', globalJob, [toldLate, [COMPLETE, COMPLETE, 2, 1]], [0, 0, 1]],
+  ];
+  for (const [why, mode, rows, expected] of cases) {
+    assert.deepEqual(await statusOf(mode, rows, 2), expected, `${mode?.case}: ${why}`);
   }
 });
 

@@ -1,5 +1,4 @@
 /** How many tasks of a service run and how many should, counted on rows without decoding any. */
-import { isJob } from '../../shared/model/checks/service-checks.ts';
 import type {
   ListServiceStatusesRequest,
   ListServiceStatusesResponse,
@@ -7,6 +6,10 @@ import type {
 } from '../../shared/wire/gen/control.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
+import type { SlotKey } from '../leader/services/core/ledger.ts';
+import { type Rules, rulesOf } from '../leader/services/core/rules.ts';
+import { gateOf, slotOf } from '../leader/services/core/survey.ts';
+import { endedByItself, hasEnded, isWanted } from '../leader/services/core/tasks.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
@@ -52,45 +55,50 @@ function runningTest(view: View): (task: TaskRow) => boolean {
 function status(view: View, serviceId: string): ServiceStatus {
   const service = view.services.get(serviceId);
   const tasks = view.tasks.byService(serviceId);
-  const ofIteration = tasks.filter((task) => isOfIteration(service, task));
+  const runningTasks = count(tasks, runningTest(view));
+  return { serviceId, runningTasks, ...desiredAndCompleted(view, service, tasks) };
+}
+
+function desiredAndCompleted(
+  view: View,
+  service: Service | undefined,
+  tasks: readonly TaskRow[],
+): Pick<ServiceStatus, 'desiredTasks' | 'completedTasks'> {
+  const mode = service?.spec.mode;
+  if (service === undefined || mode === undefined) return { desiredTasks: 0, completedTasks: 0 };
+  if (mode.case === 'replicated') {
+    return { desiredTasks: asNumber(mode.value.replicas), completedTasks: 0 };
+  }
+  const rules = rulesOf(service);
+  const present = tasks.filter(
+    (task) =>
+      task.desiredState < TaskState.REMOVE && (!rules.isJob || rules.isFresh(task, undefined)),
+  );
+  const completed = rules.isJob ? completedSlots(present, rules) : new Set<SlotKey>();
+  const completedTasks = completed.size;
+  if (mode.case === 'replicatedJob') {
+    return { desiredTasks: asNumber(mode.value.maxConcurrent), completedTasks };
+  }
   return {
-    serviceId,
-    desiredTasks: desired(service, ofIteration),
-    runningTasks: count(tasks, runningTest(view)),
-    completedTasks: runsToEnd(service)
-      ? count(ofIteration, (task) => task.state === TaskState.COMPLETE)
-      : 0,
+    desiredTasks: wantedNodes(view, present, rules).difference(completed).size,
+    completedTasks,
   };
 }
 
-const runsToEnd = (service: Service | undefined): boolean =>
-  service !== undefined && isJob(service.spec);
-
-/** Whether the task belongs to the job's present run; every task of another service does. */
-function isOfIteration(service: Service | undefined, task: TaskRow): boolean {
-  return !runsToEnd(service) || task.jobIteration === (service?.jobStatus?.jobIteration.index ?? 0);
+/** Each counts once, and not while it has a task under way: a node that was given up may tell of an end later. */
+function completedSlots(tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
+  const slots = new Set<SlotKey>();
+  for (const task of tasks) if (task.state === TaskState.COMPLETE) slots.add(slotOf(task, rules));
+  for (const task of tasks)
+    if (isWanted(task) && !hasEnded(task)) slots.delete(slotOf(task, rules));
+  return slots;
 }
 
-function desired(service: Service | undefined, tasks: readonly TaskRow[]): number {
-  const mode = service?.spec.mode;
-  switch (mode?.case) {
-    case 'replicated':
-      return asNumber(mode.value.replicas);
-    case 'replicatedJob':
-      return asNumber(mode.value.maxConcurrent);
-    case 'global':
-      return count(tasks, (task) => task.desiredState === TaskState.RUNNING);
-    case 'globalJob':
-      return count(tasks, isWantedComplete);
-    case undefined:
-    default:
-      return 0;
-  }
-}
-
-/** A task of a job that is to end and has not. */
-function isWantedComplete(task: TaskRow): boolean {
-  return task.desiredState === TaskState.COMPLETE && task.state !== TaskState.COMPLETE;
+/** Where a task is meant to run, or would be if it had not ended for good. */
+function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
+  const isOpen = ({ nodeId }: TaskRow): boolean => gateOf(view.nodes.get(nodeId), rules) === 'open';
+  const counting = tasks.filter((task) => isWanted(task) || (endedByItself(task) && isOpen(task)));
+  return new Set(counting.map(({ nodeId }) => nodeId));
 }
 
 /** The wire's counts are numbers here; nobody has more tasks than those can tell apart. */

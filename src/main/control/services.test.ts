@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Config, Network, Secret } from '../../shared/wire/gen/objects.ts';
+import { Config, Network, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
+import { TaskState, UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Code } from '../rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
@@ -546,11 +547,8 @@ test('[SCD5] a job with a schedule runs neither when it is created nor when it i
   const bench = new Bench();
   const service = await created(bench, scheduled('0 3 * * *'));
   assert.deepEqual(service.jobStatus, { jobIteration: { index: 0 }, lastExecution: undefined });
-  const update = async (change: Spec): Promise<Service['jobStatus']> => {
-    const { service: now } = await bench.call('GetService', { serviceId: service.id });
-    const request = { serviceId: service.id, serviceVersion: now?.meta.version, spec: change };
-    return (await bench.call('UpdateService', request)).service?.jobStatus;
-  };
+  const update = async (spec: Spec): Promise<Service['jobStatus']> =>
+    (await updatedTo(bench, service.id, spec)).jobStatus;
   assert.equal((await update(scheduled('0 4 * * *')))?.lastExecution, undefined);
   assert.notEqual((await update(scheduled('0 4 * * *', 1)))?.lastExecution, undefined);
   for (const [wrong, message] of [
@@ -558,5 +556,65 @@ test('[SCD5] a job with a schedule runs neither when it is created nor when it i
     [scheduled('0 3 * * *', 0, { case: 'global', value: {} }), /only a job has a schedule/],
   ] as const) {
     assert.match((await bench.refusal('CreateService', { spec: wrong }))?.text ?? '', message);
+  }
+});
+
+/** Updates the service as it is now, or without a spec rolls it back. */
+async function updatedTo(bench: Bench, serviceId: string, spec?: Spec): Promise<Service> {
+  const { service: now } = await bench.call('GetService', { serviceId });
+  const asked = spec === undefined ? { spec: now?.spec, rollback: 1 as const } : { spec };
+  const request = { serviceId, serviceVersion: now?.meta.version, ...asked };
+  return (await bench.call('UpdateService', request)).service ?? assert.fail();
+}
+
+const nightly = (totalCompletions: bigint, force: number): Spec =>
+  scheduled('0 3 * * *', force, { case: 'replicatedJob', value: { totalCompletions } });
+
+test('[SCD5] neither a rollback nor more completions run a job outside its schedule', async () => {
+  const bench = new Bench();
+  const { id } = await created(bench, nightly(1n, 0));
+  const forced = await updatedTo(bench, id, nightly(1n, 1));
+  assert.deepEqual((await updatedTo(bench, id)).jobStatus, forced.jobStatus);
+  const task = Task.create({ id: 't', serviceId: id, desiredState: TaskState.COMPLETE });
+  await bench.write((tx) => tx.tasks.create(task));
+  assert.deepEqual(
+    (await updatedTo(bench, id, nightly(2n, 0))).jobStatus,
+    forced.jobStatus,
+    'it runs',
+  );
+  await bench.write((tx) => tx.tasks.patch('t', { state: TaskState.COMPLETE }));
+  assert.deepEqual((await updatedTo(bench, id, nightly(3n, 0))).jobStatus, {
+    jobIteration: { index: 2 },
+    lastExecution: undefined,
+  });
+});
+
+test('[CTL12] the rollback of a job is completed at once, and is another run', async () => {
+  const bench = new Bench();
+  const mode = { case: 'globalJob', value: {} } as const;
+  const { id } = await created(bench, web({ mode }));
+  await updatedTo(bench, id, web({ mode, ...container({ image: 'other' }) }));
+  const { updateStatus, jobStatus } = await updatedTo(bench, id);
+  assert.equal(updateStatus?.state, UpdateStatusUpdateState.ROLLBACK_COMPLETED);
+  assert.equal(jobStatus?.jobIteration.index, 2);
+});
+
+test('[CTL9] scaling in the midst of an update keeps the way back to what ran', async () => {
+  const { UPDATING, PAUSED, COMPLETED } = UpdateStatusUpdateState;
+  const mode = { case: 'replicated', value: { replicas: 9n } } as const;
+  const bad = container({ image: 'bad' });
+  for (const [state, later, back] of [
+    [UPDATING, { ...bad, mode }, web({ mode })],
+    [PAUSED, { ...bad, annotations: { name: 'web', labels: { a: 'b' } } }, web()],
+    [PAUSED, container({ image: 'third' }), web(bad)],
+    [COMPLETED, { ...bad, mode }, web(bad)],
+  ] as const) {
+    const bench = new Bench();
+    const { id } = await created(bench, web());
+    const tried = await updatedTo(bench, id, web(bad));
+    const updateStatus = UpdateStatus.create({ state });
+    await bench.write((tx) => tx.services.update({ ...tried, updateStatus }));
+    await updatedTo(bench, id, web(later));
+    assert.deepEqual((await updatedTo(bench, id)).spec, ServiceSpec.create(back));
   }
 });

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { isJob, serviceProblems } from '../../shared/model/checks/service-checks.ts';
 import { runtimeName } from '../../shared/model/names.ts';
-import { scheduleOf } from '../../shared/model/schedule.ts';
+import { awaitsFirstRun, scheduleOf } from '../../shared/model/schedule.ts';
 import { withDefaults } from '../../shared/model/service-defaults.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import {
@@ -18,11 +18,13 @@ import { Service } from '../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import {
   JobStatus,
+  TaskState,
   UpdateStatus,
   UpdateStatusUpdateState,
   type Version,
 } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
+import { isWanted } from '../leader/services/core/tasks.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
@@ -38,6 +40,8 @@ import {
   required,
   unimplemented,
 } from './refusals.ts';
+
+const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
 type ServiceHandlers = Pick<
   Handlers<'Control'>,
@@ -125,7 +129,7 @@ function update(context: ControlContext, request: UpdateServiceRequest): Promise
     tx.services.update({
       ...changed,
       meta: { ...stored.meta, version },
-      ...nextRun(context, stored, changed),
+      ...nextRun(context, tx, stored, changed),
     });
     return found(tx.services.get(id), 'service', id);
   });
@@ -160,10 +164,27 @@ function updated(stored: Service, spec: ServiceSpec, version: Version): Service 
     ...stored,
     spec,
     specVersion: version,
-    previousSpec: stored.spec,
-    previousSpecVersion: stored.specVersion,
+    ...wayBack(stored, spec),
     updateStatus: undefined,
   };
+}
+
+/** Whoever scales in the midst of an update must not make the version that is being tried the one to go back to. */
+function wayBack(
+  stored: Service,
+  spec: ServiceSpec,
+): Pick<Service, 'previousSpec' | 'previousSpecVersion'> {
+  const { previousSpec, previousSpecVersion, updateStatus } = stored;
+  const isTried = updateStatus?.state === UPDATING || updateStatus?.state === PAUSED;
+  const keepsTasks =
+    isTried &&
+    deepEqual(stored.spec.task, spec.task) &&
+    deepEqual(stored.spec.endpoint, spec.endpoint);
+  if (previousSpec === undefined || !keepsTasks) {
+    return { previousSpec: stored.spec, previousSpecVersion: stored.specVersion };
+  }
+  const mode = deepEqual(stored.spec.mode, spec.mode) ? previousSpec.mode : spec.mode;
+  return { previousSpec: { ...previousSpec, mode }, previousSpecVersion };
 }
 
 /** Spec and previous spec change places, so that a second rollback undoes the first. */
@@ -171,23 +192,25 @@ function rolledBack({ env }: ControlContext, stored: Service): Service {
   if (stored.previousSpec === undefined) {
     throw failedPrecondition(`service ${stored.id} does not have a previous spec`);
   }
+  const now = timestampOf(env.nowMs());
+  // A job has no rollout that could end it.
+  const status = isJob(stored.spec)
+    ? { state: ROLLBACK_COMPLETED, message: 'rollback completed', completedAt: now }
+    : { state: ROLLBACK_STARTED, message: 'manually requested rollback' };
   return {
     ...stored,
     spec: stored.previousSpec,
     specVersion: stored.previousSpecVersion,
     previousSpec: stored.spec,
     previousSpecVersion: stored.specVersion,
-    updateStatus: UpdateStatus.create({
-      state: UpdateStatusUpdateState.ROLLBACK_STARTED,
-      message: 'manually requested rollback',
-      startedAt: timestampOf(env.nowMs()),
-    }),
+    updateStatus: UpdateStatus.create({ ...status, startedAt: now }),
   };
 }
 
 /** Every update of a job runs it anew, but for one with a schedule, unless that is forced. */
 function nextRun(
   context: ControlContext,
+  view: View,
   stored: Service,
   { spec, updateStatus }: Service,
 ): Pick<Service, 'jobStatus' | 'updateStatus'> {
@@ -195,13 +218,26 @@ function nextRun(
   if (scheduleOf(spec) === undefined) {
     return { jobStatus: nextIteration(context, stored), updateStatus };
   }
-  const isForced = spec.task.forceUpdate !== stored.spec.task.forceUpdate;
+  const isRollback = updateStatus !== undefined;
+  const isForced = !isRollback && spec.task.forceUpdate !== stored.spec.task.forceUpdate;
   const startedAt = timestampOf(context.env.nowMs());
   return {
-    jobStatus: isForced ? nextIteration(context, stored) : stored.jobStatus,
+    jobStatus: isForced ? nextIteration(context, stored) : runAfterChange(view, stored, spec),
     updateStatus: UpdateStatus.create({ startedAt }),
   };
 }
+
+/** More completions would open a run again that is over: such a job awaits its next one, as a new job does. */
+function runAfterChange(view: View, stored: Service, spec: ServiceSpec): JobStatus | undefined {
+  const { id, jobStatus } = stored;
+  if (awaitsFirstRun(stored) || completionsOf(spec) <= completionsOf(stored.spec)) return jobStatus;
+  if (view.tasks.byService(id).some((row) => isWanted(row) && row.state !== TaskState.COMPLETE))
+    return jobStatus;
+  return JobStatus.create({ jobIteration: { index: (jobStatus?.jobIteration.index ?? 0) + 1 } });
+}
+
+const completionsOf = ({ mode }: ServiceSpec): bigint =>
+  mode?.case === 'replicatedJob' ? mode.value.totalCompletions : 0n;
 
 function nextIteration({ env }: ControlContext, stored: Service): JobStatus {
   const iteration = stored.jobStatus?.jobIteration.index ?? 0;
