@@ -97,7 +97,9 @@ export async function listTaskIds(control: Control, query: TaskQuery): Promise<r
       const serviceAnnotations = names.getOrInsert(serviceId, rest.serviceAnnotations);
       const status = { state: rest.status.state };
       const meta = { createdAt, version };
-      rows.push({ id, task: { slot, nodeId, desiredState, serviceAnnotations, status, meta } });
+      const annotations = slot === 0 ? rest.annotations : undefined;
+      const task = { slot, nodeId, desiredState, annotations, serviceAnnotations, status, meta };
+      rows.push({ id, task });
     }
   }
   return inOrder(rows).map(({ id }) => id);

@@ -33,6 +33,8 @@ const portsOf = ({ status, endpoint }: Task): readonly PortConfig[] =>
 
 /** What says where a task stands in a list. */
 export type Place = Pick<Task, 'slot' | 'nodeId' | 'desiredState'> & {
+  /** Needed only in slot 0. */
+  readonly annotations?: Pick<Task['annotations'], 'name'> | undefined;
   readonly serviceAnnotations: Pick<Task['serviceAnnotations'], 'name'>;
   readonly status: Pick<Task['status'], 'state'>;
   readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>;
@@ -43,6 +45,12 @@ export const isOver = ({ desiredState, status: { state } }: Place): boolean =>
   desiredState > TaskState.COMPLETE ||
   (desiredState === TaskState.COMPLETE && state >= TaskState.COMPLETE);
 
+/** The node that is its slot, if one is: the first slot of a job has the number 0 too, and says so in its name. */
+const slotNode = ({ slot, nodeId, annotations, serviceAnnotations }: Place): string =>
+  slot !== 0 || annotations?.name.startsWith(`${serviceAnnotations.name}.0.`) === true
+    ? ''
+    : nodeId;
+
 /** Slot by slot: what is meant to run, then earlier attempts, the newest first. */
 export function inOrder<Row extends { readonly task: Place }>(
   rows: readonly Row[],
@@ -51,7 +59,7 @@ export function inOrder<Row extends { readonly task: Place }>(
     ({ task: a }, { task: b }) =>
       byAlphabet(a.serviceAnnotations.name, b.serviceAnnotations.name) ||
       a.slot - b.slot ||
-      byAlphabet(a.nodeId, b.nodeId) ||
+      byAlphabet(slotNode(a), slotNode(b)) ||
       Number(isOver(a)) - Number(isOver(b)) ||
       millisOf(b.meta.createdAt) - millisOf(a.meta.createdAt) ||
       b.meta.version.index - a.meta.version.index,
