@@ -19,7 +19,7 @@ import { durationOf } from '../spec/syntax/quantities.ts';
 const POLL_MS = 200;
 const WATCH_MS = 1000;
 /** While one only looks, nothing is given up. */
-const WATCHING = { stableMs: 0, failuresMax: Number.POSITIVE_INFINITY };
+const WATCHING = { stableMs: 0, failuresMax: Number.POSITIVE_INFINITY, followsRun: true };
 /** A look at much takes long; the manager gets this many times as long for itself, up to a bound. */
 const REST_FACTOR = 4;
 const REST_MS_MAX = 5000;
@@ -30,6 +30,8 @@ export type Waited = {
   readonly name: string;
   /** Whether a rollback is no failure: it was asked for, or nothing was changed. */
   readonly acceptsRollback?: boolean;
+  /** Whether a job with a schedule was told to run now. */
+  readonly followsRun?: boolean;
 };
 
 export type WaitOptions = {
@@ -100,9 +102,12 @@ async function waitForAll(
   { timeoutMs, progress, signal }: WaitOptions,
 ): Promise<ReadonlyMap<string, Judgement>> {
   const waiting = new Map(
-    services.map(({ id, name, acceptsRollback = false }) => [
+    services.map(({ id, name, acceptsRollback = false, followsRun = false }) => [
       id,
-      { name, convergence: new Convergence({ ...CONVERGENCE_DEFAULTS, acceptsRollback }) },
+      {
+        name,
+        convergence: new Convergence({ ...CONVERGENCE_DEFAULTS, acceptsRollback, followsRun }),
+      },
     ]),
   );
   const ends = new Map<string, Judgement>();

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { timestampOf } from '../../../shared/model/time.ts';
 import { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
@@ -20,6 +21,9 @@ type Seen = {
   readonly desired?: TaskState;
   readonly err?: string;
   readonly old?: boolean;
+  readonly madeMs?: number;
+  /** Of a job. */
+  readonly run?: number;
 };
 
 type Look = {
@@ -44,9 +48,11 @@ function look(tasks: readonly Seen[], options: Look = {}): Observation {
     }),
     desiredTasks: options.desiredTasks ?? replicas,
     completedTasks: options.completedTasks ?? 0,
-    tasks: tasks.map(({ id, slot = 1, state, desired = RUNNING, err = '' }) =>
+    tasks: tasks.map(({ id, slot = 1, state, desired = RUNNING, err = '', madeMs = 0, run = 0 }) =>
       Task.create({
         id,
+        meta: { createdAt: timestampOf(madeMs) },
+        jobIteration: { index: run },
         slot,
         nodeId: `node${slot}`,
         serviceAnnotations: { name: 'web' },
@@ -73,6 +79,13 @@ const failed = (id: string): Seen => ({
   state: REJECTED,
   desired: SHUTDOWN,
   err: `no image ${id}`,
+});
+
+const done = (slot: number): Seen => ({
+  id: `d${slot}`,
+  slot,
+  state: COMPLETE,
+  desired: SHUTDOWN,
 });
 
 const next = (id: string): Seen => ({ id, state: PENDING });
@@ -182,7 +195,7 @@ describe('convergence', () => {
       [
         'a one-shot has failed',
         look([{ id: 'a', state: FAILED, desired: SHUTDOWN }], { condition: NONE }),
-        'waiting',
+        'failed',
         0,
         2,
       ],
@@ -235,6 +248,68 @@ describe('convergence', () => {
     );
     assert.equal(twice.outcome, 'failed');
     assert.equal(twice.problem, 'web.1: no image b');
+  });
+
+  test('what has ended for good before the wait began is judged at once, on nodes that are to have it', () => {
+    const task = { restart: { condition: NONE } };
+    const global = { mode: { case: 'global', value: {} }, task } as const;
+    const globalJob = { mode: { case: 'globalJob', value: {} }, task } as const;
+    const runs: Seen = { id: 'r', slot: 2, state: RUNNING };
+    const newer: Seen = { id: 'n', state: RUNNING, old: true, madeMs: 1 };
+    for (const [why, seen, outcome] of [
+      ['a global service', look([failed('a')], { spec: global, desiredTasks: 1 }), 'failed'],
+      ['a global job', look([failed('a')], { spec: globalJob, desiredTasks: 1 }), 'failed'],
+      ['a job', look([failed('a')], { spec: { ...job(1n), task } }), 'failed'],
+      [
+        'its last run',
+        look([{ ...failed('a'), run: 7 }], { spec: { ...job(1n), task } }),
+        'waiting',
+      ],
+      ['another version came after it', look([failed('a'), newer], { condition: NONE }), 'waiting'],
+      [
+        'on a drained node',
+        look([failed('a'), runs], { spec: global, desiredTasks: 1 }),
+        'converged',
+      ],
+      [
+        'on a drained node, a job',
+        look([failed('a'), runs], { spec: globalJob, desiredTasks: 1 }),
+        'waiting',
+      ],
+      ['once everywhere', look([done(1), done(2)], { spec: global, desiredTasks: 2 }), 'converged'],
+      [
+        'and one is drained',
+        look([done(1), done(2)], { spec: global, desiredTasks: 1 }),
+        'converged',
+      ],
+    ] as const) {
+      assert.equal(judged(seen).outcome, outcome, why);
+    }
+  });
+
+  test('failures end no wait while an update decides of them, or a job has attempts left', () => {
+    const tasks = [failed('a'), failed('b'), failed('c'), next('d')];
+    const attempts = { ...job(1n), task: { restart: { condition: ON_FAILURE, maxAttempts: 5 } } };
+    for (const [options, outcome] of [
+      [{}, 'failed'],
+      [{ update: UpdateStatusUpdateState.UPDATING }, 'waiting'],
+      [{ update: UpdateStatusUpdateState.COMPLETED }, 'failed'],
+      [{ spec: job(1n) }, 'failed'],
+      [{ spec: attempts }, 'waiting'],
+    ] as const) {
+      const convergence = new Convergence();
+      convergence.observe(look([], options), 0);
+      assert.equal(convergence.observe(look(tasks, options), 1).outcome, outcome);
+    }
+  });
+
+  test('the run of a job with a schedule is waited for only by who has asked for it', () => {
+    const annotations = { labels: { 'com.skein.schedule': '@daily' } };
+    const spec = { ...job(1n), annotations, task: { restart: { condition: NONE } } };
+    const seen = look([failed('a')], { spec });
+    assert.equal(judged(seen).outcome, 'converged');
+    const asking = new Convergence({ stableMs: 0, failuresMax: 3, followsRun: true });
+    assert.equal(asking.observe(seen, 0).outcome, 'failed');
   });
 
   test('tasks of the version before that still run are counted', () => {

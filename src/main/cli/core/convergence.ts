@@ -7,7 +7,8 @@
  * and have completed count as running; a job has converged when it is complete.
  */
 import { taskName } from '../../../shared/model/names.ts';
-import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
+import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
+import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
@@ -57,6 +58,8 @@ export type ConvergenceOptions = {
   readonly failuresMax: number;
   /** A rollback that has completed is what was asked for, or was there before: its tasks are judged. */
   readonly acceptsRollback?: boolean;
+  /** The run of a job with a schedule is judged: else nobody has asked for it, and the job is as it should be. */
+  readonly followsRun?: boolean;
 };
 
 export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failuresMax: 3 };
@@ -68,6 +71,12 @@ const slotsOf =
     mode?.case === 'global' || mode?.case === 'globalJob' ? nodeId : String(slot);
 /** `web.2`, without the task's own id. */
 const shortName = (task: Task): string => taskName(task).replace(new RegExp(`\\.${task.id}$`), '');
+
+const isJob = ({ spec: { mode } }: Service): boolean =>
+  mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
+/** Of the newest spec; and of this run, since those of a job's last one go only a moment after it is updated. */
+const isCurrent = ({ id, jobIteration }: Task, { service, upToDate }: Observation): boolean =>
+  upToDate.has(id) && (jobIteration?.index ?? 0) === (service.jobStatus?.jobIteration.index ?? 0);
 
 const hasFailed = ({ status: { state } }: Task): boolean =>
   state === TaskState.FAILED || state === TaskState.REJECTED;
@@ -94,17 +103,21 @@ export class Convergence {
     this.#earlier ??= new Set(
       seen.tasks.filter((t) => hasFailed(t) && !isMeantToRun(t)).map((t) => t.id),
     );
-    const current = seen.tasks.filter((task) => seen.upToDate.has(task.id));
+    const current = seen.tasks.filter((task) => isCurrent(task, seen));
     const transitions = this.#transitions(seen.tasks);
     this.#countFailures(seen.service, current);
-    const count = counted(seen, current);
+    const isIdle = !this.#isToRun(seen.service);
+    const count = isIdle ? NOTHING_ASKED : counted(seen, current);
     const problem = problemOf(current);
     const { ready, wanted } = count;
     const base = { ready, wanted, older: runningOlder(seen), problem, transitions };
     const ended = endOfUpdate(seen.service, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
-    if (this.#isHopeless(seen, current)) return { ...base, outcome: 'failed' };
-    if (!count.complete || isUpdating(seen.service)) {
+    // An update comes to an end by itself, and that says more: it may be rolled back.
+    const isOpen = isUpdating(seen.service);
+    const hasLost = () => this.#keepsFailing(seen, current) || hasGivenUp(seen, current, count);
+    if (!isIdle && !isOpen && hasLost()) return { ...base, outcome: 'failed' };
+    if (!count.complete || isOpen) {
       this.#readySinceMs = undefined;
       return { ...base, outcome: 'waiting' };
     }
@@ -112,6 +125,11 @@ export class Convergence {
     const hold = count.isFinal ? 0 : this.#options.stableMs;
     const outcome = nowMs - this.#readySinceMs >= hold ? 'converged' : 'waiting';
     return { ...base, problem: '', outcome };
+  }
+
+  #isToRun(service: Service): boolean {
+    if (!isJob(service) || scheduleOf(service.spec) === undefined) return true;
+    return this.#options.followsRun === true && !awaitsFirstRun(service);
   }
 
   #transitions(tasks: readonly Task[]): readonly Transition[] {
@@ -137,23 +155,47 @@ export class Convergence {
     }
   }
 
-  /** A slot fails again and again, or nothing will start what has failed. */
-  #isHopeless({ service }: Observation, current: readonly Task[]): boolean {
-    const slotOf = slotsOf(service);
-    const live = new Set(current.filter(isLive).map(slotOf));
-    const running = new Set(
-      current.filter((t) => isMeantToRun(t) && t.status.state === TaskState.RUNNING).map(slotOf),
-    );
-    const { condition, maxAttempts = 0 } = service.spec.task.restart ?? {};
-    const isLast = (failures: number): boolean =>
-      condition === RestartPolicyRestartCondition.NONE ||
-      (maxAttempts > 0 && failures > maxAttempts);
+  /** A slot fails again and again. A job with so many attempts gets them all: the last may succeed. */
+  #keepsFailing({ service }: Observation, current: readonly Task[]): boolean {
+    const { maxAttempts = 0, window } = service.spec.task.restart ?? {};
+    if (isJob(service) && maxAttempts > 0 && durationMs(window) === 0) return false;
+    const isFine = (task: Task): boolean =>
+      isMeantToRun(task) &&
+      (task.status.state === TaskState.RUNNING ||
+        (isJob(service) && task.status.state === TaskState.COMPLETE));
+    const fine = new Set(current.filter(isFine).map(slotsOf(service)));
     return [...this.#failures].some(
-      ([slot, ids]) =>
-        !running.has(slot) &&
-        (ids.size >= this.#options.failuresMax || (isLast(ids.size) && !live.has(slot))),
+      ([slot, ids]) => !fine.has(slot) && ids.size >= this.#options.failuresMax,
     );
   }
+}
+
+/**
+ * Whether nothing will follow what has failed in a slot, now or before the wait began: the leader takes a failed task
+ * back in the write that makes its successor.
+ */
+function hasGivenUp(
+  { service, tasks, upToDate }: Observation,
+  current: readonly Task[],
+  count: Count,
+): boolean {
+  const { condition, maxAttempts = 0 } = service.spec.task.restart ?? {};
+  if (condition !== RestartPolicyRestartCondition.NONE && maxAttempts === 0) return false;
+  const isUnderWay = (task: Task): boolean =>
+    isLive(task) && (isJob(service) || task.status.state < TaskState.RUNNING);
+  // Then what has failed is on a node that is not to have a task.
+  if (count.ready + current.filter(isUnderWay).length >= count.wanted) return false;
+  const slotOf = slotsOf(service);
+  const slots = Map.groupBy(tasks, slotOf);
+  const isLast = (task: Task): boolean =>
+    (slots.get(slotOf(task)) ?? []).every(
+      (other) =>
+        millisOf(other.meta.createdAt) <= millisOf(task.meta.createdAt) &&
+        !(isLive(other) && upToDate.has(other.id)),
+    );
+  return current.some(
+    (task) => hasFailed(task) && task.desiredState === TaskState.SHUTDOWN && isLast(task),
+  );
 }
 
 type Count = {
@@ -164,9 +206,10 @@ type Count = {
   readonly isFinal: boolean;
 };
 
+const NOTHING_ASKED: Count = { ready: 0, wanted: 0, complete: true, isFinal: true };
+
 function counted(seen: Observation, current: readonly Task[]): Count {
   const { mode } = seen.service.spec;
-  if (awaitsFirstRun(seen.service)) return { ready: 0, wanted: 0, complete: true, isFinal: true };
   if (mode?.case === 'replicatedJob') {
     const wanted = Number(mode.value.totalCompletions);
     const ready = seen.completedTasks;
@@ -187,8 +230,9 @@ function counted(seen: Observation, current: readonly Task[]): Count {
     mode?.case === 'replicated'
       ? Number(mode.value.replicas)
       : Math.max(seen.desiredTasks - older.filter(isKept).length, live.length);
-  const ready = running + done;
-  const isFinal = wanted > 0 && done === wanted;
+  // A node may have been drained since its task completed.
+  const ready = mode?.case === 'global' ? Math.min(wanted, running + done) : running + done;
+  const isFinal = wanted > 0 && running === 0 && ready === wanted;
   return {
     ready,
     wanted,
@@ -230,8 +274,9 @@ function problemOf(current: readonly Task[]): string {
   return newest === undefined ? '' : `${shortName(newest)}: ${taskError(newest)}`;
 }
 
-function isUpdating({ updateStatus }: Service): boolean {
-  const state = updateStatus?.state;
+function isUpdating(service: Service): boolean {
+  // SwarmKit, and earlier versions, leave a job that was rolled back as started for ever.
+  const state = isJob(service) ? undefined : service.updateStatus?.state;
   return (
     state === UpdateStatusUpdateState.UPDATING || state === UpdateStatusUpdateState.ROLLBACK_STARTED
   );

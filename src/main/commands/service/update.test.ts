@@ -134,6 +134,14 @@ describe('service update', () => {
     assert.deepEqual(await lines('service:inspect', '--format', image, 'back'), ['alpine:2']);
   });
 
+  test('a rollback takes no changes beside it', async () => {
+    const words = ['--rollback', '--image', 'alpine:3', '--replicas', '3', 'any'];
+    await assert.rejects(run('service:update', words), {
+      message: '--rollback changes nothing else: leave out --image, --replicas',
+      exitCode: ExitCode.USAGE,
+    });
+  });
+
   test('what is said twice, and differently, is refused and not half taken', async () => {
     for (const [flag, first, second] of [
       ['--generic-resource', 'apple=3', 'apple=4'],

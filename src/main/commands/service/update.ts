@@ -4,7 +4,7 @@ import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
-import { CommandError } from '../../cli/command-error.ts';
+import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../cli/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
@@ -36,6 +36,7 @@ export class ServiceUpdateCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(ServiceUpdateCommand);
+    if (flags.rollback) refuseChanges(flags);
     const timeoutMs = timeoutMsOf(flags.timeout);
     const environmentFiles = await environmentFilesOf(flags['env-file']);
     await withCluster(flags.socket, async (cluster) => {
@@ -67,10 +68,22 @@ export class ServiceUpdateCommand extends ClientCommand {
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;
-      const waited = { id, name, acceptsRollback: flags.rollback };
+      const waited = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
       await waitForServices(control, [waited], { timeoutMs, progress });
     });
   }
+}
+
+const isChange = (name: string): boolean => name !== 'rollback' && name !== 'with-registry-auth';
+
+/** A rollback takes the spec as it was, and would pass over any change without a word. */
+function refuseChanges(flags: Readonly<Record<string, unknown>>): void {
+  const given = Object.keys(updateFlags).filter(
+    (name) => isChange(name) && flags[name] !== undefined,
+  );
+  if (given.length === 0) return;
+  const names = given.map((name) => `--${name}`).join(', ');
+  throw new CommandError(`--rollback changes nothing else: leave out ${names}`, ExitCode.USAGE);
 }
 
 function withImageAndArgs(
