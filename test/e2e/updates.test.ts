@@ -125,14 +125,14 @@ describe('services are changed while they run', { skip: whyNoEngine() ?? false }
   test('a version that takes longer than the monitor time to prove unhealthy is rolled back', async () => {
     const health = ['--health-interval=1s', '--health-retries=3', '--health-cmd=test $VERSION = 1'];
     await create('web', '--replicas=3', '--update-failure-action=rollback', ...health);
-    const before = new Set((await containers('web')).flat().map(({ id }) => id));
+    const first = new Set((await containers('web')).flat().map(({ id }) => id));
     await skein(5, 'service', 'update', '--env-add=VERSION=2', 'web');
     const now = (await containers('web')).flat();
     assert.deepEqual(
       now.map(({ version }) => version),
       ['1', '1', '1'],
     );
-    assert.equal(now.filter(({ id }) => before.has(id)).length, 2, 'only one slot was tried');
+    assert.equal(now.filter(({ id }) => first.has(id)).length, 2, 'only one slot was tried');
   });
 
   test('a paused node keeps its task in a global update, and follows once it is active', async () => {

@@ -9,13 +9,13 @@ const LEDGER = `${SERVICES}/core/ledger.ts`;
 export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'rejected-replaced-at-once': {
     what: 'what can’t be prepared is tried again without a pause',
-    seed: 2,
+    seed: 1,
     file: RESTART,
     changes: [{ right: 'const ownMs = pauseMs(rows, delayMs);', wrong: 'const ownMs = 0;' }],
   },
   'start-first-never-completes': {
     what: 'an update whose new tasks run does not end',
-    seed: 6,
+    seed: 1,
     file: PLAN,
     changes: [
       {
@@ -26,7 +26,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'global-start-first-loops': {
     what: 'the new task of a node ends as surplus, again and again',
-    seed: 2,
+    seed: 1,
     file: PLAN,
     changes: [
       {
@@ -49,7 +49,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'old-task-ends-with-a-failed-one': {
     what: 'with start-first a healthy task ends when the new one fails',
-    seed: 7,
+    seed: 18,
     file: PLAN,
     changes: [
       {
@@ -61,7 +61,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'paused-node-loses-its-task': {
     what: 'an update ends the task of a paused node, which gets no other',
-    seed: 1,
+    seed: 3,
     file: `${SERVICES}/core/survey.ts`,
     changes: [
       {
@@ -72,7 +72,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'rollback-tries-for-ever': {
     what: 'a rollback to what fails too begins its slots anew without end',
-    seed: 2,
+    seed: 13,
     file: `${SERVICES}/core/rules.ts`,
     changes: [
       {
@@ -84,7 +84,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'where there is not room for all tasks of a service the rest keeps the old version',
-    seed: 49,
+    seed: 43,
     file: LEDGER,
     changes: [
       {
@@ -95,7 +95,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-waits-for-restarts': {
     what: 'a slot whose new task fails holds its permit until one runs',
-    seed: 1,
+    seed: 4,
     file: LEDGER,
     changes: [
       {
@@ -106,7 +106,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'each-retry-counts-as-a-failure': {
     what: 'an update counts every try of a slot that fails',
-    seed: 19,
+    seed: 4,
     file: LEDGER,
     changes: [
       { right: 'tries.findLast(endedByItself)', wrong: 'tries.find(endedByItself)' },
@@ -118,7 +118,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-without-delay': {
     what: 'the second slot of an update does not wait for its delay',
-    seed: 14,
+    seed: 23,
     file: LEDGER,
     changes: [
       {
@@ -135,7 +135,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'run-once-moves-from-a-drained-node': {
     what: 'a task without restarts is started again elsewhere when its node is drained',
-    seed: 27,
+    seed: 12,
     file: RESTART,
     changes: [
       {
@@ -146,13 +146,13 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'drains-use-up-attempts': {
     what: 'a task that was drained from its node counts as an attempt',
-    seed: 90,
+    seed: 5,
     file: RESTART,
     changes: [{ right: 'sameVersion(rows).filter(endedByItself);', wrong: 'sameVersion(rows);' }],
   },
   'device-gone-task-stays': {
     what: 'a task goes on whose device its node no longer offers',
-    seed: 73,
+    seed: 79,
     file: 'src/main/leader/constraints/core/violators.ts',
     changes: [
       {
@@ -163,7 +163,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'who-leaves-is-missed-late': {
     what: 'a worker that says it leaves is up until its heartbeats fail',
-    seed: 3,
+    seed: 1,
     file: 'src/main/leader/nodes/nodes.ts',
     changes: [
       {
@@ -185,7 +185,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'jobs-never-run': {
     what: 'a job is accepted and gets no tasks',
-    seed: 3,
+    seed: 2,
     file: `${SERVICES}/rollout.ts`,
     changes: [
       { right: 'const next = [...held.free(room, 0)];', wrong: 'const next: number[] = [];' },
@@ -193,7 +193,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'followers-forget-when-they-heard': {
     what: 'a manager that has a task from the log does not know when it was last heard of',
-    seed: 90,
+    seed: 10,
     file: 'src/main/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },
