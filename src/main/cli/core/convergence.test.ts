@@ -312,6 +312,16 @@ describe('convergence', () => {
     assert.equal(asking.observe(seen, 0).outcome, 'failed');
   });
 
+  test('an update that is paused or rolled back says what was wrong with its task', () => {
+    for (const update of [
+      UpdateStatusUpdateState.PAUSED,
+      UpdateStatusUpdateState.ROLLBACK_COMPLETED,
+    ]) {
+      const seen = look([...two, { ...failed('x'), old: true }], { update });
+      assert.equal(judged(seen).problem, 'because; web.1: no image x');
+    }
+  });
+
   test('tasks of the version before that still run are counted', () => {
     const old: readonly Seen[] = [
       { id: 'o1', slot: 1, state: RUNNING, old: true },

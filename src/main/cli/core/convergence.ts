@@ -111,7 +111,7 @@ export class Convergence {
     const problem = problemOf(current);
     const { ready, wanted } = count;
     const base = { ready, wanted, older: runningOlder(seen), problem, transitions };
-    const ended = endOfUpdate(seen.service, this.#options);
+    const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // An update comes to an end by itself, and that says more: it may be rolled back.
     const isOpen = isUpdating(seen.service);
@@ -283,13 +283,22 @@ function isUpdating(service: Service): boolean {
 }
 
 function endOfUpdate(
-  { updateStatus }: Service,
+  seen: Observation,
   { acceptsRollback = false }: ConvergenceOptions,
 ): { readonly outcome: Outcome; readonly problem: string } | undefined {
   const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
-  const state = updateStatus?.state;
-  const problem = updateStatus?.message ?? '';
-  if (state === PAUSED || state === ROLLBACK_PAUSED) return { outcome: 'paused', problem };
+  const state = seen.service.updateStatus?.state;
+  if (state === PAUSED || state === ROLLBACK_PAUSED)
+    return { outcome: 'paused', problem: whyEnded(seen) };
   if (state !== ROLLBACK_COMPLETED || acceptsRollback) return undefined;
-  return { outcome: 'rolled-back', problem };
+  return { outcome: 'rolled-back', problem: whyEnded(seen) };
+}
+
+/** The status names a task at most: what went wrong is for the tasks of the update to say. */
+function whyEnded({ service: { updateStatus }, tasks }: Observation): string {
+  const sinceMs = millisOf(updateStatus?.startedAt);
+  const failed = tasks.filter(
+    (task) => hasFailed(task) && millisOf(task.meta.createdAt) >= sinceMs,
+  );
+  return [updateStatus?.message ?? '', problemOf(failed)].filter((text) => text !== '').join('; ');
 }
