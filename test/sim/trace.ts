@@ -1,11 +1,13 @@
 /** What happens in a run, line by line: to be read, and as a digest that identifies the run. */
-import { createHash } from 'node:crypto';
+import { createHash, type Hash } from 'node:crypto';
 
 export type Listen = (line: string) => void;
 
 export class Trace {
   readonly #hash = createHash('sha256');
   readonly #listen: Listen | undefined;
+  /** Lines that the hash has not got yet: a call of it costs more than a line. */
+  #pending = '';
 
   /** @param listen hears every line */
   constructor(listen?: Listen) {
@@ -14,12 +16,18 @@ export class Trace {
 
   note(atMs: number, what: string, content?: Uint8Array): void {
     const line = `${atMs.toFixed(3)} ${what}`;
-    this.#hash.update(line).update('\n');
-    if (content !== undefined) this.#hash.update(content);
+    this.#pending += `${line}\n`;
+    if (content !== undefined) this.#flush().update(content);
     this.#listen?.(line);
   }
 
   digest(): string {
-    return this.#hash.copy().digest('hex').slice(0, 16);
+    return this.#flush().copy().digest('hex').slice(0, 16);
+  }
+
+  #flush(): Hash {
+    this.#hash.update(this.#pending);
+    this.#pending = '';
+    return this.#hash;
   }
 }

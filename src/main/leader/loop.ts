@@ -72,7 +72,7 @@ export class LeaderLoop {
       write: (write) => this.#write(write),
     };
     for (const controller of controllers) this.#looks.push(new Looks(controller, desk));
-    signal.addEventListener('abort', () => this.stop(), { signal: this.#stop.signal });
+    signal.addEventListener('abort', () => this.stop());
     const unwatch = store.watch(({ changes }) => this.#hear(changes));
     this.#stop.signal.addEventListener('abort', unwatch);
     this.#hearStored(hearStored(store, (changes) => this.#hear(changes)));

@@ -16,7 +16,7 @@ import type { Stage } from './stage.ts';
 
 const NAMES = ['m1', 'm2', 'm3'];
 /** Slower than a real group's: heartbeats would be most of a run, and show nothing. */
-const TICK_MS = 3000;
+const TICK_MS = 4000;
 /** Longer than others take to elect a leader. */
 const STALL_MS_MAX = 30_000;
 const CLOCK_ERRORS_MS = [0, 0, 0, -60_000, 60_000, -3_600_000, 3_600_000];

@@ -84,7 +84,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'where there is not room for all tasks of a service the rest keeps the old version',
-    seed: 43,
+    seed: 40,
     file: LEDGER,
     changes: [
       {
@@ -193,7 +193,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'followers-forget-when-they-heard': {
     what: 'a manager that has a task from the log does not know when it was last heard of',
-    seed: 10,
+    seed: 40,
     file: 'src/main/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },

@@ -234,7 +234,7 @@ class Simulation {
   async #during<T>(work: Promise<T>): Promise<T> {
     const done = new AbortController();
     void Promise.allSettled([work]).then(() => done.abort());
-    while (!done.signal.aborted) await this.#world.pass(10);
+    for (let ms = 10; !done.signal.aborted; ms = Math.min(2 * ms, 500)) await this.#world.pass(ms);
     return await work;
   }
 
