@@ -9,7 +9,7 @@ import { codeUnit } from '../../shared/kit/code-unit.ts';
 import { grownInt32 } from '../../shared/kit/columns.ts';
 
 /** Ids that are kept as strings, unless said otherwise: all of most clusters. */
-const AT_HAND = 1 << 16;
+const AT_HAND = 1 << 17;
 
 /** A length, and room for the 25 characters of an id of the cluster's making. */
 const CELL_BYTES = 26;
@@ -50,7 +50,7 @@ export class IdColumn {
     return id;
   }
 
-  /** Whether `get` would give this id; makes no string. */
+  /** Whether `get` would give this id. If so it is at hand from now on, and no string has to be made for it. */
   is(number: number, id: string): boolean {
     const seat = number & this.#seatMask;
     if (this.#seatedNumbers[seat] === number) return this.#seatedIds[seat] === id;
@@ -61,6 +61,7 @@ export class IdColumn {
     const { length } = id;
     if (bytes[at] !== length) return false;
     for (let i = 0; i < length; i += 1) if (bytes[at + 1 + i] !== codeUnit(id, i)) return false;
+    if (length > 0) this.#seat(number, id);
     return true;
   }
 
@@ -87,12 +88,16 @@ export class IdColumn {
   /** An id is written down only when it loses its seat: most are deleted before. */
   #seat(number: number, id: string): void {
     const seat = number & this.#seatMask;
-    while (this.#seatedIds.length <= seat) this.#seatedIds.push('');
-    this.#seatedNumbers = grownInt32(this.#seatedNumbers, seat, NOBODY);
+    if (seat >= this.#seatedIds.length) this.#addSeats(seat);
     const former = this.#seatedNumbers[seat]!;
     if (former !== NOBODY) this.#write(former, this.#seatedIds[seat]!);
     this.#seatedNumbers[seat] = number;
     this.#seatedIds[seat] = id;
+  }
+
+  #addSeats(last: number): void {
+    while (this.#seatedIds.length <= last) this.#seatedIds.push('');
+    this.#seatedNumbers = grownInt32(this.#seatedNumbers, last, NOBODY);
   }
 
   #write(number: number, id: string): void {

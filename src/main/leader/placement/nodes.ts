@@ -37,7 +37,7 @@ export class PlacementNodes {
   /** As `take`, for a node that a task is on already. */
   hold(number: number): void {
     const node = this.#known.at(number);
-    assert(node !== undefined, `no node has the number ${number}`);
+    if (node === undefined) assert.fail(`no node has the number ${number}`);
     node.tasks++;
   }
 

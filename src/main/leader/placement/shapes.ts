@@ -45,6 +45,7 @@ export class PlacementShapes {
   readonly #profiles = new Map<string, KnownProfile>();
   /** What was found for tasks whose profile follows from what they share alone. */
   readonly #profileOfShared = new WeakCache<TaskShared, KnownProfile>();
+  #last = { serviceId: '', version: -1, ports: '', key: '' };
   #count = 0;
   #serviceCount = 0;
   readonly #ofService = new Map<string, Set<KnownShape>>();
@@ -68,11 +69,20 @@ export class PlacementShapes {
     const version = row.specVersion;
     // A task has the ports that its service had when it was allocated, which may be those of a later version.
     const ports = row.allocated ? hostPortsOf(row.endpoint()).join() : '';
-    const key = version < 0 ? '' : `${row.serviceId} ${version} ${ports}`;
+    const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, ports);
     const shape = (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row);
     shape.tasks++;
     this.#idle.delete(shape);
     return shape.number;
+  }
+
+  /** Tasks of one shape come together, and a key that is made anew costs more than all the rest. */
+  #keyOf(serviceId: string, version: number, ports: string): string {
+    const last = this.#last;
+    if (last.serviceId === serviceId && last.version === version && last.ports === ports)
+      return last.key;
+    this.#last = { serviceId, version, ports, key: `${serviceId} ${version} ${ports}` };
+    return this.#last.key;
   }
 
   release(number: number): void {

@@ -1,8 +1,8 @@
 /**
- * The latest pending write of each id. Tens of thousands come and go under load, and a map copies all that it
- * holds whenever as many have gone: so they stand in several, none of which takes long for that.
+ * The latest pending write of each id. Tens of thousands come and go under load. A map would enter each id into V8's
+ * table of strings, which takes longer than the write itself, and copy all that it holds whenever as many have gone.
  */
-import { codeUnit } from '../../../shared/kit/code-unit.ts';
+import { hashOf } from './id-hash.ts';
 
 export type PendingRow = {
   /** What it leaves on the head: a row, or 0 after a removal. */
@@ -11,36 +11,98 @@ export type PendingRow = {
   base: number;
 };
 
-/** A power of two. The thousand of a `PrefixMap` would be made and dropped with nearly every write. */
-const SHARDS = 16;
+type Entry = {
+  readonly id: string;
+  readonly hash: number;
+  pending: PendingRow;
+  /** In the same bucket. */
+  next: Entry | undefined;
+};
+
+/** A power of two. */
+const BUCKETS_MIN = 64;
+
+const bucketsOf = (length: number): (Entry | undefined)[] => Array.from({ length });
 
 export class PendingRows {
-  readonly #shards = Array.from({ length: SHARDS }, () => new Map<string, PendingRow>());
+  /** At least as many as there are entries. Writes in flight are bounded, so they need not shrink. */
+  #buckets = bucketsOf(BUCKETS_MIN);
   #size = 0;
+  /** Who asks for an id sets or deletes it next. */
+  #lastId = '';
+  #lastHash = hashOf('');
 
   get size(): number {
     return this.#size;
   }
 
   get(id: string): PendingRow | undefined {
-    return this.#shardOf(id).get(id);
+    return this.#find(id, this.#hashOf(id))?.pending;
   }
 
   set(id: string, pending: PendingRow): void {
-    const shard = this.#shardOf(id);
-    const before = shard.size;
-    this.#size += shard.set(id, pending).size - before;
+    const hash = this.#hashOf(id);
+    const known = this.#find(id, hash);
+    if (known !== undefined) {
+      known.pending = pending;
+      return;
+    }
+    if (this.#size === this.#buckets.length) this.#grow();
+    this.#link({ id, hash, pending, next: undefined });
+    this.#size += 1;
   }
 
   delete(id: string): void {
-    if (this.#shardOf(id).delete(id)) this.#size -= 1;
+    const hash = this.#hashOf(id);
+    const gone = this.#find(id, hash);
+    if (gone === undefined) return;
+    this.#size -= 1;
+    const at = hash & (this.#buckets.length - 1);
+    let before = this.#buckets[at];
+    if (before === gone) this.#buckets[at] = gone.next;
+    for (; before !== undefined && before !== gone; before = before.next) {
+      if (before.next !== gone) continue;
+      before.next = gone.next;
+      return;
+    }
   }
 
   *[Symbol.iterator](): Generator<readonly [string, PendingRow]> {
-    for (const shard of this.#shards) yield* shard;
+    for (const first of this.#buckets) {
+      for (let entry = first; entry !== undefined; entry = entry.next)
+        yield [entry.id, entry.pending];
+    }
   }
 
-  #shardOf(id: string): Map<string, PendingRow> {
-    return this.#shards[id === '' ? 0 : codeUnit(id, id.length - 1) & (SHARDS - 1)]!;
+  #hashOf(id: string): number {
+    if (id !== this.#lastId) {
+      this.#lastId = id;
+      this.#lastHash = hashOf(id);
+    }
+    return this.#lastHash;
+  }
+
+  #find(id: string, hash: number): Entry | undefined {
+    let entry = this.#buckets[hash & (this.#buckets.length - 1)];
+    while (entry !== undefined && (entry.hash !== hash || entry.id !== id)) entry = entry.next;
+    return entry;
+  }
+
+  #link(entry: Entry): void {
+    const at = entry.hash & (this.#buckets.length - 1);
+    entry.next = this.#buckets[at];
+    this.#buckets[at] = entry;
+  }
+
+  #grow(): void {
+    const before = this.#buckets;
+    this.#buckets = bucketsOf(2 * before.length);
+    for (let entry of before) {
+      while (entry !== undefined) {
+        const { next } = entry;
+        this.#link(entry);
+        entry = next;
+      }
+    }
   }
 }

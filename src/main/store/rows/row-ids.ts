@@ -4,8 +4,8 @@
  * and two words on the collector's heap for each task, which a full collection has to look at.
  */
 import assert from 'node:assert/strict';
-import { codeUnit } from '../../../shared/kit/code-unit.ts';
 import { isMixed, PrefixShards } from '../prefix-shards.ts';
+import { hashOf } from './id-hash.ts';
 import type { RowPages } from './row-pages.ts';
 
 const PLACES_MIN = 8;
@@ -45,14 +45,6 @@ class Table {
     }
     places[gap] = 0;
   }
-}
-
-/** FNV-1a over the characters, folded so that the low bits depend on all of them. */
-function hashOf(id: string): number {
-  const { length } = id;
-  let hash = 0x811c_9dc5 | 0;
-  for (let i = 0; i < length; i += 1) hash = Math.imul(hash ^ codeUnit(id, i), 0x0100_0193);
-  return hash ^ (hash >>> 15);
 }
 
 export class RowIds {
