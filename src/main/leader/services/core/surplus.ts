@@ -15,8 +15,9 @@ type Standing = {
   nodeId: string;
 };
 
-const byWorth = (a: Standing, b: Standing): number =>
-  Number(b.runs) - Number(a.runs) || a.slot - b.slot;
+/** What runs, then what is meant to, then what has ended for good. */
+const byLife = (a: Standing, b: Standing): number =>
+  Number(b.runs) - Number(a.runs) || Number(b.isWanted) - Number(a.isWanted);
 
 const isSettled = ({ tasks, nodeId }: Standing): boolean => tasks === 1 && nodeId !== '';
 
@@ -35,7 +36,7 @@ export class Standings {
     const counts = isWanted(row);
     const known = this.#slots.get(row.slot);
     if (known !== undefined && known.isWanted && !counts) return;
-    const runs = row.state === TaskState.RUNNING;
+    const runs = counts && row.state === TaskState.RUNNING;
     if (known === undefined || (counts && !known.isWanted)) {
       const { slot, nodeId } = row;
       this.#slots.set(slot, { slot, tasks: 1, isWanted: counts, runs, nodeId });
@@ -47,11 +48,11 @@ export class Standings {
 
   /**
    * All slots but `replicas`. Those stay that run, on the nodes that the service likes, then on those with the fewest
-   * of it or, if it packs, the most; then by lower number. Slots in the middle of an update or not placed yet go
-   * first of all.
+   * of it or, if it packs, the most; then by lower number. Of those that run, or do not, slots in the middle of an
+   * update or not placed yet go first.
    */
   surplus(replicas: number, nodeOf: (id: string) => Node | undefined): number[] {
-    const slots = [...this.#slots.values()].toSorted(byWorth);
+    const slots = [...this.#slots.values()].toSorted((a, b) => byLife(a, b) || a.slot - b.slot);
     const onNodes = Map.groupBy(slots.filter(isSettled), ({ nodeId }) => nodeId);
     const packs = this.#preferences.some(({ by }) => by === 'pack');
     const ranked = [...onNodes].flatMap(([nodeId, onNode], at) => {
@@ -60,14 +61,20 @@ export class Standings {
       const packed = at - onNode.length * onNodes.size;
       return onNode.map((standing, copy) => ({ standing, dislike, rank: packs ? packed : copy }));
     });
-    const staysFirst = ranked
+    const LAST = Number.MAX_SAFE_INTEGER;
+    for (const standing of slots) {
+      if (!isSettled(standing)) ranked.push({ standing, dislike: LAST, rank: LAST });
+    }
+    return ranked
       .toSorted(
-        (a, b) => a.dislike - b.dislike || a.rank - b.rank || byWorth(a.standing, b.standing),
+        (a, b) =>
+          byLife(a.standing, b.standing) ||
+          a.dislike - b.dislike ||
+          a.rank - b.rank ||
+          a.standing.slot - b.standing.slot,
       )
-      .map(({ standing }) => standing);
-    return [...staysFirst, ...slots.filter((standing) => !isSettled(standing))]
       .slice(replicas)
-      .map(({ slot }) => slot);
+      .map(({ standing }) => standing.slot);
   }
 
   /** Lower for a node that meets the affinities; an earlier one counts more than all later ones. */
