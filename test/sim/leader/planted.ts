@@ -42,8 +42,8 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: PLAN,
     changes: [
       {
-        right: 'const isDue = newest !== undefined && !isNewestFresh;',
-        wrong: 'const isDue = old !== undefined && !isNewestFresh;',
+        right: '(old !== undefined || !isNewestFresh);',
+        wrong: 'old !== undefined;',
       },
     ],
   },

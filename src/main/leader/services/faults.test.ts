@@ -529,3 +529,69 @@ test('[SVC6] a task that never ran has failed, however long its pull or its heal
     assert.equal(fleet.running('a'), 2);
   }
 });
+
+test('[SVC5] a version that was rolled back is tried and watched anew when it comes again', async () => {
+  for (const condition of [ANY, NONE]) {
+    const update = { order: START_FIRST, failureAction: ROLLBACK };
+    const spec = {
+      ...replicas(1),
+      ...restart(condition),
+      update,
+      rollback: { order: START_FIRST },
+    };
+    const fleet = await running('a', spec);
+    for (const isBad of [true, true, false]) {
+      fleet.rejects = () => isBad;
+      void fleet.apply('b', spec);
+      await fleet.pass(60_000);
+      assert.equal(stateOf(fleet), isBad ? ROLLBACK_COMPLETED : COMPLETED, fleet.print());
+      assert.deepEqual([fleet.running(isBad ? 'a' : 'b'), fleet.running()], [1, 1]);
+    }
+  }
+});
+
+test('[SVC6] what is to run once is repaired while it waits for its restart', async () => {
+  const spec = { ...replicas(1), ...restart(ON_FAILURE, 60_000) };
+  const fleet = await running('crash 100', spec);
+  void fleet.apply('done 100', spec);
+  await fleet.pass(60_000);
+  assert.equal(fleet.service?.updateStatus?.message, 'update completed', fleet.print());
+});
+
+test('[SVC10] a new leader knows that a task failed before it was healthy', async () => {
+  const update = { parallelism: 1, delay: durationOf(60_000), failureAction: CONTINUE };
+  const spec = { ...replicas(2), ...restart(NONE), update };
+  const fleet = await running('a', spec);
+  const before = new Set(fleet.wanted);
+  void fleet.apply('late 30000', spec);
+  await fleet.pass(20_000);
+  const tried = fleet.wanted.find((id) => !before.has(id)) ?? assert.fail();
+  await fleet.write((tx) => tx.tasks.patch(tried, { message: 'starting' }));
+  fleet.endTask(tried, TaskState.FAILED);
+  await fleet.pass(1000);
+  fleet.begin();
+  await fleet.pass(200_000);
+  assert.equal(fleet.service?.updateStatus?.message, 'update completed; 1 of 2 tasks failed');
+});
+
+test('[SVC6] a slot has failed in which the old task stays for good, since the new one was lost', async () => {
+  const spec = { ...replicas(1), ...restart(NONE), update: { order: START_FIRST } };
+  const fleet = await running('a', spec, 2);
+  void fleet.apply('late 30000', spec);
+  await fleet.pass(1000);
+  fleet.setNode('n2', DOWN, ACTIVE);
+  await fleet.pass(60_000);
+  assert.deepEqual([stateOf(fleet), fleet.running('a')], [PAUSED, 1], fleet.print());
+});
+
+test('[SVC12] scaling down removes what has ended before what runs, wherever that is', async () => {
+  const spec = restart(NONE);
+  const fleet = await running('a', { ...replicas(4), ...spec });
+  const alone = fleet.store.view((view) => view.tasks.byNode('n3').map(({ id }) => id));
+  assert.equal(alone.length, 1);
+  fleet.endTask(alone[0] ?? '', TaskState.FAILED);
+  await fleet.pass(1000);
+  void fleet.apply('a', { ...replicas(3), ...spec });
+  await fleet.pass(10_000);
+  assert.equal(fleet.running(), 3, fleet.print());
+});

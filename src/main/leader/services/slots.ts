@@ -169,7 +169,7 @@ export class Slots {
     else ledger.due.delete(slot);
     const rows = newestFirst(found.rows.filter((row) => row.desiredState < TaskState.REMOVE));
     const old = rows.find((row) => !isFresh(row));
-    const runs = rows.some((row) => wasPlaced(row) && isWanted(row) && !hasEnded(row));
+    const runs = rows.some(isUnderWay);
     if (plan.isDue && runs) ledger.idle.delete(slot);
     else if (plan.isDue || (old !== undefined && (!wasPlaced(old) || endedByItself(old)))) {
       ledger.idle.add(slot);
@@ -191,6 +191,10 @@ export class Slots {
     else ledger.stuck.delete(slot);
   }
 }
+
+/** Whether it runs on a node, or is about to: one that waits for its restart, or for another service, is not. */
+const isUnderWay = (row: TaskRow): boolean =>
+  wasPlaced(row) && isWanted(row) && row.desiredState !== TaskState.READY && !hasEnded(row);
 
 /** What a look at a slot has found. */
 type Found = {

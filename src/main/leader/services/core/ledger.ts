@@ -4,7 +4,7 @@
  */
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
-import { endedByItself, hasFinished, lastHeardMs } from './tasks.ts';
+import { endedByItself, hasFinished, isWanted, lastHeardMs, neverRan } from './tasks.ts';
 
 /** The number of a slot, or the id of its node. */
 export type SlotKey = number | string;
@@ -29,7 +29,7 @@ export class Ledger {
   readonly pairs = new Set<SlotKey>();
   /** Busy ones whose new task finds no node, with nothing old beside it. */
   readonly stuck = new Set<SlotKey>();
-  /** Slots whose old task had ended, or never had a node: whatever is done there takes nothing from anybody. */
+  /** Slots whose old task had ended, was waiting, or never had a node: whatever is done there takes nothing from anybody. */
   readonly idle = new Set<SlotKey>();
   /** The task that failed, for each slot where one did; the latest last. */
   readonly failed = new Map<SlotKey, string>();
@@ -130,14 +130,16 @@ export class Ledger {
     const endMs = lastHeardMs(tried);
     const hasEnded = endedByItself(tried);
     const heard = this.#ends.get(slot);
-    const atMostMs = tried.state === TaskState.REJECTED ? 0 : endMs - tried.createdAtMs;
+    const atMostMs = neverRan(tried) ? 0 : endMs - tried.createdAtMs;
     const ranMs = heard?.taskId === tried.id ? heard.ranMs : atMostMs;
     // In the place of one that ran it is a server that has quit.
     const isMeant = hasFinished(tried) && this.idle.has(slot);
+    // It was taken from its node and is not to run twice, and the old one beside it stays.
+    const isLost = isOver && !hasEnded && rows.some((row) => isWanted(row) && !isFresh(row));
     return {
       taskId: tried.id,
       settledMs: hasEnded || isOver || tried.state === TaskState.RUNNING ? endMs : undefined,
-      hasFailed: hasEnded && !isMeant && ranMs <= monitorMs,
+      hasFailed: isLost || (hasEnded && !isMeant && ranMs <= monitorMs),
     };
   }
 }

@@ -135,8 +135,9 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   // A number without tasks is no slot; whoever counts them makes it one.
   if (newest === undefined && !rules.isGlobal) return STILL;
   const isNewestFresh = newest !== undefined && rules.isFresh(newest, sorted.nodeOf(newest));
-  const isTried = old !== undefined && isNewestFresh;
-  const isDue = newest !== undefined && !isNewestFresh;
+  // What an earlier update has tried beside the old task counts for nothing in this one.
+  const isTried = old !== undefined && isNewestFresh && newest.createdAtMs >= rules.updatedSinceMs;
+  const isDue = newest !== undefined && !isTried && (old !== undefined || !isNewestFresh);
   if (isDue && mayBegin) return replace(sorted);
   // An old one waits for its permit, and stays while an update is paused that has tried the new one.
   if (old !== undefined && (!isTried || rules.isPaused)) {

@@ -1,7 +1,7 @@
 /** What the slots of a service go by, as its spec has it now. */
 import { constraintTest } from '../../../../shared/model/constraints.ts';
 import { dirtyTest } from '../../../../shared/model/dirty.ts';
-import { durationMs } from '../../../../shared/model/time.ts';
+import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import {
   TaskState,
@@ -31,6 +31,8 @@ export type Rules = {
   readonly startsFirst: boolean;
   /** How long a new task has to run until it is proven. */
   readonly monitorMs: number;
+  /** When the last update began; never, from a change of the spec until one does. */
+  readonly updatedSinceMs: number;
   /** Whether an update was stopped by its failures. */
   readonly isPaused: boolean;
 };
@@ -51,6 +53,7 @@ export function rulesOf(service: Service): Rules {
     matches: constraintTest(spec.task.placement?.constraints ?? []),
     startsFirst: config?.order === UpdateConfigUpdateOrder.START_FIRST,
     monitorMs: monitorMsOf(service),
+    updatedSinceMs: updateStatus === undefined ? Infinity : millisOf(updateStatus.startedAt),
     isPaused: updateStatus?.state === PAUSED || updateStatus?.state === ROLLBACK_PAUSED,
   };
 }

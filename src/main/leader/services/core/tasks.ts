@@ -35,6 +35,10 @@ export const wasPlaced = (row: TaskRow): boolean =>
 export const findsNoNode = (row: TaskRow | undefined): boolean =>
   row?.state === TaskState.PENDING && row.err !== '';
 
+/** Whether it ended before it ran, or was healthy: what fails keeps the message of its last step, on every engine. */
+export const neverRan = ({ state, message }: TaskRow): boolean =>
+  state === TaskState.REJECTED || (state === TaskState.FAILED && message === 'starting');
+
 /** Whether it never got ready to run: for a missing image, say. */
 export const couldNotPrepare = (row: TaskRow): boolean =>
   row.state === TaskState.REJECTED && endedByItself(row);
