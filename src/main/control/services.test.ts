@@ -603,18 +603,20 @@ test('[CTL9] scaling in the midst of an update keeps the way back to what ran', 
   const { UPDATING, PAUSED, COMPLETED } = UpdateStatusUpdateState;
   const mode = { case: 'replicated', value: { replicas: 9n } } as const;
   const bad = container({ image: 'bad' });
-  for (const [state, later, back] of [
-    [UPDATING, { ...bad, mode }, web({ mode })],
-    [PAUSED, { ...bad, annotations: { name: 'web', labels: { a: 'b' } } }, web()],
-    [PAUSED, container({ image: 'third' }), web(bad)],
-    [COMPLETED, { ...bad, mode }, web(bad)],
+  for (const [state, later, back, status] of [
+    [UPDATING, { ...bad, mode }, web({ mode }), UPDATING],
+    [PAUSED, { ...bad, mode }, web({ mode }), PAUSED],
+    [PAUSED, bad, web(), undefined],
+    [PAUSED, { ...bad, annotations: { name: 'web', labels: { a: 'b' } } }, web(), undefined],
+    [PAUSED, container({ image: 'third' }), web(bad), undefined],
+    [COMPLETED, { ...bad, mode }, web(bad), undefined],
   ] as const) {
     const bench = new Bench();
     const { id } = await created(bench, web());
     const tried = await updatedTo(bench, id, web(bad));
     const updateStatus = UpdateStatus.create({ state });
     await bench.write((tx) => tx.services.update({ ...tried, updateStatus }));
-    await updatedTo(bench, id, web(later));
+    assert.equal((await updatedTo(bench, id, web(later))).updateStatus?.state, status);
     assert.deepEqual((await updatedTo(bench, id)).spec, ServiceSpec.create(back));
   }
 });

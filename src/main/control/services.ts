@@ -160,32 +160,25 @@ function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
 }
 
 function updated(stored: Service, spec: ServiceSpec, version: Version): Service {
+  const { previousSpec, updateStatus } = stored;
+  const changed = { ...stored, spec, specVersion: version };
+  const isTried = updateStatus?.state === UPDATING || updateStatus?.state === PAUSED;
+  if (!isTried || previousSpec === undefined || changesTasks(stored.spec, spec)) {
+    const previous = { previousSpec: stored.spec, previousSpecVersion: stored.specVersion };
+    return { ...changed, ...previous, updateStatus: undefined };
+  }
+  // It is the same update still: it stays watched, and a rollback leads to what ran before it.
+  const isScaled = !deepEqual(stored.spec.mode, spec.mode);
+  const isOnlyScaled = isScaled && deepEqual({ ...stored.spec, mode: spec.mode }, spec);
   return {
-    ...stored,
-    spec,
-    specVersion: version,
-    ...wayBack(stored, spec),
-    updateStatus: undefined,
+    ...changed,
+    previousSpec: isScaled ? { ...previousSpec, mode: spec.mode } : previousSpec,
+    updateStatus: updateStatus.state === UPDATING || isOnlyScaled ? updateStatus : undefined,
   };
 }
 
-/** Whoever scales in the midst of an update must not make the version that is being tried the one to go back to. */
-function wayBack(
-  stored: Service,
-  spec: ServiceSpec,
-): Pick<Service, 'previousSpec' | 'previousSpecVersion'> {
-  const { previousSpec, previousSpecVersion, updateStatus } = stored;
-  const isTried = updateStatus?.state === UPDATING || updateStatus?.state === PAUSED;
-  const keepsTasks =
-    isTried &&
-    deepEqual(stored.spec.task, spec.task) &&
-    deepEqual(stored.spec.endpoint, spec.endpoint);
-  if (previousSpec === undefined || !keepsTasks) {
-    return { previousSpec: stored.spec, previousSpecVersion: stored.specVersion };
-  }
-  const mode = deepEqual(stored.spec.mode, spec.mode) ? previousSpec.mode : spec.mode;
-  return { previousSpec: { ...previousSpec, mode }, previousSpecVersion };
-}
+const changesTasks = (from: ServiceSpec, to: ServiceSpec): boolean =>
+  !deepEqual(from.task, to.task) || !deepEqual(from.endpoint, to.endpoint);
 
 /** Spec and previous spec change places, so that a second rollback undoes the first. */
 function rolledBack({ env }: ControlContext, stored: Service): Service {
