@@ -7,19 +7,14 @@ import type {
   LogSubscriptionOptions,
 } from '../../shared/wire/gen/logbroker.ts';
 import { HeardLines } from '../logbroker/core/heard-lines.ts';
-import { Code, type RpcError, hasCode } from '../rpc/errors.ts';
-import { isBetweenLeaders } from '../rpc/unavailable.ts';
-import { CommandError } from './command-error.ts';
+import type { RpcError } from '../rpc/errors.ts';
 import type { Cluster } from './connection.ts';
+import { isGone, Outage } from './outage.ts';
 
 /** Between two attempts to reach a manager that is gone. */
 const PAUSE_MS = 500;
-/** A restart or an election is over by then, and nobody wants to hear of it. */
-const SILENT_MS = 3000;
 /** A call that is held until somebody leads has failed by then; one that goes on was taken. */
 const TAKEN_MS = 15_000;
-/** Longer than any restart takes. */
-const PATIENCE_MS = 60_000;
 
 export type LogRequest = {
   readonly selector: Partial<LogSelector>;
@@ -34,10 +29,6 @@ export type PatientLogsOptions = {
   /** Done before a line counts as heard: what fails because the manager is gone is done again. */
   readonly before: (message: LogMessage) => Promise<void>;
 };
-
-/** The manager stops, has lost its leader, or does not lead any more. */
-const isGone = (error: unknown): error is RpcError =>
-  hasCode(error, Code.UNAVAILABLE) || hasCode(error, Code.ABORTED) || isBetweenLeaders(error);
 
 /** Each line once, whoever sends it. */
 export class PatientLogs implements AsyncIterable<LogMessage> {
@@ -54,7 +45,11 @@ export class PatientLogs implements AsyncIterable<LogMessage> {
     this.#request = request;
     this.#parts = parts;
     this.#options = request.options;
-    this.#outage = new Outage(parts.nowMs, parts.tell);
+    this.#outage = new Outage(parts.nowMs, {
+      lasts: (why) =>
+        parts.tell(`no manager sends logs (${why}); what is missed follows when one does`),
+      givenUp: (why, seconds) => `no manager has sent logs for ${seconds} s: ${why}`,
+    });
   }
 
   /** @throws CommandError when no manager has answered for a minute */
@@ -96,35 +91,5 @@ export class PatientLogs implements AsyncIterable<LogMessage> {
     this.#outage.goesOn(error);
     this.#heard.repeat();
     this.#options = this.#heard.rest(options) ?? this.#options;
-  }
-}
-
-/** The time without a manager. */
-class Outage {
-  readonly #nowMs: () => number;
-  readonly #tell: (text: string) => void;
-  #sinceMs: number | undefined;
-  #isTold = false;
-
-  constructor(nowMs: () => number, tell: (text: string) => void) {
-    this.#nowMs = nowMs;
-    this.#tell = tell;
-  }
-
-  over(): void {
-    this.#sinceMs = undefined;
-    this.#isTold = false;
-  }
-
-  /** @throws CommandError when it is too long */
-  goesOn({ message }: RpcError): void {
-    this.#sinceMs ??= this.#nowMs();
-    const pastMs = this.#nowMs() - this.#sinceMs;
-    if (pastMs > PATIENCE_MS) {
-      throw new CommandError(`no manager has sent logs for ${PATIENCE_MS / 1000} s: ${message}`);
-    }
-    if (pastMs <= SILENT_MS || this.#isTold) return;
-    this.#isTold = true;
-    this.#tell(`no manager sends logs (${message}); what is missed follows when one does`);
   }
 }

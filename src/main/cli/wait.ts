@@ -11,6 +11,7 @@ import {
   type Judgement,
   type Observation,
 } from './core/convergence.ts';
+import { isGone, Outage } from './outage.ts';
 import type { Progress } from './progress.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { durationMs } from '../../shared/model/time.ts';
@@ -112,20 +113,34 @@ async function waitForAll(
   );
   const ends = new Map<string, Judgement>();
   const startedMs = realEnv.nowMs();
-  while (waiting.size > 0) {
-    const lookedMs = realEnv.nowMs();
+  const isOver = (): boolean => timeoutMs > 0 && realEnv.nowMs() - startedMs >= timeoutMs;
+  const outage = new Outage(realEnv.nowMs, {
+    givenUp: (why, seconds) =>
+      `the change is stored, but no manager has told for ${seconds} s what becomes of it: ${why}`,
+  });
+
+  async function judgeAll(): Promise<void> {
     for await (const [id, seen] of lookAt(control, [...waiting.keys()])) {
       signal?.throwIfAborted();
       const { name, convergence } = waiting.get(id) ?? {};
       if (name === undefined || convergence === undefined) continue;
       if (seen === undefined) throw new CommandError(`service ${id} not found`);
-      const nowMs = realEnv.nowMs();
-      const judgement = convergence.observe(seen, nowMs);
+      const judgement = convergence.observe(seen, realEnv.nowMs());
       progress.update(name, judgement);
-      const isOver = timeoutMs > 0 && nowMs - startedMs >= timeoutMs;
-      if (judgement.outcome === 'waiting' && !isOver) continue;
+      if (judgement.outcome === 'waiting' && !isOver()) continue;
       ends.set(id, judgement);
       waiting.delete(id);
+    }
+  }
+
+  while (waiting.size > 0) {
+    const lookedMs = realEnv.nowMs();
+    try {
+      await judgeAll();
+      outage.over();
+    } catch (error) {
+      if (!isGone(error)) throw error;
+      outage.goesOn(error, isOver());
     }
     if (waiting.size > 0) await sleep(restMs(lookedMs, POLL_MS), undefined, { signal });
   }

@@ -113,3 +113,6 @@ export const circleText = (circle: readonly string[]): string =>
     .slice(1)
     .map((name, at) => `${circle[at]} waits for ${name}`)
     .join(', ');
+
+/** In what a waiting task says, before the error of a service that will not come to what it waits for. */
+export const HAS_FAILED = ', but it failed: ';

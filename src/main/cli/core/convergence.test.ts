@@ -11,7 +11,7 @@ import type { Init } from '../../../shared/wire/runtime.ts';
 import { Convergence, type Judgement, type Observation } from './convergence.ts';
 import { taskError } from './task-error.ts';
 
-const { NEW, PENDING, RUNNING, COMPLETE, FAILED, REJECTED, SHUTDOWN } = TaskState;
+const { NEW, PENDING, READY, RUNNING, COMPLETE, FAILED, REJECTED, SHUTDOWN } = TaskState;
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
 
 type Seen = {
@@ -320,6 +320,29 @@ describe('convergence', () => {
       const seen = look([...two, { ...failed('x'), old: true }], { update });
       assert.equal(judged(seen).problem, 'because; web.1: no image x');
     }
+  });
+
+  test('what has not failed but will never run ends the wait, and says why', () => {
+    const lost: Seen = { id: 'a', state: RUNNING, desired: SHUTDOWN };
+    const attempts = {
+      mode: { case: 'replicated', value: { replicas: 1n } },
+      task: { restart: { condition: ANY, maxAttempts: 1 } },
+    } as const;
+    const waits: Seen = {
+      id: 'a',
+      state: READY,
+      desired: READY,
+      err: 'waits for db to complete, but it failed: exit 1',
+    };
+    for (const [seen, problem] of [
+      [look([lost], { condition: NONE }), /^web\.1: was taken from its node, and/],
+      [look([done(1)], { spec: attempts }), /^web\.1: has ended, and its restart policy/],
+      [look([waits], { update: UpdateStatusUpdateState.UPDATING }), /but it failed: exit 1$/],
+    ] as const) {
+      assert.equal(judged(seen).outcome, 'failed');
+      assert.match(judged(seen).problem, problem);
+    }
+    assert.equal(new Convergence().observe(look([waits]), 0).outcome, 'waiting');
   });
 
   test('tasks of the version before that still run are counted', () => {

@@ -6,6 +6,7 @@
  * none of an older spec is meant to run, and that has held for a while. Tasks that were to run once
  * and have completed count as running; a job has converged when it is complete.
  */
+import { HAS_FAILED } from '../../../shared/model/depends-on.ts';
 import { taskName } from '../../../shared/model/names.ts';
 import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
@@ -66,9 +67,11 @@ export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failur
 
 /** A global service has a slot on each node; the first slot of a job is number 0. */
 const slotsOf =
-  ({ spec: { mode } }: Service) =>
+  (service: Service) =>
   ({ slot, nodeId }: Task): string =>
-    mode?.case === 'global' || mode?.case === 'globalJob' ? nodeId : String(slot);
+    isGlobal(service) ? nodeId : String(slot);
+const isGlobal = ({ spec: { mode } }: Service): boolean =>
+  mode?.case === 'global' || mode?.case === 'globalJob';
 /** `web.2`, without the task's own id. */
 const shortName = (task: Task): string => taskName(task).replace(new RegExp(`\\.${task.id}$`), '');
 
@@ -93,6 +96,7 @@ export class Convergence {
   /** Failed before this began, so nothing to do with what is waited for. */
   #earlier: ReadonlySet<string> | undefined;
   #readySinceMs: number | undefined;
+  #inVainSinceMs: number | undefined;
 
   constructor(options: ConvergenceOptions = CONVERGENCE_DEFAULTS) {
     this.#options = options;
@@ -115,8 +119,9 @@ export class Convergence {
     if (ended !== undefined) return { ...base, ...ended };
     // An update comes to an end by itself, and that says more: it may be rolled back.
     const isOpen = isUpdating(seen.service);
-    const hasLost = () => this.#keepsFailing(seen, current) || hasGivenUp(seen, current, count);
-    if (!isIdle && !isOpen && hasLost()) return { ...base, outcome: 'failed' };
+    const failure = isIdle || isOpen ? undefined : this.#failureOf(seen, current, count);
+    if (failure !== undefined) return { ...base, problem: failure, outcome: 'failed' };
+    if (this.#waitsInVain(isIdle ? [] : current, nowMs)) return { ...base, outcome: 'failed' };
     if (!count.complete || isOpen) {
       this.#readySinceMs = undefined;
       return { ...base, outcome: 'waiting' };
@@ -155,6 +160,24 @@ export class Convergence {
     }
   }
 
+  /** Why it will not come to be as asked; undefined while it may. */
+  #failureOf(seen: Observation, current: readonly Task[], count: Count): string | undefined {
+    if (this.#keepsFailing(seen, current)) return problemOf(current);
+    const last = lastOfSlot(seen, current, count);
+    if (last === undefined) return undefined;
+    const why = last.status.state === TaskState.COMPLETE ? 'has ended' : 'was taken from its node';
+    return (
+      problemOf([last]) || `${shortName(last)}: ${why}, and its restart policy allows no other`
+    );
+  }
+
+  /** For a service that has failed. That must hold for a while: it may have been repaired with this one. */
+  #waitsInVain(current: readonly Task[], nowMs: number): boolean {
+    const doesNow = current.some((task) => isLive(task) && task.status.err.includes(HAS_FAILED));
+    this.#inVainSinceMs = doesNow ? (this.#inVainSinceMs ?? nowMs) : undefined;
+    return nowMs - (this.#inVainSinceMs ?? Infinity) >= this.#options.stableMs;
+  }
+
   /** A slot fails again and again. A job with so many attempts gets them all: the last may succeed. */
   #keepsFailing({ service }: Observation, current: readonly Task[]): boolean {
     const { maxAttempts = 0, window } = service.spec.task.restart ?? {};
@@ -171,20 +194,20 @@ export class Convergence {
 }
 
 /**
- * Whether nothing will follow what has failed in a slot, now or before the wait began: the leader takes a failed task
- * back in the write that makes its successor.
+ * A task that has not done its work and that none will follow, whether it ended now or before the wait began: the
+ * leader takes a task back in the write that makes its successor.
  */
-function hasGivenUp(
+function lastOfSlot(
   { service, tasks, upToDate }: Observation,
   current: readonly Task[],
   count: Count,
-): boolean {
+): Task | undefined {
   const { condition, maxAttempts = 0 } = service.spec.task.restart ?? {};
-  if (condition !== RestartPolicyRestartCondition.NONE && maxAttempts === 0) return false;
+  if (condition !== RestartPolicyRestartCondition.NONE && maxAttempts === 0) return undefined;
   const isUnderWay = (task: Task): boolean =>
     isLive(task) && (isJob(service) || task.status.state < TaskState.RUNNING);
   // Then what has failed is on a node that is not to have a task.
-  if (count.ready + current.filter(isUnderWay).length >= count.wanted) return false;
+  if (count.ready + current.filter(isUnderWay).length >= count.wanted) return undefined;
   const slotOf = slotsOf(service);
   const slots = Map.groupBy(tasks, slotOf);
   const isLast = (task: Task): boolean =>
@@ -193,8 +216,14 @@ function hasGivenUp(
         millisOf(other.meta.createdAt) <= millisOf(task.meta.createdAt) &&
         !(isLive(other) && upToDate.has(other.id)),
     );
-  return current.some(
-    (task) => hasFailed(task) && task.desiredState === TaskState.SHUTDOWN && isLast(task),
+  const runsToEnd = isJob(service) || condition !== RestartPolicyRestartCondition.ANY;
+  const isDone = ({ status }: Task): boolean => runsToEnd && status.state === TaskState.COMPLETE;
+  // Of a node that is taken out of a global service nothing more is asked.
+  const counts = (task: Task): boolean =>
+    !isGlobal(service) || hasFailed(task) || task.status.state === TaskState.COMPLETE;
+  return current.find(
+    (task) =>
+      task.desiredState === TaskState.SHUTDOWN && !isDone(task) && counts(task) && isLast(task),
   );
 }
 

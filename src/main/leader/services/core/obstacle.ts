@@ -1,5 +1,5 @@
 /** What stands in the way of a service whose tasks start only once others have come to something. */
-import type { Condition, Need } from '../../../../shared/model/depends-on.ts';
+import { type Condition, HAS_FAILED, type Need } from '../../../../shared/model/depends-on.ts';
 import type { Outcome } from './progress.ts';
 
 /** How the service that is waited for fares. */
@@ -41,7 +41,7 @@ export function obstacleOf({ name, condition }: Need, standing: Standing): strin
 }
 
 const failureText = (outcome: Outcome): string =>
-  outcome.kind === 'failed' ? `, but it failed: ${outcome.err}` : '';
+  outcome.kind === 'failed' ? `${HAS_FAILED}${outcome.err}` : '';
 
 /** `waits for db to be healthy and migrate to complete`; empty when nothing is in the way. */
 export const waitText = (obstacles: readonly string[]): string =>

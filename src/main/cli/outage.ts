@@ -1,0 +1,53 @@
+/** The time without a manager, for commands that go on when it is back or another leads. */
+import { Code, type RpcError, hasCode } from '../rpc/errors.ts';
+import { isBetweenLeaders } from '../rpc/unavailable.ts';
+import { CommandError } from './command-error.ts';
+
+/** A restart or an election is over by then, and nobody wants to hear of it. */
+const SILENT_MS = 3000;
+/** Longer than any restart takes. */
+const PATIENCE_MS = 60_000;
+
+/** The manager stops, has lost its leader, or does not lead any more. */
+export const isGone = (error: unknown): error is RpcError =>
+  hasCode(error, Code.UNAVAILABLE) || hasCode(error, Code.ABORTED) || isBetweenLeaders(error);
+
+export type OutageWords = {
+  /** Called once for an outage that is long enough to be noticed. */
+  readonly lasts?: (why: string) => void;
+  /** The text of the command's error. */
+  readonly givenUp: (why: string, seconds: number) => string;
+};
+
+export class Outage {
+  readonly #nowMs: () => number;
+  readonly #words: OutageWords;
+  #sinceMs: number | undefined;
+  #isTold = false;
+
+  constructor(nowMs: () => number, words: OutageWords) {
+    this.#nowMs = nowMs;
+    this.#words = words;
+  }
+
+  over(): void {
+    this.#sinceMs = undefined;
+    this.#isTold = false;
+  }
+
+  /**
+   * @param isLate whether the command has no more time, however short the outage is
+   * @throws CommandError when it is too long
+   */
+  goesOn({ message }: RpcError, isLate = false): void {
+    this.#sinceMs ??= this.#nowMs();
+    const pastMs = this.#nowMs() - this.#sinceMs;
+    if (isLate || pastMs > PATIENCE_MS) {
+      const seconds = Math.round(Math.min(pastMs, PATIENCE_MS) / 1000);
+      throw new CommandError(this.#words.givenUp(message, seconds));
+    }
+    if (pastMs <= SILENT_MS || this.#isTold) return;
+    this.#isTold = true;
+    this.#words.lasts?.(message);
+  }
+}
