@@ -126,15 +126,16 @@ const sameTime = (a: Timestamp | undefined, b: Timestamp | undefined): boolean =
 
 /**
  * Whether a report repeats what is stored: engines tell old states again and again. To a task that has ended the
- * leader may have added when the next is tried.
+ * leader may have added when the next is tried, or why none is.
  */
 function sameReport(stored: TaskStatus, report: TaskStatus): boolean {
   const a = stored.runtimeStatus?.value;
   const b = report.runtimeStatus?.value;
+  const hasEnded = stored.state > TaskState.RUNNING;
   return (
     sameTime(stored.timestamp, report.timestamp) &&
-    (stored.message === report.message || stored.state > TaskState.RUNNING) &&
-    stored.err === report.err &&
+    (stored.message === report.message || hasEnded) &&
+    (stored.err === report.err || (hasEnded && report.err === '')) &&
     a?.containerId === b?.containerId &&
     a?.pid === b?.pid &&
     a?.exitCode === b?.exitCode &&

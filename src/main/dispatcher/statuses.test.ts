@@ -103,6 +103,22 @@ test('[DSP12] how a task ended is told once: what the leader has added to it sta
   assert.equal(stored()?.message, 'tried again 5s later');
 });
 
+test('[DSP12] a task that has stopped keeps the reason that the leader gave it', async () => {
+  const { bench, report, stored } = await open();
+  await using _ = bench;
+  const timestamp = { seconds: 5, nanos: 0 };
+  const ended = { taskId: 't', status: { state: TaskState.SHUTDOWN, timestamp } };
+  const first = nextCommit(bench);
+  await report([ended]);
+  await first;
+  await bench.write((tx) => tx.tasks.patch('t', { err: 'not started again' }));
+  await bench.createTask('u');
+  const second = nextCommit(bench);
+  await report([ended, { taskId: 'u', status: { state: RUNNING } }]);
+  await second;
+  assert.equal(stored()?.err, 'not started again');
+});
+
 test('[DSP11] a report on another node’s task refuses the call and all that is in it', async () => {
   const { bench, report, stored } = await open();
   await using _ = bench;

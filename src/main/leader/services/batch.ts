@@ -74,6 +74,7 @@ export class Batch {
       for (const step of steps) {
         if (step.kind === 'desire') tx.tasks.patch(step.taskId, { desiredState: step.state });
         else if (step.kind === 'say') tx.tasks.patch(step.taskId, { message: step.message });
+        else if (step.kind === 'explain') tx.tasks.patch(step.taskId, { err: step.err });
         else this.#hold(tx, step);
       }
       for (const [desired, slots] of creations) this.#createTasks(tx, slots, desired);

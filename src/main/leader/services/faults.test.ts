@@ -246,6 +246,8 @@ test('[SVC1] what is to run once is not started elsewhere when its node is lost'
     await fleet.pass(100_000);
     assert.equal(fleet.running(), 0);
     assert.equal(fleet.created, 1, fleet.print());
+    const [why] = fleet.store.head((view) => Array.from(view.tasks.all(), (row) => row.err));
+    assert.match(why ?? '', /not started again since its restart condition is none/);
   }
 });
 

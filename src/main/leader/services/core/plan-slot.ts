@@ -41,6 +41,8 @@ export type Step =
   | { readonly kind: 'desire'; readonly taskId: string; readonly state: TaskState }
   /** A task tells what becomes of it. */
   | { readonly kind: 'say'; readonly taskId: string; readonly message: string }
+  /** A task tells why nothing runs in its place. */
+  | { readonly kind: 'explain'; readonly taskId: string; readonly err: string }
   /** A task tells what it waits for, or with an empty text that this is over. */
   | { readonly kind: 'hold'; readonly taskId: string; readonly obstacle: string }
   | { readonly kind: 'create'; readonly desired: TaskState };
@@ -149,7 +151,8 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
     rules,
     sorted.canariesFail,
   );
-  if (!next.again) return { ...STILL, steps: ended, isDue, isOver: !isDue };
+  if (!next.again && isDue) return { ...STILL, steps: ended, isDue };
+  if (!next.again) return { ...STILL, steps: [...ended, ...tellEnd(newest, next)], isOver: true };
   if (next.createAtMs <= nowMs) return replace(sorted);
   return { ...STILL, steps: tellPause(over, next), againMs: next.createAtMs, isDue };
 }
@@ -262,3 +265,9 @@ function tellPause(over: readonly TaskRow[], { createAtMs, awaitsCanary }: Next)
       : [];
   });
 }
+
+/** Whoever misses a task that had no fault of its own sees why none follows it. */
+const tellEnd = (newest: TaskRow | undefined, { whyNot }: Next): Step[] =>
+  whyNot !== undefined && newest?.err === ''
+    ? [{ kind: 'explain', taskId: newest.id, err: whyNot }]
+    : [];

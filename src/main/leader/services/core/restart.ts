@@ -27,9 +27,17 @@ export type Next = {
   readonly startAtMs: number;
   /** Whether it comes sooner once a canary could be prepared. */
   readonly awaitsCanary?: boolean;
+  /** Why none follows, where the end of the task does not tell. */
+  readonly whyNot?: string;
 };
 
 const NEVER: Next = { again: false, createAtMs: 0, startAtMs: 0 };
+const NOT_TWICE: Next = {
+  ...NEVER,
+  whyNot:
+    'taken from its node, and not started again since its restart condition is none; ' +
+    '"service update --force" runs it anew',
+};
 const AT_ONCE: Next = { again: true, createAtMs: 0, startAtMs: 0 };
 
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
@@ -50,7 +58,8 @@ export function restartOf(
   const policy = newest.shared().spec.restart;
   const condition = policy === undefined ? ANY : policy.condition;
   // It may have run, and is to run once. A node that comes back is another place to run; a job runs to its end.
-  if (!endedByItself(newest)) return condition === NONE && !isGlobal && !isJob ? NEVER : AT_ONCE;
+  if (!endedByItself(newest))
+    return condition === NONE && !isGlobal && !isJob ? NOT_TWICE : AT_ONCE;
   if (condition === NONE) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
   const maxAttempts = policy?.maxAttempts ?? 0;
