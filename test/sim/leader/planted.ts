@@ -122,8 +122,8 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: LEDGER,
     changes: [
       {
-        right: 'this.#restedFromMs.push(settledMs);',
-        wrong: 'if (this.#settled.size > 1) this.#restedFromMs.push(settledMs);',
+        right: 'this.#restedFromMs.set(slot, settledMs);',
+        wrong: 'if (this.#settled.size > 1) this.#restedFromMs.set(slot, settledMs);',
       },
     ],
   },

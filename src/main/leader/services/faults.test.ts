@@ -382,6 +382,30 @@ test('[SVC10] a new leader keeps the delay after a slot whose old task is delete
   assert.equal(fleet.running('b'), 2, fleet.print());
 });
 
+test('[SVC10] a new leader keeps the delay after a node that has gone meanwhile', async () => {
+  for (const [state, availability] of [
+    [READY, DRAIN],
+    [READY, PAUSE],
+    [DOWN, ACTIVE],
+  ] as const) {
+    const spec = { ...everywhere, update: { parallelism: 1, delay: durationOf(60_000) } };
+    const fleet = await running('a', spec, 2);
+    const before = new Set(fleet.wanted);
+    void fleet.apply('b', spec);
+    await fleet.pass(10_000);
+    const tried = fleet.wanted.find((id) => !before.has(id)) ?? assert.fail();
+    const nodeId = fleet.store.head((view) => view.tasks.get(tried)?.nodeId) ?? assert.fail();
+    fleet.setNode(nodeId, state, availability);
+    await fleet.pass(1000);
+    fleet.depose();
+    fleet.begin();
+    await fleet.pass(40_000);
+    assert.equal(fleet.running('a'), 1, fleet.print());
+    await fleet.pass(30_000);
+    assert.equal(fleet.running('a'), 0, fleet.print());
+  }
+});
+
 test('[SVC4] the task that another has waited behind goes once that runs', async () => {
   const fleet = await running('a', replicas(1));
   await keepNoHistory(fleet);

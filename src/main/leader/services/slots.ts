@@ -155,8 +155,11 @@ export class Slots {
     const record = isConcerned ? this.records.open(service) : this.records.get(service);
     if (record === undefined) return;
     const { ledger } = record;
+    const { ledSinceMs } = this;
     if (gate !== 'open') {
       ledger.forget(slot);
+      const sinceMs = this.rulesOf(service).updatedSinceMs;
+      ledger.inheritRest(slot, found.rows, { sinceMs, ledSinceMs, isFresh });
       return;
     }
     if (plan.isPair) ledger.pairs.add(slot);
@@ -179,7 +182,6 @@ export class Slots {
     if (service.updateStatus === undefined) return;
     const { monitorMs } = this.rulesOf(service);
     const { isOver } = plan;
-    const { ledSinceMs } = this;
     const sinceMs = millisOf(service.updateStatus.startedAt);
     const tried = ledger.tryOf(slot, rows, { sinceMs, ledSinceMs, monitorMs, isFresh, isOver });
     if (tried !== undefined) ledger.note(slot, tried, monitorMs);

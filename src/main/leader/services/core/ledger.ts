@@ -37,7 +37,8 @@ export class Ledger {
   readonly unheard = new Set<string>();
   /** Slots whose new task has run or ended: which one first did, and when. */
   readonly #settled = new Map<SlotKey, { readonly taskId: string; readonly atMs: number }>();
-  #restedFromMs: number[] = [];
+  /** Since when slots have been waiting out the update's delay; one that is forgotten does so all the same. */
+  readonly #restedFromMs = new Map<SlotKey, number>();
   /** The last task that ended in each slot, and for how long it had run. */
   readonly #ends = new Map<SlotKey, { readonly taskId: string; readonly ranMs: number }>();
 
@@ -84,7 +85,7 @@ export class Ledger {
     if (first === undefined) {
       this.busy.delete(slot);
       this.#settled.set(slot, { taskId, atMs: settledMs });
-      this.#restedFromMs.push(settledMs);
+      this.#restedFromMs.set(slot, settledMs);
       this.settledMs = Math.max(this.settledMs, settledMs);
     }
     const isProven =
@@ -101,8 +102,24 @@ export class Ledger {
 
   /** When the slots that settled less than `delayMs` ago will have done so. */
   restingUntil(nowMs: number, delayMs: number): number[] {
-    this.#restedFromMs = this.#restedFromMs.filter((atMs) => atMs + delayMs > nowMs);
-    return this.#restedFromMs.map((atMs) => atMs + delayMs);
+    for (const [slot, atMs] of this.#restedFromMs) {
+      if (atMs + delayMs <= nowMs) this.#restedFromMs.delete(slot);
+    }
+    return Array.from(this.#restedFromMs.values(), (atMs) => atMs + delayMs);
+  }
+
+  /** A slot that has no part any more may have settled under an earlier leader: then the delay after it holds. */
+  inheritRest(
+    slot: SlotKey,
+    rows: readonly TaskRow[],
+    { sinceMs, ledSinceMs, isFresh }: Pick<TryRules, 'sinceMs' | 'ledSinceMs' | 'isFresh'>,
+  ): void {
+    const tried = rows.find(
+      (row) => row.createdAtMs >= sinceMs && row.createdAtMs < ledSinceMs && isFresh(row),
+    );
+    if (tried === undefined || tried.state < TaskState.RUNNING || this.#restedFromMs.has(slot))
+      return;
+    this.#restedFromMs.set(slot, Math.min(lastHeardMs(tried), ledSinceMs));
   }
 
   /** A task has ended that had run for so long: only who hears it knows. */
