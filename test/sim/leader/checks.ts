@@ -6,6 +6,7 @@ import { RESTART } from '../../../src/main/leader/services/core/restart.ts';
 import {
   endedByItself,
   hasEnded,
+  hasFinished,
   isLost,
   isWanted,
   lastHeardMs,
@@ -28,10 +29,12 @@ import { checkRoom } from './room.ts';
 
 type TaskChange = Extract<Change, { readonly kind: 'task' }>;
 
+type Start = { readonly id: string; readonly version: number; readonly createdAtMs: number };
+
 export class Checks {
   readonly #nowMs: () => number;
   /** Who was the last to start in a slot. */
-  readonly #started = new Map<string, { readonly id: string; readonly version: number }>();
+  readonly #started = new Map<string, Start>();
 
   /** Who was told to stop, and did not end by itself. */
   readonly #told = new Set<string>();
@@ -62,7 +65,8 @@ export class Checks {
     // Whoever removes a task asks for another; a slot that is given up, or is to have something else, begins anew.
     const last = this.#started.get(placeOf(row));
     const isGone = action === 'remove' || row.desiredState === TaskState.REMOVE;
-    const isOther = action === 'create' && last?.version !== row.specVersion;
+    const isOther =
+      action === 'create' && (last?.version !== row.specVersion || isAskedAgain(last, row, view));
     if (isOther || (isGone && last?.id === row.id)) this.#started.delete(placeOf(row));
     if (action === 'remove') {
       this.#told.delete(row.id);
@@ -92,6 +96,8 @@ export class Checks {
     const last = inSlot[inSlot.findIndex(({ id }) => id === row.id) + 1];
     if (last === undefined || last.specVersion !== row.specVersion) return;
     if (!endedByItself(last) || this.#told.has(last.id)) return;
+    // No restart: a later update has come back to a version that had done its work here.
+    if (hasFinished(last) && rulesOf(service).updatedSinceMs > lastHeardMs(last)) return;
     const delayMs = durationMs(row.shared().spec.restart?.delay, RESTART.delayMs);
     const passedMs = this.#nowMs() - lastHeardMs(last);
     assert.ok(
@@ -147,7 +153,11 @@ export class Checks {
     // Its start may be told when another version has begun the slot anew.
     const [newest] = newestFirst(rowsOf(view, service.id, row.slot));
     if (newest?.specVersion !== row.specVersion) return;
-    this.#started.set(placeOf(row), { id: row.id, version: row.specVersion });
+    this.#started.set(placeOf(row), {
+      id: row.id,
+      version: row.specVersion,
+      createdAtMs: row.createdAtMs,
+    });
   }
 }
 
@@ -184,3 +194,12 @@ function checkSlot(row: TaskRow, view: View): void {
 }
 
 const nameOf = ({ spec }: Service): string => spec.annotations.name;
+
+/** Whether a later update, a rollback say, has come back to the version and finds another still running in the slot (SVC5). */
+function isAskedAgain(last: Start, row: TaskRow, view: View): boolean {
+  const service = view.services.get(row.serviceId);
+  if (service === undefined || rulesOf(service).updatedSinceMs <= last.createdAtMs) return false;
+  return rowsOf(view, service.id, row.slot).some(
+    (other) => other.specVersion !== row.specVersion && !hasEnded(other),
+  );
+}
