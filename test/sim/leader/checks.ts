@@ -68,13 +68,13 @@ export class Checks {
     const isOther =
       action === 'create' && (last?.version !== row.specVersion || isAskedAgain(last, row, view));
     if (isOther || (isGone && last?.id === row.id)) this.#started.delete(placeOf(row));
+    this.#pace.check(change, view);
     if (action === 'remove') {
       this.#told.delete(row.id);
       return;
     }
     checkProgress(change);
     checkSlot(row, view);
-    this.#pace.check(change, view);
     const isTold = !isWanted(row) && !hasEnded(row);
     if (isTold) this.#told.add(row.id);
     const mayStart = row.desiredState === TaskState.RUNNING;

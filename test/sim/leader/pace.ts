@@ -18,14 +18,23 @@ import { durationMs } from '../../../src/shared/model/time.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../src/shared/wire/gen/types.ts';
 
+type Settled = { readonly taskId: string; readonly version: number; readonly atMs: number };
+
 export class UpdatePace {
   /** When the last slot of a service came to its new version, by that. */
-  readonly #settled = new Map<string, { readonly version: number; readonly atMs: number }>();
+  readonly #settled = new Map<string, Settled>();
+  /** Slots that have, with the version: the history may lose their first new task, and the next is no first. */
+  readonly #past = new Set<string>();
 
   /** @throws AssertionError */
   check(change: TaskChange, view: View): void {
     const { object: row } = change;
     const service = view.services.get(row.serviceId);
+    // A task that somebody deletes is replaced at once, and takes with it when it began to run.
+    const isDeleted = change.action === 'remove' && isWanted(row);
+    if (isDeleted && this.#settled.get(row.serviceId)?.taskId === row.id) {
+      this.#settled.delete(row.serviceId);
+    }
     if (service?.updateStatus?.state !== UpdateStatusUpdateState.UPDATING) return;
     const before = othersOf(row, service, view);
     const { isFresh } = rulesOf(service);
@@ -38,7 +47,14 @@ export class UpdatePace {
     // One that was taken from its node has tried nothing.
     const hasTried = isWanted(row) && (row.state === TaskState.RUNNING || endedByItself(row));
     if (change.old.state >= TaskState.RUNNING || !hasTried) return;
-    this.#settled.set(service.id, { version: row.specVersion, atMs: lastHeardMs(row) });
+    const slot = `${service.id} ${slotOf(row, { isGlobal: isGlobal(service) })} ${row.specVersion}`;
+    if (this.#past.has(slot)) return;
+    this.#past.add(slot);
+    this.#settled.set(service.id, {
+      taskId: row.id,
+      version: row.specVersion,
+      atMs: lastHeardMs(row),
+    });
   }
 
   #checkBegin(row: TaskRow, before: readonly TaskRow[], { id, spec }: Service): void {
