@@ -406,6 +406,39 @@ test('[SVC10] a new leader keeps the delay after a node that has gone meanwhile'
   }
 });
 
+test('[SVC6] a slot that never had the other version is no part of the update', async () => {
+  const slowly = { parallelism: 1, delay: durationOf(60_000) };
+  const spec = { ...replicas(2), ...restart(ANY, 0), update: slowly };
+  const fleet = await running('a', spec);
+  const before = fleet.wanted;
+  void fleet.apply('b', spec);
+  await fleet.pass(10_000);
+  void fleet.apply('a', spec);
+  await fleet.pass(1000);
+  const others = new Set(fleet.wanted);
+  fleet.endTask(before.find((id) => others.has(id)) ?? assert.fail(), TaskState.FAILED);
+  await fleet.pass(1000);
+  fleet.endTask(fleet.wanted.find((id) => !others.has(id)) ?? assert.fail(), TaskState.FAILED);
+  await fleet.pass(20_000);
+  assert.deepEqual([stateOf(fleet), fleet.running('a')], [COMPLETED, 2], fleet.print());
+});
+
+test('[SVC6] a slot that comes to the new version by a restart is watched, with no history too', async () => {
+  const update = { parallelism: 1, delay: durationOf(600_000) };
+  const spec = { ...replicas(2), ...restart(ANY, 0), update };
+  const fleet = await running('a', spec);
+  await keepNoHistory(fleet);
+  const before = fleet.wanted;
+  void fleet.apply('late 30000', spec);
+  await fleet.pass(60_000);
+  const others = new Set(fleet.wanted);
+  fleet.endTask(before.find((id) => others.has(id)) ?? assert.fail(), TaskState.FAILED);
+  await fleet.pass(32_000);
+  fleet.endTask(fleet.wanted.find((id) => !others.has(id)) ?? assert.fail(), TaskState.FAILED);
+  await fleet.pass(1000);
+  assert.equal(stateOf(fleet), PAUSED, fleet.print());
+});
+
 test('[SVC4] the task that another has waited behind goes once that runs', async () => {
   const fleet = await running('a', replicas(1));
   await keepNoHistory(fleet);

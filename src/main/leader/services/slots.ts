@@ -164,7 +164,9 @@ export class Slots {
     }
     if (plan.isPair) ledger.pairs.add(slot);
     else ledger.pairs.delete(slot);
-    if (found.mayBegin && plan.steps.some(({ kind }) => kind === 'create')) {
+    // A due slot whose restart comes before its permit gets the new version too.
+    const mayBegin = found.mayBegin || (ledger.due.has(slot) && isUpdating(service));
+    if (mayBegin && plan.steps.some(({ kind }) => kind === 'create')) {
       ledger.begin(slot);
       return;
     }

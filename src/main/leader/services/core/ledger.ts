@@ -128,8 +128,8 @@ export class Ledger {
   }
 
   /**
-   * What the update that began at `sinceMs` has tried in a slot; undefined if nothing, or if the slot is a new
-   * one and no part of it.
+   * What the update that began at `sinceMs` has tried in a slot; undefined if nothing, or if the slot has had no
+   * other version, a new one say, and is no part of it.
    *
    * @param rows the tasks of the slot, the newest first
    */
@@ -143,7 +143,7 @@ export class Ledger {
     if (tried === undefined) return undefined;
     // What another leader began may have lost its old task to a short history: it counts, unless it finds no room.
     const isInherited = tried.createdAtMs < ledSinceMs && tried.state >= TaskState.ASSIGNED;
-    if (tries.length === rows.length && !this.has(slot) && !isInherited) return undefined;
+    if (rows.every(isFresh) && !this.has(slot) && !isInherited) return undefined;
     const endMs = lastHeardMs(tried);
     const hasEnded = endedByItself(tried);
     const heard = this.#ends.get(slot);
