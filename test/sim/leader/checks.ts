@@ -15,7 +15,7 @@ import {
 import { rowsOf } from '../../../src/main/leader/services/rows.ts';
 import type { Change, Commit } from '../../../src/main/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
-import type { Service } from '../../../src/shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../src/shared/wire/gen/objects.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {
@@ -50,9 +50,10 @@ export class Checks {
     const assigned = changes.flatMap((change) =>
       change.kind === 'task' && isAssignment(change) ? [change.object] : [],
     );
-    assigned.forEach((row, at) =>
-      checkRoom(row, view, new Set(assigned.slice(at + 1).map(({ id }) => id))),
-    );
+    assigned.forEach((row, at) => {
+      const later = new Set(assigned.slice(at + 1).map(({ id }) => id));
+      checkRoom(row, nodeAt(row, changes, view), view, later);
+    });
     if (changes.some(concernsAddresses)) checkAddresses(view);
     for (const change of changes) {
       if (change.kind === 'task') this.#checkTask(change, view);
@@ -96,8 +97,11 @@ export class Checks {
     const last = inSlot[inSlot.findIndex(({ id }) => id === row.id) + 1];
     if (last === undefined || last.specVersion !== row.specVersion) return;
     if (!endedByItself(last) || this.#told.has(last.id)) return;
-    // No restart: a later update has come back to a version that had done its work here.
-    if (hasFinished(last) && rulesOf(service).updatedSinceMs > lastHeardMs(last)) return;
+    // No restart: a later update has come back to a version that had ended for good here.
+    const isFinal =
+      hasFinished(last) ||
+      last.shared().spec.restart?.condition === RestartPolicyRestartCondition.NONE;
+    if (isFinal && rulesOf(service).updatedSinceMs > last.createdAtMs) return;
     const delayMs = durationMs(row.shared().spec.restart?.delay, RESTART.delayMs);
     const passedMs = this.#nowMs() - lastHeardMs(last);
     assert.ok(
@@ -202,4 +206,11 @@ function isAskedAgain(last: Start, row: TaskRow, view: View): boolean {
   return rowsOf(view, service.id, row.slot).some(
     (other) => other.specVersion !== row.specVersion && !hasEnded(other),
   );
+}
+
+/** The node of a task as it was when the task was written: the same commit may go on to change it. */
+function nodeAt(row: TaskRow, changes: readonly Change[], view: View): Node | undefined {
+  const after = changes.slice(changes.findIndex(({ object }) => object === row));
+  const next = after.find(({ kind, object }) => kind === 'node' && object.id === row.nodeId);
+  return next?.kind === 'node' && next.action === 'update' ? next.old : view.nodes.get(row.nodeId);
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { isWanted } from '../../../src/main/leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { Node } from '../../../src/shared/wire/gen/objects.ts';
 import {
   type GenericResource,
   PortConfigPublishMode,
@@ -14,12 +15,17 @@ import {
  *
  * @param later ids of those placed by the same commit, after this one
  */
-export function checkRoom(row: TaskRow, view: View, later: ReadonlySet<string>): void {
+export function checkRoom(
+  row: TaskRow,
+  node: Node | undefined,
+  view: View,
+  later: ReadonlySet<string>,
+): void {
   const here = view.tasks
     .byNode(row.nodeId)
     .filter(({ state }) => state >= TaskState.ASSIGNED && state <= TaskState.RUNNING)
     .filter(({ id }) => !later.has(id));
-  checkReservations(row, here, view);
+  checkReservations(row, here, node);
   const maxReplicas = row.shared().spec.placement?.maxReplicas ?? 0;
   const ofService = here.filter((each) => each.serviceId === row.serviceId && isWanted(each));
   const fits = maxReplicas === 0 || ofService.length <= maxReplicas;
@@ -30,8 +36,8 @@ export function checkRoom(row: TaskRow, view: View, later: ReadonlySet<string>):
 }
 
 /** Of each resource that the task reserves, the node has what all tasks on it reserve. */
-function checkReservations(row: TaskRow, here: readonly TaskRow[], view: View): void {
-  const offered = view.nodes.get(row.nodeId)?.description?.resources;
+function checkReservations(row: TaskRow, here: readonly TaskRow[], node: Node | undefined): void {
+  const offered = node?.description?.resources;
   const wanted = reservationsOf(row);
   for (const kind of ['nanoCpus', 'memoryBytes'] as const) {
     if ((wanted?.[kind] ?? 0) === 0) continue;
