@@ -81,12 +81,20 @@ function waitsForDevice({ id, spec }: Service, rules: Rules, view: View): boolea
   const asked = spec.task.resources?.reservations?.generic ?? [];
   if (!rules.startsFirst || !rules.isGlobal || asked.length === 0) return false;
   const waiting = view.tasks.byService(id).filter((row) => isWanted(row) && !isPlaced(row));
-  return waiting.some(({ nodeId }) => {
-    const running = view.tasks.byNode(nodeId).filter((row) => isWanted(row) && !hasEnded(row));
-    const held = running.flatMap((row) => row.toTask().assignedGenericResources);
-    return held.length === view.nodes.get(nodeId)?.description?.resources?.generic.length;
-  });
+  return waiting.some(({ nodeId }) => hasNoDeviceFree(nodeId, view));
 }
+
+function hasNoDeviceFree(nodeId: string, view: View): boolean {
+  const running = view.tasks.byNode(nodeId).filter((row) => isWanted(row) && !hasEnded(row));
+  const held = running.flatMap((row) => row.toTask().assignedGenericResources);
+  return held.length === view.nodes.get(nodeId)?.description?.resources?.generic.length;
+}
+
+/** Whether a task can't have the device that it asks of its node: old tasks of other services may keep all for good. */
+const lacksDevice = (row: TaskRow, view: View): boolean =>
+  !isPlaced(row) &&
+  (row.shared().spec.resources?.reservations?.generic.length ?? 0) > 0 &&
+  hasNoDeviceFree(row.nodeId, view);
 
 /** Whether a slot has one task that is as the service wants it, or none and may have no other. */
 function isSettled(rows: readonly TaskRow[], rules: Rules, view: View): boolean {
@@ -95,6 +103,8 @@ function isSettled(rows: readonly TaskRow[], rules: Rules, view: View): boolean 
   const goal = rules.isJob ? TaskState.COMPLETE : TaskState.RUNNING;
   const good = fresh.filter((row) => (rules.isJob || isWanted(row)) && row.state === goal);
   if (good.length > 0) return good.length === 1 && alive.every((row) => good.includes(row));
+  if (alive.length === 1 && alive.every((row) => fresh.includes(row) && lacksDevice(row, view)))
+    return true;
   // With start-first the old one stays for good where no new one is proven.
   const stays = alive.length === 1 && rules.startsFirst && alive[0]?.state === TaskState.RUNNING;
   return (alive.length === 0 || stays) && !rules.isJob && mayEndThere(fresh, rules);
