@@ -236,7 +236,7 @@ export class DockerController implements Controller {
       await call(() => container.putArchive(archiveOf(files), { path: '/' }), cancellation);
       id = container.id;
     }
-    await networks.connect(this.#task, doors, id, cancellation);
+    await networks.connect(this.#task, doors, { containerId: id, api }, cancellation);
   }
 
   #writeFiles(files: readonly TaskFile[]): { source: string; target: string }[] {

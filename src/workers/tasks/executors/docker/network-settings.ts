@@ -16,9 +16,7 @@ export const NAMES_LABEL = 'skein.network.names';
 export type NetworkSettings = {
   /** What the container is created with: a network's name, or the engine's default. */
   readonly mode: string;
-  /** Its place in the network of `mode`, if that is a bridge of ours. */
-  readonly endpoint: Docker.EndpointSettings | undefined;
-  /** Attachments to bridges of ours; the container is connected to all but the first afterwards. */
+  /** Attachments to Skein's bridges; the first one is the network of `mode`. */
   readonly bridges: readonly NetworkAttachment[];
 };
 
@@ -28,11 +26,42 @@ export function networkSettings(task: Task): NetworkSettings {
   if (predefined !== undefined) {
     // The engine's own networks cannot be combined with others by this means.
     const name = predefined.network?.spec.annotations.name ?? 'default';
-    return { mode: name, endpoint: undefined, bridges: [] };
+    return { mode: name, bridges: [] };
   }
   const [first] = usable;
-  if (first === undefined) return { mode: 'default', endpoint: undefined, bridges: [] };
-  return { mode: bridgeName(first), endpoint: endpointSettings(task, first), bridges: usable };
+  if (first === undefined) return { mode: 'default', bridges: [] };
+  return { mode: bridgeName(first), bridges: usable };
+}
+
+/** From API 1.44 (Docker 25), the call that creates a container accepts several networks. */
+const API_WITH_SEVERAL_ENDPOINTS = 44;
+
+/**
+ * Splits the task's bridges into those that the create call names and those that are connected afterwards.
+ * Docker 28 ignores the MAC address in a connect call and picks a random one, which other hosts cannot
+ * reach. Engines that need the connect call derive the right MAC address from the IP address.
+ *
+ * @param api the minor number of the API version
+ */
+export function bridgesByCall(
+  task: Task,
+  api: number,
+): Record<'create' | 'connect', readonly NetworkAttachment[]> {
+  const { bridges } = networkSettings(task);
+  const count = api >= API_WITH_SEVERAL_ENDPOINTS ? bridges.length : 1;
+  return { create: bridges.slice(0, count), connect: bridges.slice(count) };
+}
+
+/** The endpoints in the call that creates the task's container. */
+export function networkingConfig(
+  task: Task,
+  api: number,
+): Pick<Docker.ContainerCreateOptions, 'NetworkingConfig'> {
+  const endpoints = bridgesByCall(task, api).create.map(
+    (attachment) => [bridgeName(attachment), endpointSettings(task, attachment)] as const,
+  );
+  if (endpoints.length === 0) return {};
+  return { NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) } };
 }
 
 /** The name of the bridge that stands for a network on this engine. */
@@ -50,7 +79,7 @@ export function endpointSettings(
   const ipv6 = addresses.find((address) => address.includes(':'));
   return {
     Aliases: [...namesIn(task, attachment)],
-    // Other machines know it by its address; engines of earlier versions choose the same by themselves.
+    // Other hosts derive the MAC address from the IP address.
     ...(ipv4 !== undefined && { MacAddress: macOf(ipv4) }),
     IPAMConfig: {
       ...(ipv4 !== undefined && { IPv4Address: ipv4 }),

@@ -15,6 +15,7 @@ import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { type Door, letIn, shutOut } from './firewall.ts';
 import {
   bridgeName,
+  bridgesByCall,
   bridgeSettings,
   endpointSettings,
   NAMES_LABEL,
@@ -50,7 +51,7 @@ export function asking(
   doors: Doors,
   settings: Docker.ContainerCreateOptions,
 ): Docker.ContainerCreateOptions {
-  const { mode, bridges } = networkSettings(task);
+  const { bridges } = networkSettings(task);
   const [door] = bridges.flatMap((one) => doors.get(bridgeName(one)) ?? []);
   if (door === undefined) return settings;
   const { HostConfig = {}, NetworkingConfig } = settings;
@@ -59,14 +60,14 @@ export function asking(
   // An engine asks three servers at most: where one would be left over, a name gets twice the time.
   const ours = others.length > 1 ? [door.gateway] : [door.gateway, door.gateway];
   const Dns = [...ours, ...others];
-  const endpoint = NetworkingConfig?.EndpointsConfig?.[mode];
-  const isNamed = doors.has(mode) && endpoint !== undefined;
+  const endpoints = Object.entries(NetworkingConfig?.EndpointsConfig ?? {}).map(
+    ([name, endpoint]) =>
+      [name, doors.has(name) ? { ...endpoint, Aliases: [] } : endpoint] as const,
+  );
   return {
     ...settings,
     HostConfig: { ...HostConfig, Dns },
-    ...(isNamed && {
-      NetworkingConfig: { EndpointsConfig: { [mode]: { ...endpoint, Aliases: [] } } },
-    }),
+    NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) },
   };
 }
 
@@ -123,14 +124,14 @@ export class EngineNetworks {
     }
   }
 
-  /** Connects a created container to its second and further bridges. */
+  /** Connects a created container to the bridges that the create call could not name. */
   async connect(
     task: Task,
     doors: Doors,
-    containerId: string,
+    { containerId, api }: { readonly containerId: string; readonly api: number },
     cancellation: Cancellation,
   ): Promise<void> {
-    for (const attachment of networkSettings(task).bridges.slice(1)) {
+    for (const attachment of bridgesByCall(task, api).connect) {
       const name = bridgeName(attachment);
       const network = this.#parts.docker.getNetwork(name);
       const endpoint = endpointSettings(task, attachment);

@@ -22,7 +22,7 @@ import type { Duration } from '../../../../shared/wire/gen/well-known.ts';
 import { FatalError } from '../errors.ts';
 import { resourceEnv } from '../resource-env.ts';
 import { type FileMount, storage } from './mounts.ts';
-import { networkSettings } from './network-settings.ts';
+import { networkingConfig, networkSettings } from './network-settings.ts';
 
 const LABEL = 'com.docker.swarm';
 export const TASK_ID_LABEL = `${LABEL}.task.id`;
@@ -69,9 +69,7 @@ export function containerSettings(
       PortBindings: portBindings(task, ports),
       ...logConfig(task),
     },
-    ...(networks.endpoint && {
-      NetworkingConfig: { EndpointsConfig: { [networks.mode]: networks.endpoint } },
-    }),
+    ...networkingConfig(task, api),
   };
 }
 
