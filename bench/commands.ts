@@ -35,14 +35,14 @@ function timed({ name, words, says }: Command): Times {
 
 /** Docker's client, with a manager that answers where an engine can run. */
 async function dockerCommands(directory: string, session: Session, undo: Undo) {
-  const why = session.size === 'tiny' ? 'not at this size' : whyNoEngine();
+  const why = session.size === 'tiny' ? 'not at this size' : whyNoEngine('20.10');
   if (why !== undefined) {
     session.note(`without Docker's client: ${why}`);
     return [];
   }
   const { address, prefix } = new LabNetwork(undo).namespace();
   const flags = ['--bip=172.31.255.1/24'];
-  const engine = await DockerEngine.start({ directory, undo, prefix, flags });
+  const engine = await DockerEngine.start({ directory, undo, prefix, flags, version: '20.10' });
   await (await DockerManager.init(engine, address)).create(SHAPE);
   const docker = ['docker', '-H', `unix://${engine.socketPath}`];
   return [

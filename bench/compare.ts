@@ -108,6 +108,7 @@ async function arenas({ undo, stack, plan }: Lab, withDocker: boolean): Promise<
       undo,
       prefix,
       flags: ['--bip=172.31.255.1/24'],
+      version: '20.10',
     });
     const docker = await DockerManager.init(engine, address);
     found.push(arenaOf(docker, await crowdOf(docker)));
@@ -194,7 +195,7 @@ async function play(session: Session, plan: Plan, withDocker: boolean): Promise<
 }
 
 async function run(session: Session): Promise<void> {
-  const why = whyNoEngine();
+  const why = whyNoEngine('20.10');
   if (why !== undefined) session.note(`without Docker's swarm: ${why}`);
   const own = planned(session.args);
   const plans = own ? [own] : session.pick({ tiny: TINY, short: SHORT, full: FULL });

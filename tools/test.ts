@@ -2,13 +2,14 @@
  * Everything that `npm test` does, fast things first: types, lint, unit and contract tests, then the
  * tests on real processes and a real Docker Engine. It stops at the first stage that fails.
  *
- * `npm test -- unit` runs one stage. A missing Docker Engine is installed where that needs nothing but
- * apt and root; elsewhere the stage says what it left out.
+ * `npm test -- unit` runs one stage. Stages that need a Docker Engine install it first, which needs root
+ * and apt; `npm test -- install` does only that. Tests use Docker 28, and a selection also runs on 20.10.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, globSync } from 'node:fs';
+import { globSync } from 'node:fs';
 import { enableCompileCache } from 'node:module';
 import { availableParallelism } from 'node:os';
+import { installTestDependencies } from './install/install.ts';
 
 type Stage = { readonly name: string; readonly run: () => number };
 
@@ -24,31 +25,30 @@ function command(program: string, args: readonly string[], env: NodeJS.ProcessEn
 /** Thousands of processes load the same sources: each is stripped of its types and compiled once. */
 const TEST_ENV = { NODE_ENV: 'test', NODE_COMPILE_CACHE: enableCompileCache().directory };
 
-function nodeTests(patterns: readonly string[], ...options: string[]): number {
+function nodeTests(
+  patterns: readonly string[],
+  options: readonly string[],
+  env: NodeJS.ProcessEnv = {},
+): number {
   const files = patterns.flatMap((pattern) => globSync(pattern)).toSorted();
-  return command(process.execPath, ['--test', ...options, ...files], TEST_ENV);
+  return command(process.execPath, ['--test', ...options, ...files], { ...TEST_ENV, ...env });
 }
 
-const PACKAGES = ['docker.io', 'iptables', 'busybox-static', 'iproute2'];
-
-/** A Docker Engine for the tests, which start it themselves. */
-function ensureDocker(): void {
-  const there = ['/usr/sbin/dockerd', '/usr/bin/dockerd', '/usr/local/bin/dockerd'].some(
-    existsSync,
-  );
-  if (there && existsSync('/bin/busybox') && existsSync('/sbin/ip')) return;
-  if (process.getuid?.() !== 0 || !existsSync('/usr/bin/apt-get')) {
-    process.stderr.write(
-      'No Docker Engine here: tests on one are skipped. They need root, dockerd, iptables, ' +
-        'iproute2 and a static busybox.\n',
-    );
-    return;
+function install(): number {
+  try {
+    installTestDependencies();
+    return 0;
+  } catch (error) {
+    process.stderr.write(`cannot install the tests' dependencies: ${String(error)}\n`);
+    return 1;
   }
-  process.stderr.write(`installing ${PACKAGES.join(' ')} for the tests ...\n`);
-  const env = { DEBIAN_FRONTEND: 'noninteractive' };
-  command('apt-get', ['update', '-qq'], env);
-  command('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...PACKAGES], env);
 }
+
+/** The tests that also run on Docker 20.10: the executor, and networks across hosts. */
+const ON_OLD_DOCKER = [
+  'src/workers/tasks/executors/docker/docker.test.ts',
+  'test/e2e/networks.test.ts',
+];
 
 const unit = [
   'src/**/*.test.ts',
@@ -69,25 +69,27 @@ const STAGES: readonly Stage[] = [
       command('oxlint', ['--type-aware', '--quiet']) ||
       command('knip', []),
   },
+  { name: 'install', run: install },
   {
     name: 'unit',
-    run: () => {
-      ensureDocker();
-      return nodeTests(
-        unit,
+    run: () =>
+      install() ||
+      nodeTests(unit, [
         '--test-randomize',
         `--test-concurrency=${Math.min(4, availableParallelism())}`,
-      );
-    },
+      ]),
   },
-  { name: 'sim', run: () => nodeTests(['test/sim/**/*.test.ts'], '--test-concurrency=2') },
+  { name: 'sim', run: () => nodeTests(['test/sim/**/*.test.ts'], ['--test-concurrency=2']) },
   {
     name: 'e2e',
-    run: () => {
-      ensureDocker();
-      // Each has engines, ports and networks of its own, and waits for most of its time.
-      return nodeTests(['test/e2e/*.test.ts'], '--test-concurrency=2');
-    },
+    // Each has engines, ports and networks of its own, and waits for most of its time.
+    run: () => install() || nodeTests(['test/e2e/*.test.ts'], ['--test-concurrency=2']),
+  },
+  {
+    name: 'docker-20.10',
+    run: () =>
+      install() ||
+      nodeTests(ON_OLD_DOCKER, ['--test-concurrency=2'], { SKEIN_TEST_DOCKER: '20.10' }),
   },
 ];
 

@@ -9,23 +9,41 @@ import {
   existsSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { findEngine } from '../../src/main/cli/engine.ts';
-import { endProcess, type Finished, isAlive, missingCommands, run, tryRun } from './run.ts';
+import {
+  defaultEngineVersion,
+  type EngineVersion,
+  findDockerd,
+  notInstalled,
+  requireDockerd,
+} from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import {
+  endProcess,
+  type Finished,
+  isAlive,
+  missingCommands,
+  run,
+  signalIfThere,
+  tryRun,
+} from './run.ts';
 import type { Undo } from './undo.ts';
 import { until } from './until.ts';
 
 const BUSYBOX = '/bin/busybox';
-const START_MS = 60_000;
+const START_MS = 120_000;
+const STOP_MS = 60_000;
 
 /** Why no engine can run here; undefined when one can. */
-export function whyNoEngine(): string | undefined {
+export function whyNoEngine(version = defaultEngineVersion()): string | undefined {
   if (process.getuid?.() !== 0) return 'a Docker Engine needs root';
-  const missing = missingCommands('dockerd', 'docker', 'ip', 'nsenter', 'iptables');
+  if (findDockerd(version) === undefined) return notInstalled(version);
+  const missing = missingCommands('docker', 'ip', 'nsenter', 'iptables');
   if (missing.length > 0) return `this machine lacks ${missing.join(', ')}`;
   return existsSync(BUSYBOX) ? undefined : `this machine lacks a static ${BUSYBOX}`;
 }
@@ -38,48 +56,85 @@ export type EngineOptions = {
   readonly prefix?: readonly string[];
   /** Further flags of `dockerd`. */
   readonly flags?: readonly string[];
+  /** Default: Docker 28, or the version in `SKEIN_TEST_DOCKER`. */
+  readonly version?: EngineVersion;
 };
 
 export class DockerEngine {
   readonly socketPath: string;
-  readonly pid: number;
+  readonly #options: EngineOptions;
   readonly #directory: string;
+  #pid: number | undefined;
 
-  private constructor(directory: string, pid: number) {
-    this.#directory = directory;
-    this.socketPath = join(directory, 'docker.sock');
-    this.pid = pid;
+  private constructor(options: EngineOptions) {
+    this.#options = options;
+    this.#directory = options.directory;
+    this.socketPath = join(options.directory, 'docker.sock');
   }
 
   /** Resolves when the engine answers and has its image. */
-  static async start({ directory, undo, prefix = [], flags = [] }: EngineOptions) {
-    const [command = 'dockerd', ...args] = [
+  static async start(options: EngineOptions): Promise<DockerEngine> {
+    const engine = new DockerEngine(options);
+    options.undo.add('end the Docker Engine', () => engine.#end());
+    await engine.#launch();
+    engine.#importImage();
+    return engine;
+  }
+
+  /** The process id of `dockerd`, which changes with a restart. @throws Error while it is stopped. */
+  get pid(): number {
+    if (this.#pid === undefined) throw new Error('dockerd is not running');
+    return this.#pid;
+  }
+
+  /**
+   * Stops `dockerd` and keeps its data. With SIGTERM it stops its containers first, unless it runs
+   * with `--live-restore`. With SIGKILL they keep running until the engine starts again.
+   */
+  async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
+    const pids = [this.#pid, this.#containerdPid()].filter((pid) => pid !== undefined);
+    if (this.#pid !== undefined) signalIfThere(this.#pid, signal);
+    await until('dockerd and its containerd exit', STOP_MS, () => !pids.some(isAlive));
+    this.#pid = undefined;
+    // If nothing reaps the old processes, the next dockerd would take them for running.
+    rmSync(this.#containerdPidFile, { force: true });
+    rmSync(join(this.#directory, 'pid'), { force: true });
+  }
+
+  /** Stops `dockerd` if it is running, starts it with the same data, and resolves when it answers. */
+  async restart(): Promise<void> {
+    await this.stop();
+    await this.#launch();
+  }
+
+  async #launch(): Promise<void> {
+    const { directory, prefix = [], flags = [], version = defaultEngineVersion() } = this.#options;
+    const { program, path } = requireDockerd(version);
+    const [command = program, ...args] = [
       ...prefix,
-      'dockerd',
+      program,
       `--data-root=${join(directory, 'data')}`,
       `--exec-root=${join(directory, 'exec')}`,
       `--pidfile=${join(directory, 'pid')}`,
-      `--host=unix://${join(directory, 'docker.sock')}`,
+      `--host=unix://${this.socketPath}`,
       '--storage-driver=overlay2',
       ...flags,
     ];
     const log = openSync(join(directory, 'dockerd.log'), 'a');
-    const env = { ...process.env, DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1' };
+    const env = { ...process.env, PATH: path, DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1' };
     const child = spawn(command, args, { stdio: ['ignore', log, log], env });
     closeSync(log);
     const failed = Promise.withResolvers<never>();
     child.on('error', failed.reject);
-    const engine = new DockerEngine(directory, child.pid ?? -1);
+    this.#pid = child.pid;
     child.unref();
-    undo.add('end the Docker Engine', () => engine.#end());
     const up = until('a Docker Engine that answers', START_MS, async () => {
-      if (await findEngine(engine.socketPath).then(({ isThere }) => isThere)) return true;
-      if (!isAlive(engine.pid)) throw new Error(`dockerd ended:\n${engine.log()}`);
-      return undefined;
+      if (await findEngine(this.socketPath).then(({ isThere }) => isThere)) return 'up';
+      return isAlive(this.pid) ? undefined : 'exited';
     });
-    await Promise.race([up, failed.promise]);
-    engine.#importImage();
-    return engine;
+    if ((await Promise.race([up, failed.promise])) === 'exited') {
+      throw new Error(`cannot start dockerd: it exited\n${this.log()}`);
+    }
   }
 
   /** What the engine wrote so far. */
@@ -118,17 +173,41 @@ export class DockerEngine {
     rmSync(tar);
   }
 
+  get #containerdPidFile(): string {
+    return join(this.#directory, 'exec', 'containerd', 'containerd.pid');
+  }
+
+  #containerdPid(): number | undefined {
+    const file = this.#containerdPidFile;
+    return existsSync(file) ? Number(readFileSync(file)) : undefined;
+  }
+
+  /** Kills the containers that outlived `dockerd`, and their shims. */
+  #killOrphans(): void {
+    const containerd = join(this.#directory, 'exec', 'containerd');
+    const tasks = join(containerd, 'daemon', 'io.containerd.runtime.v2.task', 'moby');
+    if (!existsSync(tasks) || readdirSync(tasks).length === 0) return;
+    const processes = run('ps', '-eww', '-o', 'pid=,ppid=,args=')
+      .split('\n')
+      .map((line) => line.trim().split(/\s+/));
+    const socket = join(containerd, 'containerd.sock');
+    const shims = new Set(processes.filter((words) => words.includes(socket)).map(([pid]) => pid));
+    for (const [pid, parent] of processes) {
+      if (shims.has(pid) || shims.has(parent)) signalIfThere(Number(pid), 'SIGKILL');
+    }
+  }
+
   /** Containers, the engine, its containerd, and whatever is still mounted. */
   #end(): void {
-    const containerdPid = join(this.#directory, 'exec', 'containerd', 'containerd.pid');
-    const containerd = existsSync(containerdPid) ? Number(readFileSync(containerdPid)) : undefined;
-    if (isAlive(this.pid) && existsSync(this.socketPath)) {
+    const containerd = this.#containerdPid();
+    if (this.#pid !== undefined && isAlive(this.#pid) && existsSync(this.socketPath)) {
       const docker = ['docker', '-H', `unix://${this.socketPath}`] as const;
       const remove = `${docker.join(' ')} ps -aq | xargs -r ${docker.join(' ')} rm -f`;
       run('timeout', '30', 'sh', '-c', `${remove} || true`);
     }
-    endProcess(this.pid, 15_000);
+    if (this.#pid !== undefined) endProcess(this.#pid, 15_000);
     if (containerd !== undefined) endProcess(containerd, 5000);
+    this.#killOrphans();
     const mounts = readFileSync('/proc/self/mounts', 'utf8')
       .split('\n')
       .map((line) => line.split(' ')[1] ?? '')

@@ -13,6 +13,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Docker from 'dockerode';
 import { tar, type TarEntry } from '../tar.ts';
+import {
+  defaultEngineVersion,
+  findDockerd,
+  notInstalled,
+  requireDockerd,
+} from './engine-versions.ts';
 
 const run = promisify(execFile);
 
@@ -24,11 +30,12 @@ const STOP_TIMEOUT_MS = 30_000;
 /** Why no engine can be started here; undefined when one can. */
 export async function whyNoEngine(): Promise<string | undefined> {
   if (process.getuid?.() !== 0) return 'a Docker Engine needs root';
-  for (const command of ['dockerd', 'containerd', 'runc', 'busybox', 'ip', 'nsenter']) {
+  for (const command of ['runc', 'busybox', 'ip', 'nsenter']) {
     const found = await run('which', [command]).catch(() => undefined);
     if (found === undefined) return `${command} is not installed`;
   }
-  return undefined;
+  const version = defaultEngineVersion();
+  return findDockerd(version) === undefined ? notInstalled(version) : undefined;
 }
 
 export class OwnEngine implements AsyncDisposable {
@@ -63,10 +70,12 @@ export class OwnEngine implements AsyncDisposable {
 
   /** Starts the engine's process: at first, and again after `kill`. */
   async launch(): Promise<void> {
+    const { program, path } = requireDockerd(defaultEngineVersion());
+    const env = { ...process.env, PATH: path };
     const log = openSync(join(this.directory, 'dockerd.log'), 'a');
     // `ip netns exec` would hide the control groups; nsenter changes the network alone.
-    const args = [`--net=/run/netns/${this.#netns}`, ...this.#command()];
-    const child = spawn('nsenter', args, { stdio: ['ignore', log, log], detached: true });
+    const args = [`--net=/run/netns/${this.#netns}`, program, ...this.#flags()];
+    const child = spawn('nsenter', args, { stdio: ['ignore', log, log], detached: true, env });
     closeSync(log);
     this.#child = child;
     const deadlineMs = Date.now() + START_TIMEOUT_MS;
@@ -127,10 +136,9 @@ export class OwnEngine implements AsyncDisposable {
     await this.docker.getImage(IMAGE).inspect();
   }
 
-  #command(): string[] {
+  #flags(): string[] {
     const at = (name: string): string => join(this.directory, name);
     return [
-      'dockerd',
       `--host=unix://${this.socketPath}`,
       `--data-root=${at('data')}`,
       `--exec-root=${at('exec')}`,

@@ -1,0 +1,76 @@
+/** Installs what the tests need beyond npm's packages: Debian packages and two Docker Engines. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  DOCKER_28_DIRECTORY,
+  findDockerd,
+  TEST_CACHE,
+} from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+
+/** Each package, with the program that shows it is installed. Debian 12's `docker.io` is 20.10. */
+const PACKAGES = {
+  'docker.io': 'dockerd',
+  'busybox-static': 'busybox',
+  git: 'git',
+  iproute2: 'ip',
+  iptables: 'iptables',
+  nftables: 'nft',
+  openssl: 'openssl',
+  procps: 'ps',
+} as const;
+
+const hasProgram = (name: string): boolean =>
+  ['/usr/local/bin', '/usr/sbin', '/usr/bin'].some((path) => existsSync(join(path, name)));
+
+function execute(program: string, ...args: readonly string[]): void {
+  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
+  execFileSync(program, args, { stdio: 'inherit', env });
+}
+
+function isDebian(): boolean {
+  const { stdout } = spawnSync('sh', ['-c', '. /etc/os-release; echo $ID'], { encoding: 'utf8' });
+  return stdout.trim() === 'debian';
+}
+
+/** Runs a script that fills a directory. An interrupted run leaves nothing under the final name. */
+function build(directory: string, script: string, ...args: readonly string[]): void {
+  mkdirSync(TEST_CACHE, { recursive: true });
+  const partial = mkdtempSync(join(TEST_CACHE, 'partial-'));
+  try {
+    execute('bash', join(import.meta.dirname, script), partial, ...args);
+    rmSync(directory, { recursive: true, force: true });
+    renameSync(partial, directory);
+  } finally {
+    rmSync(partial, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Installs whatever is missing. Without root or apt it only prints which tests will be skipped.
+ *
+ * @throws Error if an installation fails, so that the tests that need it are not skipped silently.
+ */
+export function installTestDependencies(): void {
+  if (process.getuid?.() !== 0 || !hasProgram('apt-get')) {
+    process.stderr.write(
+      'Installing Docker needs root and apt. Tests that need an engine are skipped without one.\n',
+    );
+    return;
+  }
+  const packages = Object.entries(PACKAGES)
+    .filter(([, program]) => !hasProgram(program))
+    .map(([name]) => name);
+  const needsEngine = isDebian() && findDockerd('28') === undefined;
+  if (packages.length > 0 || needsEngine) execute('apt-get', 'update', '-qq');
+  if (packages.length > 0) {
+    process.stderr.write(`installing ${packages.join(' ')} ...\n`);
+    execute('apt-get', 'install', '-y', '-qq', '--no-install-recommends', ...packages);
+  }
+  if (needsEngine) {
+    process.stderr.write(`installing Docker 28 in ${DOCKER_28_DIRECTORY} ...\n`);
+    // Older keyrings lack the key that signs the next release.
+    execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring');
+    build(DOCKER_28_DIRECTORY, 'docker-28.sh');
+  }
+}
