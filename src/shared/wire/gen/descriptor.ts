@@ -1601,6 +1601,30 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['address', 'address', 3, 'string', 'optional'],
     ['tasks', 'tasks', 4, 'skein.v1.NeighbourTask', 'repeated'],
   ],
+  'skein.v1.VolumeRecord': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['source', 'source', 2, 'string', 'optional'],
+    ['mode', 'mode', 3, 'skein.v1.VolumeMode', 'optional'],
+    ['state', 'state', 4, 'skein.v1.VolumeRecord.State', 'optional'],
+    ['home', 'home', 5, 'skein.v1.VolumePlace', 'optional'],
+    ['epoch', 'epoch', 6, 'uint64', 'optional'],
+    ['since', 'since', 7, 'google.protobuf.Timestamp', 'optional'],
+    ['users', 'users', 8, 'skein.v1.VolumeUser', 'repeated'],
+    ['former_homes', 'formerHomes', 9, 'skein.v1.VolumePlace', 'repeated'],
+    ['left_behind', 'leftBehind', 10, 'bool', 'optional'],
+  ],
+  'skein.v1.VolumePlace': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['hostname', 'hostname', 2, 'string', 'optional'],
+  ],
+  'skein.v1.VolumeUser': [
+    ['service', 'service', 1, 'string', 'optional'],
+    ['slot', 'slot', 2, 'uint64', 'optional'],
+  ],
+  'skein.v1.VolumePolicy': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
+  ],
 };
 
 export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
@@ -1755,4 +1779,6 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
     ConfChangeUpdateNode: 2,
     ConfChangeAddLearnerNode: 3,
   },
+  'skein.v1.VolumeMode': { UNSET: 0, FOLLOW: 1, PINNED: 2, LOOSE: 3, PER_NODE: 4 },
+  'skein.v1.VolumeRecord.State': { NEW: 0, BOUND: 1, MISSING: 2 },
 };

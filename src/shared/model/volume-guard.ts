@@ -1,0 +1,23 @@
+/**
+ * What the leader adds to a tracked mount when it sends a task to its node, so that the task cannot
+ * start on anything but its record's data. The stored task never has these settings.
+ */
+
+/**
+ * A driver option that no driver knows. An engine ignores options for a volume that exists, and
+ * fails instead of creating an empty one.
+ */
+export const GUARD_OPTION = 'skein-volume-is-missing';
+
+/** Volume labels of the mount: the record's id and epoch, for the marker on Skein's workers. */
+export const RECORD_LABEL = 'com.skein.volume.record';
+export const EPOCH_LABEL = 'com.skein.volume.epoch';
+
+/** The error of a task that was rejected because its volume is gone or holds other data. */
+export const missingVolumeText = (name: string, hostname: string): string =>
+  `volume ${name} is missing on node ${hostname}, so the task was not started. Restore the data ` +
+  `there, or start with an empty volume: skein volume reset ${name}`;
+
+/** The volume that an error made by `missingVolumeText` names. */
+export const missingVolumeOf = (err: string): string | undefined =>
+  /^volume (\S+) is missing on node /.exec(err)?.[1];

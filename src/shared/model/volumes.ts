@@ -1,0 +1,77 @@
+/** Which mounts are local named volumes whose data the cluster tracks, and the modes they can have. */
+import { TemplateError } from '../template/error.ts';
+import { Task } from '../wire/gen/objects.ts';
+import type { TaskSpec } from '../wire/gen/specs.ts';
+import { type Mount, MountType } from '../wire/gen/types.ts';
+import { VolumeMode } from '../wire/gen/volume_records.ts';
+import { expandTemplate, templateContext } from './templates.ts';
+
+/** The volume label with which any client can set the mode. */
+export const MODE_LABEL = 'com.skein.volume.mode';
+
+const MODE_NAMES: ReadonlyMap<VolumeMode, string> = new Map([
+  [VolumeMode.FOLLOW, 'follow'],
+  [VolumeMode.PINNED, 'pinned'],
+  [VolumeMode.LOOSE, 'loose'],
+  [VolumeMode.PER_NODE, 'per-node'],
+]);
+
+export const VOLUME_MODES: readonly string[] = [...MODE_NAMES.values()];
+
+export const modeName = (mode: VolumeMode): string => MODE_NAMES.get(mode) ?? '';
+
+export const parseMode = (text: string | undefined): VolumeMode | undefined =>
+  [...MODE_NAMES].find(([, name]) => name === text)?.[0];
+
+/** Whether tasks wait for the node that has the data. */
+export const isSticky = (mode: VolumeMode | undefined): boolean =>
+  mode === VolumeMode.FOLLOW || mode === VolumeMode.PINNED;
+
+/** Other drivers, and `local` with options (NFS, a bind), keep their data wherever they like. */
+export function isLocalVolume({ type, source, volumeOptions }: Mount): boolean {
+  if (type !== MountType.VOLUME || source === '') return false;
+  const { name = '', options = {} } = volumeOptions?.driverConfig ?? {};
+  return (name === '' || name === 'local') && Object.keys(options).length === 0;
+}
+
+const NONE: readonly Mount[] = [];
+
+export function localVolumesOf({ runtime }: TaskSpec): readonly Mount[] {
+  if (runtime?.case !== 'container' || runtime.value.mounts.length === 0) return NONE;
+  return runtime.value.mounts.filter(isLocalVolume);
+}
+
+export const writesLocalVolume = (spec: TaskSpec): boolean =>
+  localVolumesOf(spec).some(({ readonly }) => !readonly);
+
+/** What the name of a task's volume can depend on before the task has a node. */
+export type VolumeOwner = Pick<Task, 'serviceId' | 'serviceAnnotations' | 'slot'>;
+
+export type VolumeName = {
+  /** For the scope `node`, as it is written: equal for tasks that share it on one node. */
+  readonly name: string;
+  /** Who shares the volume: the service's slots, one slot's tasks, a node's tasks, or nobody. */
+  readonly scope: 'service' | 'slot' | 'node' | 'task';
+};
+
+/** Expands a mount's source for a slot, and finds out what else the result depends on. */
+export function volumeNameOf(source: string, owner: VolumeOwner): VolumeName {
+  if (!source.includes('{{')) return { name: source, scope: 'service' };
+  const expand = (slot: number, id: string, node: string): string => {
+    const task = Task.create({ ...owner, slot, id, nodeId: node });
+    const platform = { architecture: node, os: node };
+    return expandTemplate(source, templateContext(task, { hostname: node, platform }));
+  };
+  try {
+    const name = expand(owner.slot, 'a', 'a');
+    if (name !== expand(owner.slot, 'b', 'a')) return { name, scope: 'task' };
+    if (name !== expand(owner.slot, 'a', 'b')) {
+      return { name: expand(owner.slot, 'a', '{{.Node}}'), scope: 'node' };
+    }
+    return { name, scope: name === expand(owner.slot + 1, 'a', 'a') ? 'service' : 'slot' };
+  } catch (error) {
+    // The node rejects the task with this error, so there is no volume to track.
+    if (error instanceof TemplateError) return { name: source, scope: 'task' };
+    throw error;
+  }
+}
