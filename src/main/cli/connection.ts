@@ -3,6 +3,7 @@ import { accessSync } from 'node:fs';
 import { Channel, type ServiceClient } from '../rpc/client.ts';
 import { Code, hasCode } from '../rpc/errors.ts';
 import { CommandError } from './command-error.ts';
+import { checkedControl } from './features.ts';
 
 export type Control = ServiceClient<'Control'>;
 export type Cluster = {
@@ -28,13 +29,14 @@ export async function withCluster<T>(
   socketIsThere(socketPath);
   using channel = new Channel({ to: 'socket', path: socketPath });
   try {
-    return await use({
+    const clients = {
       authority: channel.service('CA'),
       control: channel.service('Control'),
       logs: channel.service('Logs'),
       operations: channel.service('Operations'),
       routes: channel.service('Routes'),
-    });
+    };
+    return await use({ ...clients, control: checkedControl(clients) });
   } catch (error) {
     if (!hasCode(error, Code.UNAVAILABLE) || !error.message.startsWith('cannot connect'))
       throw error;

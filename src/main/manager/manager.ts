@@ -20,7 +20,9 @@ import { controlHandlers } from '../control/control.ts';
 import { Dispatcher } from '../dispatcher/dispatcher.ts';
 import { GossipSeed } from '../gossip/seed.ts';
 import type { Log } from '../log.ts';
+import { FeatureGate } from '../operations/feature-gate.ts';
 import { leaveRefusal } from '../operations/leave-refusal.ts';
+import type { GroupFeatures } from '../operations/group-features.ts';
 import { Operations } from '../operations/operations.ts';
 import { PLUGIN_DIRECTORIES } from '../plugins/find-plugin.ts';
 import { type SecretDrivers, secretDrivers } from '../plugins/secret-drivers.ts';
@@ -100,6 +102,12 @@ export class Manager {
   readonly #env: Env;
   readonly #group: RaftGroup;
   readonly #managers: Managers;
+  readonly #features: GroupFeatures;
+  readonly #gate = new FeatureGate({
+    serviceSpec: (id) => Promise.resolve(this.store.view((view) => view.services.get(id)?.spec)),
+    clusterSpec: (id) => Promise.resolve(this.store.view((view) => view.clusters.get(id)?.spec)),
+    managers: () => this.#features.all(),
+  });
   readonly #relay: LeaderRelay;
   readonly #health = new Health(['Raft', 'ControlAPI', 'Skein']);
   readonly #dispatcher: Dispatcher;
@@ -142,6 +150,7 @@ export class Manager {
       policy: this.#policy(),
       readIndex: (signal) => this.#readIndex(signal),
       leadership: () => this.#leadership(),
+      checkOf: this.#gate.relayCheckOf,
       patienceMs: Math.max(PATIENCE.msMin, PATIENCE.ticks * options.tickMs),
     });
     this.#managers = new Managers({
@@ -150,6 +159,7 @@ export class Manager {
       nodeId: security.identity.nodeId,
       address: () => this.#advertised,
     });
+    this.#features = this.#managers.features();
     this.#group = this.#newGroup(options);
     this.store = new ReplicatedStore({
       env,
@@ -370,6 +380,7 @@ export class Manager {
       managers: () => this.#group.known(),
       hostname,
       connect: (address) => this.#group.connect(address),
+      features: this.#features,
       heard: (caller) => this.#group.heard(caller),
       rotateDataKey: this.#options.rotateDataKey,
       takeSnapshot: () => this.#group.takeSnapshot(),
@@ -397,15 +408,17 @@ export class Manager {
       attachments({ store: this.store, env }),
       implement(
         'Control',
-        controlHandlers({
-          store: this.store,
-          env,
-          members: this.#managers.members(),
-          keys: { newJoinToken, newUnlockKey: () => randomBytes(32) },
-          authorities: this.#authorities,
-          secretDriverProblem: this.#secretDrivers.problem,
-          nextTurn: () => nextTurn(),
-        }),
+        this.#gate.guard(
+          controlHandlers({
+            store: this.store,
+            env,
+            members: this.#managers.members(),
+            keys: { newJoinToken, newUnlockKey: () => randomBytes(32) },
+            authorities: this.#authorities,
+            secretDriverProblem: this.#secretDrivers.problem,
+            nextTurn: () => nextTurn(),
+          }),
+        ),
       ),
     ];
   }

@@ -9,6 +9,7 @@ import type { Members } from '../control/context.ts';
 import { MANAGER_WEIGHT } from '../dispatcher/session-message.ts';
 import type { RoleGroup } from '../leader/roles/roles.ts';
 import type { Standing } from '../operations/leave-refusal.ts';
+import { GroupFeatures } from '../operations/group-features.ts';
 import type { RaftGroup } from '../raft/group.ts';
 import { missing, type RemovalVerdict } from '../raft/membership.ts';
 import type { Store } from '../store/transaction.ts';
@@ -93,6 +94,18 @@ export class Managers {
         return { allowed, missing: this.#missing(raftId) };
       },
     };
+  }
+
+  /** For the check of which features the managers implement. */
+  features(): GroupFeatures {
+    return new GroupFeatures({
+      nodeId: this.#options.nodeId,
+      members: () => this.#group.known(),
+      leader: () => this.#group.leader()?.nodeId,
+      nameOf: (nodeId) => this.nameOf(nodeId),
+      connect: (address) => this.#group.connect(address),
+      nowMs: () => performance.now(),
+    });
   }
 
   /** For the leader's part that makes and unmakes managers. */

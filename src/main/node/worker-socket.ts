@@ -47,6 +47,7 @@ export async function listenAsWorker(options: WorkerSocketOptions): Promise<Asyn
           return {};
         },
         Status: refuse,
+        ListFeatures: refuse,
         Backup: refuse,
         RotateDataKey: refuse,
         Unlock: refuse,

@@ -39,6 +39,7 @@ async function manager(
     managers: () => [member(raftId, 'here'), ...others],
     hostname: (id) => `host-of-${id}`,
     connect,
+    features: { own: () => assert.fail(), all: () => assert.fail() },
     heard: () => undefined,
     rotateDataKey,
     takeSnapshot: () => Promise.reject(new Error('no snapshot here')),

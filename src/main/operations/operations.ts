@@ -20,6 +20,7 @@ import type { Caller } from '../rpc/authorise.ts';
 import type { Channel } from '../rpc/client.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
 import { type Handlers, implement, type Implementation, type Sink } from '../rpc/service.ts';
+import type { GroupFeatures } from './group-features.ts';
 import { unreached } from './unreached.ts';
 
 /** What another manager gets to answer; all are asked at once. */
@@ -33,6 +34,7 @@ export type OperationsOptions = {
   /** The name of a node's machine, when it is known. */
   readonly hostname: (nodeId: string) => string;
   readonly connect: (address: string) => Channel;
+  readonly features: Pick<GroupFeatures, 'own' | 'all'>;
   /** Another manager asks, and may have said where it is reached. */
   readonly heard: (caller: Caller) => void;
   /** Replaces the key of this manager's log; resolves when the old one is gone. */
@@ -84,6 +86,10 @@ export class Operations {
       FindManagers: () => ({
         managers: this.#options.managers().map(({ nodeId, addr }) => Peer.create({ nodeId, addr })),
       }),
+      ListFeatures: async ({ withPeers }) => {
+        const { features } = this.#options;
+        return { managers: withPeers ? await features.all() : [features.own()] };
+      },
       RotateDataKey: async () => {
         await this.#options.rotateDataKey();
         return {};

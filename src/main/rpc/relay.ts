@@ -8,11 +8,11 @@
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { HealthCheckResponseServingStatus } from '../../shared/wire/gen/health.ts';
-import { authoriseForwarder, type Policy } from './authorise.ts';
+import { authorise, authoriseForwarder, type Policy } from './authorise.ts';
 import type { ChannelCall } from './channel-call.ts';
 import { type CallOptions, cancelled, messagesOf, onlyAnswer } from './client.ts';
 import { ConfirmedAnswers, type ConfirmOptions } from './confirmed-answers.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, hasCode, RpcError } from './errors.ts';
 import { type Leader, LeaderChannel } from './leader-channel.ts';
 import type { Credentials } from './listener.ts';
 import {
@@ -53,6 +53,13 @@ export type RelayOptions = ConfirmOptions & {
   readonly patienceMs: number;
   /** True when it is known that no leader will come soon, so that waiting is useless. */
   readonly hasLostQuorum?: () => boolean;
+  /**
+   * The check that the request of this unary method must pass before it goes to a leader, if there is one. An
+   * Unavailable from it counts as a leader that was not reached.
+   */
+  readonly checkOf?: (
+    path: string,
+  ) => ((request: Uint8Array, leaderId: string) => Promise<void>) | undefined;
   /** Only tests have other limits. */
   readonly limits?: Partial<RelayLimits>;
 };
@@ -261,6 +268,7 @@ export class LeaderRelay {
 
   async #pass(leader: Leader, passage: Passage): Promise<Buffer | undefined> {
     const { method, metadata, context } = passage;
+    await this.#check(leader, passage);
     const call = await this.#open(leader, method, { metadata, signal: context.signal });
     if (isStream(method)) this.#streams.add(call);
     try {
@@ -272,6 +280,24 @@ export class LeaderRelay {
       throw error;
     } finally {
       this.#streams.delete(call);
+    }
+  }
+
+  async #check(leader: Leader, { entrance, method, requests, context }: Passage): Promise<void> {
+    const { checkOf, policy } = this.#options;
+    const check = checkOf?.(method.path);
+    if (check === undefined) return;
+    try {
+      // The leader authorises the call too, but a check reveals cluster state and causes work here.
+      if (entrance === 'tcp') authorise(context.peer, undefined, method.roles, policy);
+    } catch (error) {
+      if (hasCode(error, Code.PERMISSION_DENIED)) return;
+      throw error;
+    }
+    try {
+      for await (const request of requests) await check(request, leader.nodeId);
+    } catch (error) {
+      throw hasCode(error, Code.UNAVAILABLE) ? new PassFailed(error, true) : error;
     }
   }
 

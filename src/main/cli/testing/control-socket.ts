@@ -14,6 +14,8 @@ import { listenSocket } from '../../rpc/listener.ts';
 import { type Handlers, implement } from '../../rpc/service.ts';
 import { openMemoryStore } from '../../store/testing/memory-log.ts';
 import type { Store } from '../../store/transaction.ts';
+import { FEATURE_NAMES } from '../../../shared/model/features.ts';
+import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import { Network, type Cluster, type Node } from '../../../shared/wire/gen/objects.ts';
 import {
   ManagerStatus,
@@ -38,6 +40,8 @@ const MANAGER_STATUS = ManagerStatus.create({
   leader: true,
   reachability: RaftMemberStatusReachability.REACHABLE,
 });
+
+const SELF = ManagerFeatures.create({ nodeId: 'manager', leader: true, features: FEATURE_NAMES });
 
 export type ControlSocketOptions = {
   readonly cluster?: Cluster;
@@ -79,7 +83,10 @@ export async function openControlSocket(
     services: [
       implement('Control', handlers),
       ...(options.logs === undefined ? [] : [implement('Logs', options.logs)]),
-      implement('Operations', options.operations ?? {}),
+      implement('Operations', {
+        ListFeatures: () => ({ managers: [SELF] }),
+        ...options.operations,
+      }),
     ],
     self: () => ({
       nodeId: 'manager',

@@ -1496,6 +1496,18 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.FindManagersResponse': [
     ['managers', 'managers', 1, 'docker.swarmkit.v1.Peer', 'repeated'],
   ],
+  'skein.v1.ListFeaturesRequest': [['with_peers', 'withPeers', 1, 'bool', 'optional']],
+  'skein.v1.ListFeaturesResponse': [
+    ['managers', 'managers', 1, 'skein.v1.ManagerFeatures', 'repeated'],
+  ],
+  'skein.v1.ManagerFeatures': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['leader', 'leader', 3, 'bool', 'optional'],
+    ['engine', 'engine', 4, 'bool', 'optional'],
+    ['features', 'features', 5, 'string', 'repeated'],
+    ['error', 'error', 6, 'string', 'optional'],
+  ],
   'skein.v1.RotateDataKeyRequest': [],
   'skein.v1.RotateDataKeyResponse': [],
   'skein.v1.BackupRequest': [],

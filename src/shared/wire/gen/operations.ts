@@ -537,6 +537,180 @@ export const FindManagersResponse: Codec<FindManagersResponse> = {
   },
 };
 
+export type ListFeaturesRequest = {
+  readonly withPeers: boolean;
+};
+
+const KNOWN_ListFeaturesRequest: ReadonlySet<number> = new Set([1]);
+export const ListFeaturesRequest: Codec<ListFeaturesRequest> = {
+  name: 'skein.v1.ListFeaturesRequest',
+  create(init: Init<ListFeaturesRequest> = {}): ListFeaturesRequest {
+    return {
+      withPeers: init.withPeers ?? false,
+    };
+  },
+  encode: (message) => encodeWith(ListFeaturesRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ListFeaturesRequest', ListFeaturesRequest.read, bytes),
+  write(w: Writer, m: ListFeaturesRequest): void {
+    if (m.withPeers !== false) {
+      w.bool(m.withPeers);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ListFeaturesRequest {
+    let _withPeers: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _withPeers = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_ListFeaturesRequest);
+      }
+    }
+    return {
+      withPeers: _withPeers,
+    };
+  },
+};
+
+export type ListFeaturesResponse = {
+  readonly managers: readonly ManagerFeatures[];
+};
+
+const KNOWN_ListFeaturesResponse: ReadonlySet<number> = new Set([1]);
+export const ListFeaturesResponse: Codec<ListFeaturesResponse> = {
+  name: 'skein.v1.ListFeaturesResponse',
+  create(init: Init<ListFeaturesResponse> = {}): ListFeaturesResponse {
+    return {
+      managers: (init.managers ?? []).map((v) => ManagerFeatures.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ListFeaturesResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ListFeaturesResponse', ListFeaturesResponse.read, bytes),
+  write(w: Writer, m: ListFeaturesResponse): void {
+    let mark = 0;
+    for (let i = m.managers.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ManagerFeatures.write(w, m.managers[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListFeaturesResponse {
+    let inner = 0;
+    const _managers: ManagerFeatures[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _managers.push(ManagerFeatures.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ListFeaturesResponse);
+      }
+    }
+    return {
+      managers: _managers,
+    };
+  },
+};
+
+export type ManagerFeatures = {
+  readonly nodeId: string;
+  readonly name: string;
+  readonly leader: boolean;
+  readonly engine: boolean;
+  readonly features: readonly string[];
+  readonly error: string;
+};
+
+const KNOWN_ManagerFeatures: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+export const ManagerFeatures: Codec<ManagerFeatures> = {
+  name: 'skein.v1.ManagerFeatures',
+  create(init: Init<ManagerFeatures> = {}): ManagerFeatures {
+    return {
+      nodeId: init.nodeId ?? '',
+      name: init.name ?? '',
+      leader: init.leader ?? false,
+      engine: init.engine ?? false,
+      features: [...(init.features ?? [])],
+      error: init.error ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ManagerFeatures.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ManagerFeatures', ManagerFeatures.read, bytes),
+  write(w: Writer, m: ManagerFeatures): void {
+    if (m.error !== '') {
+      w.string(m.error);
+      w.varint(50);
+    }
+    for (let i = m.features.length - 1; i >= 0; i -= 1) {
+      w.string(m.features[i]!);
+      w.varint(42);
+    }
+    if (m.engine !== false) {
+      w.bool(m.engine);
+      w.varint(32);
+    }
+    if (m.leader !== false) {
+      w.bool(m.leader);
+      w.varint(24);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ManagerFeatures {
+    let _nodeId: string = '';
+    let _name: string = '';
+    let _leader: boolean = false;
+    let _engine: boolean = false;
+    const _features: string[] = [];
+    let _error: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 24:
+          _leader = r.bool();
+          break;
+        case 32:
+          _engine = r.bool();
+          break;
+        case 42:
+          _features.push(r.string());
+          break;
+        case 50:
+          _error = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ManagerFeatures);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      name: _name,
+      leader: _leader,
+      engine: _engine,
+      features: _features,
+      error: _error,
+    };
+  },
+};
+
 export type RotateDataKeyRequest = {};
 
 const KNOWN_RotateDataKeyRequest: ReadonlySet<number> = new Set([]);

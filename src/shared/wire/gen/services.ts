@@ -147,6 +147,8 @@ import {
   FindManagersResponse,
   LeaveClusterRequest,
   LeaveClusterResponse,
+  ListFeaturesRequest,
+  ListFeaturesResponse,
   RotateDataKeyRequest,
   RotateDataKeyResponse,
   StatusRequest,
@@ -738,6 +740,14 @@ export const SERVICES = {
       requestStream: false,
       responseStream: false,
       roles: ['swarm-worker', 'swarm-manager'],
+    },
+    ListFeatures: {
+      path: '/skein.v1.Operations/ListFeatures',
+      request: ListFeaturesRequest,
+      response: ListFeaturesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
     },
     RotateDataKey: {
       path: '/skein.v1.Operations/RotateDataKey',

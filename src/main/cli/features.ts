@@ -1,0 +1,127 @@
+/**
+ * The CLI's side of the feature check. The manager at the socket may be older than the CLI, and then it
+ * neither knows a feature nor refuses it.
+ */
+import {
+  type FeatureName,
+  type FeatureNeed,
+  FEATURES,
+  UNANNOUNCED_FEATURES,
+} from '../../shared/model/features.ts';
+import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
+import { SERVICES } from '../../shared/wire/gen/services.ts';
+import type { Codec, Init } from '../../shared/wire/runtime.ts';
+import { unless } from '../operations/ask-features.ts';
+import { FeatureGate } from '../operations/feature-gate.ts';
+import type { CallOptions, ServiceClient } from '../rpc/client.ts';
+import { Code, RpcError } from '../rpc/errors.ts';
+import { Encoded } from '../rpc/service.ts';
+
+type Control = ServiceClient<'Control'>;
+type Clients = {
+  readonly control: Control;
+  readonly operations: ServiceClient<'Operations'>;
+  readonly routes: ServiceClient<'Routes'>;
+};
+
+/** The features of the managers; the first is the manager at the socket. */
+async function managerFeatures(clients: Clients): Promise<readonly ManagerFeatures[]> {
+  const listing = clients.operations.ListFeatures({ withPeers: true });
+  return (await unless(Code.UNIMPLEMENTED, listing))?.managers ?? (await inferFeatures(clients));
+}
+
+const isImplemented = async (call: Promise<unknown>): Promise<boolean> =>
+  (await unless(Code.UNIMPLEMENTED, call)) !== undefined;
+
+/** What can be learned through a manager that announces no features: its own, and the leader's. */
+async function inferFeatures({ operations, routes }: Clients): Promise<readonly ManagerFeatures[]> {
+  const { manager } = await operations.Status({});
+  const own = ManagerFeatures.create({
+    nodeId: manager.nodeId,
+    name: manager.hostname || manager.nodeId,
+    leader: manager.leader === manager.raftId,
+    features: (await isImplemented(operations.FindManagers({}))) ? UNANNOUNCED_FEATURES : [],
+  });
+  // An even older manager cannot relay the call below, and blocks every feature by itself.
+  if (own.leader || own.features.length === 0) return [own];
+  // This call is relayed to the leader, and was released together with the unannounced features. A
+  // leader that implements it has at least the features of this manager.
+  if (await isImplemented(routes.ListPorts({}))) return [own];
+  const { peers } = await operations.Status({ withPeers: true });
+  const peer = peers.find(({ member }) => member.raftId === manager.leader);
+  const nodeId = peer?.member.nodeId ?? '';
+  const name = peer?.hostname || nodeId || 'just elected';
+  const engine = peer?.engine ?? false;
+  return [own, ManagerFeatures.create({ nodeId, name, leader: true, engine })];
+}
+
+function gateOf(clients: Clients, managers = () => managerFeatures(clients)): FeatureGate {
+  const { control } = clients;
+  return new FeatureGate({
+    serviceSpec: async (serviceId) => (await control.GetService({ serviceId })).service?.spec,
+    clusterSpec: async (clusterId) => (await control.GetCluster({ clusterId })).cluster?.spec,
+    managers,
+  });
+}
+
+/** Checks the needs of several requests before the first is sent. @throws RpcError FailedPrecondition */
+export const requireNeeds = (clients: Clients, needs: readonly FeatureNeed[]): Promise<void> =>
+  gateOf(clients).require(needs);
+
+/**
+ * For a command that calls an RPC service which older managers neither implement nor relay.
+ *
+ * @param of `managers` when the command stores a setting that the next leader must honour too
+ * @throws RpcError FailedPrecondition with the reason and the fix
+ */
+export async function requireFeature(
+  clients: Clients,
+  feature: FeatureName,
+  of: FeatureNeed['of'] = 'leader',
+): Promise<void> {
+  const managers = await managerFeatures(clients);
+  await gateOf(clients, () => Promise.resolve(managers)).require([{ feature, of }]);
+  const [own] = managers;
+  if (own === undefined || own.features.includes(feature)) return;
+  throw new RpcError(
+    Code.FAILED_PRECONDITION,
+    `cannot use ${FEATURES[feature].title}: this manager, ${own.name}, runs an older version of Skein; upgrade and restart it first`,
+  );
+}
+
+/** A control client that checks the features of each request before it sends it. */
+export function checkedControl(clients: Clients): Control {
+  const { control } = clients;
+  const gate = gateOf(clients);
+  const { CreateService, UpdateService, UpdateCluster } = SERVICES.Control;
+  const checked =
+    <Request, Response>(
+      codec: Codec<Request>,
+      needsOf: (request: Request) => Promise<readonly FeatureNeed[]>,
+      send: (request: Init<Request> | Encoded, options?: CallOptions) => Promise<Response>,
+    ): typeof send =>
+    async (request, options) => {
+      const message =
+        request instanceof Encoded ? codec.decode(request.bytes) : codec.create(request);
+      await gate.require(await needsOf(message));
+      return await send(request, options);
+    };
+  return {
+    ...control,
+    CreateService: checked(
+      CreateService.request,
+      (request) => gate.createService(request),
+      control.CreateService,
+    ),
+    UpdateService: checked(
+      UpdateService.request,
+      (request) => gate.updateService(request),
+      control.UpdateService,
+    ),
+    UpdateCluster: checked(
+      UpdateCluster.request,
+      (request) => gate.updateCluster(request),
+      control.UpdateCluster,
+    ),
+  };
+}

@@ -1,0 +1,156 @@
+/**
+ * Features that only some managers implement, and the rule that decides whether a cluster may use them.
+ *
+ * Most of Skein's own settings are labels. An older Skein manager or a Docker Engine stores such a label
+ * and ignores it, so a setting must be refused before it reaches a leader that does not implement it.
+ */
+import { deepEqual } from '../kit/deep-equal.ts';
+import type { ManagerFeatures } from '../wire/gen/operations.ts';
+import type { ClusterSpec, ServiceSpec } from '../wire/gen/specs.ts';
+import { ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
+import { SCHEDULE_LABEL, scheduleOf } from './schedule.ts';
+
+type Labels = Readonly<Record<string, string>>;
+
+type Feature = {
+  /** What messages call the feature. */
+  readonly title: string;
+  /** What happens to existing uses of the feature under a leader that does not implement it. */
+  readonly without: string;
+  /** The feature's settings in a service spec, each as a string that changes when the setting does. */
+  readonly inService?: (spec: ServiceSpec) => readonly string[];
+  /** The same for the cluster spec. */
+  readonly inCluster?: (spec: ClusterSpec) => readonly string[];
+  /** Whether an update that keeps the settings still needs a leader that implements them. */
+  readonly governsUpdate?: (from: ServiceSpec, to: ServiceSpec) => boolean;
+};
+
+const labelled = (labels: Labels, prefix: string): readonly string[] =>
+  Object.entries(labels)
+    .filter(([key]) => key.startsWith(prefix))
+    .map(([key, value]) => `${key}=${value}`);
+
+const mountLabels = ({ task: { runtime } }: ServiceSpec): readonly Labels[] =>
+  runtime?.case === 'container'
+    ? runtime.value.mounts.map(({ volumeOptions }) => volumeOptions?.labels ?? {})
+    : [];
+
+/** Managers send these names to each other: never rename or reuse one. */
+const TABLE = {
+  'depends-on': {
+    title: 'service dependencies (depends-on)',
+    without: 'tasks start without waiting for their dependencies',
+    inService: ({ annotations }) => labelled(annotations.labels, 'com.skein.depends-on.'),
+    governsUpdate: (from, to) => !deepEqual(from.task, to.task),
+  },
+  schedule: {
+    title: 'scheduled jobs',
+    without: 'jobs no longer run on their schedule, and run whenever they are updated',
+    inService: (spec) =>
+      scheduleOf(spec) === undefined ? [] : [`${SCHEDULE_LABEL}=${scheduleOf(spec)}`],
+    // Any other leader runs a job at every update, which only a forced update asks for.
+    governsUpdate: (from, to) => from.task.forceUpdate === to.task.forceUpdate,
+  },
+  'port-options': {
+    title: 'port options (address, proxy-protocol, balance, hold)',
+    without: 'the options are ignored, and Docker Engines publish the port on every address',
+    inService: ({ annotations }) => labelled(annotations.labels, 'com.skein.port.'),
+  },
+  'network-key-rotation': {
+    title: 'network key rotation on request',
+    without: 'the requested rotation does not happen',
+    inCluster: ({ annotations }) => labelled(annotations.labels, ROTATE_NETWORK_KEYS),
+  },
+  volumes: {
+    title: 'volume records',
+    without: 'a task may start on another node with an empty volume',
+    inService: (spec) =>
+      mountLabels(spec).flatMap((labels) => labelled(labels, 'com.skein.volume.')),
+  },
+} as const satisfies Readonly<Record<string, Feature>>;
+
+export type FeatureName = keyof typeof TABLE;
+
+export const FEATURES: Readonly<Record<FeatureName, Feature>> = TABLE;
+
+const isFeatureName = (name: string): name is FeatureName => Object.hasOwn(TABLE, name);
+
+/** The features of this version. */
+export const FEATURE_NAMES: readonly FeatureName[] = Object.keys(TABLE).filter(isFeatureName);
+
+/** The features of the last release that did not announce any. This list never changes. */
+export const UNANNOUNCED_FEATURES: readonly FeatureName[] = [
+  'depends-on',
+  'schedule',
+  'port-options',
+  'network-key-rotation',
+];
+
+/**
+ * A feature that a request needs: of the leader alone, or of all managers because the request stores a
+ * setting that the next leader must honour too.
+ */
+export type FeatureNeed = { readonly feature: FeatureName; readonly of: 'leader' | 'managers' };
+
+const addsTo = (before: readonly string[], after: readonly string[]): boolean =>
+  after.some((setting) => !before.includes(setting));
+
+/** What creating a service needs, or updating it from `stored`. Removing a setting needs nothing. */
+export function serviceNeeds(spec: ServiceSpec, stored?: ServiceSpec): readonly FeatureNeed[] {
+  return FEATURE_NAMES.flatMap((feature): FeatureNeed[] => {
+    const { inService, governsUpdate } = FEATURES[feature];
+    const settings = inService?.(spec) ?? [];
+    if (settings.length === 0) return [];
+    if (stored === undefined || addsTo(inService?.(stored) ?? [], settings)) {
+      return [{ feature, of: 'managers' }];
+    }
+    return governsUpdate?.(stored, spec) === true ? [{ feature, of: 'leader' }] : [];
+  });
+}
+
+/** What updating the cluster spec from `stored` needs. */
+export function clusterNeeds(spec: ClusterSpec, stored?: ClusterSpec): readonly FeatureNeed[] {
+  return FEATURE_NAMES.filter((feature) => {
+    const { inCluster } = FEATURES[feature];
+    const before = stored === undefined ? [] : (inCluster?.(stored) ?? []);
+    return addsTo(before, inCluster?.(spec) ?? []);
+  }).map((feature) => ({ feature, of: 'managers' }));
+}
+
+const UPGRADE = 'upgrade all managers first';
+
+/**
+ * Why the managers cannot meet these needs, with the fix; undefined when they can.
+ *
+ * Two kinds of follower never block a setting. One that does not answer: a cluster must keep working
+ * while a manager is down. And a Docker Engine: no upgrade would help, and the operator has allowed it.
+ */
+export function featureRefusal(
+  needs: readonly FeatureNeed[],
+  managers: readonly ManagerFeatures[],
+): string | undefined {
+  for (const { feature, of } of needs) {
+    const lacking = managers.filter(
+      ({ error, features }) => error === '' && !features.includes(feature),
+    );
+    const cause = leaderCause(lacking) ?? (of === 'managers' ? followerCause(lacking) : undefined);
+    if (cause !== undefined) return `cannot use ${FEATURES[feature].title}: ${cause}`;
+  }
+  return undefined;
+}
+
+function leaderCause(lacking: readonly ManagerFeatures[]): string | undefined {
+  const leader = lacking.find((manager) => manager.leader);
+  if (leader === undefined) return undefined;
+  return leader.engine
+    ? `the leader, ${leader.name}, is a Docker Engine, which does not support this; demote it with "skein node demote ${leader.nodeId}"`
+    : `the leader, ${leader.name}, runs an older version of Skein, which does not support this; ${UPGRADE}`;
+}
+
+function followerCause(lacking: readonly ManagerFeatures[]): string | undefined {
+  const names = lacking.filter(({ engine }) => !engine).map(({ name }) => name);
+  if (names.length === 0) return undefined;
+  const subject =
+    names.length === 1 ? `manager ${names[0]} runs` : `managers ${names.join(', ')} run`;
+  return `${subject} an older version of Skein and would ignore this after an election; ${UPGRADE}`;
+}
