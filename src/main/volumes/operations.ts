@@ -1,0 +1,228 @@
+/**
+ * What users can do to volume records (VAPI1 to VAPI6). Each operation is one transaction, and throws an
+ * `RpcError` before it writes anything if it is refused.
+ */
+import { isSticky, modeName } from '../../shared/model/volumes.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
+import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
+import {
+  VolumeMode,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
+import { Code, RpcError } from '../rpc/errors.ts';
+import type { Stored } from '../store/record-kind.ts';
+import type { Transaction } from '../store/transaction.ts';
+import type { TaskRow, View } from '../store/view.ts';
+import { isSameMachine, nodesOfMachine } from './machines.ts';
+import { placedTasks, type ServiceMount, serviceMounts, taskMounts } from './mounts.ts';
+import { placeOf, rehomed, volumePolicies, volumeRecords } from './records.ts';
+
+const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
+
+export const usersOf = ({ users }: VolumeRecord): readonly string[] =>
+  users.map(({ service }) => service);
+
+function recordOf(view: View, id: string): VolumeRecord {
+  const record = volumeRecords.get(view, id)?.value;
+  if (record === undefined) throw new RpcError(Code.NOT_FOUND, `volume ${id} not found`);
+  return record;
+}
+
+const hostnameOf = (view: View, nodeId: string): string =>
+  view.nodes.get(nodeId)?.description?.hostname ?? nodeId;
+
+/** The records that a policy for this name or template governs. A policy for a record's own name wins. */
+function governedBy(view: View, name: string): readonly Stored<VolumeRecord>[] {
+  if (!name.includes('{{')) return volumeRecords.find(view, name);
+  return volumeRecords
+    .all(view)
+    .filter(({ value }) => value.source === name)
+    .filter(({ value }) => volumePolicies.find(view, value.name).length === 0);
+}
+
+/** @throws RpcError if these services write to the volume on several machines */
+function refuseScattered(
+  view: View,
+  services: readonly string[],
+  name: string,
+  mode: VolumeMode,
+): void {
+  const writers = placedTasks(view, services, name).filter((task) =>
+    taskMounts(task, name).some(({ readonly }) => !readonly),
+  );
+  const [first] = writers;
+  if (first === undefined) return;
+  if (writers.every(({ nodeId }) => isSameMachine(view, first.nodeId, nodeId))) return;
+  const nodes = [...new Set(writers.map(({ nodeId }) => hostnameOf(view, nodeId)))].toSorted();
+  throw refused(
+    `cannot set volume ${name} to mode ${modeName(mode)}: tasks write to separate copies of it on ` +
+      `nodes ${nodes.join(', ')}. Scale down to one replica, or constrain the tasks to one node, first`,
+  );
+}
+
+export type ModeChange = {
+  readonly isChange: boolean;
+  /** The mode that is replaced; UNSET if the volume has neither a record nor a policy. */
+  readonly previous: VolumeMode;
+};
+
+/** What `setMode` would do. @throws RpcError if it would be refused */
+export function planMode(view: View, name: string, mode: VolumeMode): ModeChange {
+  const policy = volumePolicies.find(view, name)[0]?.value.mode ?? VolumeMode.UNSET;
+  const records = governedBy(view, name).map(({ value }) => value);
+  const previous = records.find((record) => record.mode !== mode)?.mode ?? policy;
+  if (previous === mode) return { isChange: false, previous };
+  if (isSticky(mode)) {
+    for (const record of records) refuseScattered(view, usersOf(record), record.name, mode);
+    // Without a record, each replicated service would get one.
+    const mounts = records.length === 0 ? (serviceMounts(view).get(name) ?? []) : [];
+    for (const { spec } of mounts.map(({ service }) => service)) {
+      if (spec.mode?.case === 'global' || spec.mode?.case === 'globalJob') continue;
+      refuseScattered(view, [spec.annotations.name], name, mode);
+    }
+  }
+  return { isChange: true, previous };
+}
+
+/** Sets the mode of a volume name or template, which need not exist yet. */
+export function setMode(
+  tx: Transaction,
+  name: string,
+  mode: VolumeMode,
+  newId: () => string,
+): ModeChange {
+  const change = planMode(tx, name, mode);
+  if (!change.isChange) return change;
+  for (const { id, value } of governedBy(tx, name)) {
+    if (mode === VolumeMode.PER_NODE) volumeRecords.remove(tx, id);
+    else if (value.mode !== mode) {
+      volumeRecords.update(tx, id, {
+        ...value,
+        mode,
+        leftBehind: value.leftBehind && !isSticky(mode),
+      });
+    }
+  }
+  const [policy] = volumePolicies.find(tx, name);
+  if (policy === undefined) volumePolicies.create(tx, newId(), { name, mode });
+  else if (policy.value.mode !== mode) volumePolicies.update(tx, policy.id, { name, mode });
+  return change;
+}
+
+/** The services controller replaces them, and placement sends the replacements to the new home. */
+function shutDown(tx: Transaction, tasks: readonly TaskRow[]): void {
+  for (const id of tasks.map((task) => task.id)) {
+    tx.tasks.patch(id, { desiredState: TaskState.SHUTDOWN });
+  }
+}
+
+/** Declares the volume on this node to be the record's data. */
+export function adopt(tx: Transaction, recordId: string, nodeId: string, nowMs: number): void {
+  const record = recordOf(tx, recordId);
+  const node = tx.nodes.get(nodeId);
+  if (node === undefined) throw new RpcError(Code.NOT_FOUND, `node ${nodeId} not found`);
+  const { name } = record;
+  const other = volumeRecords
+    .find(tx, name)
+    .find(
+      ({ id, value }) => id !== recordId && isSameMachine(tx, nodeId, value.home?.nodeId ?? ''),
+    );
+  if (other !== undefined) {
+    const { hostname } = placeOf(node);
+    throw refused(
+      `cannot adopt volume ${name} on node ${hostname}: the volume of that name there holds the data ` +
+        `of ${usersOf(other.value).join(', ') || 'another service'}. Choose another node`,
+    );
+  }
+  const moved = rehomed(record, placeOf(node), nowMs);
+  volumeRecords.update(tx, recordId, {
+    ...moved,
+    epoch: record.epoch + 1,
+    state: VolumeRecordState.BOUND,
+  });
+  const tasks = placedTasks(tx, usersOf(record), name);
+  shutDown(
+    tx,
+    tasks.filter((task) => !isSameMachine(tx, nodeId, task.nodeId)),
+  );
+}
+
+const isUsable = ({ status, spec }: Node): boolean =>
+  status.state !== NodeStatusState.DOWN && spec.availability !== NodeSpecAvailability.DRAIN;
+
+/** Gives up the record's data, so that the next task starts on any node. */
+export function reset(tx: Transaction, recordId: string, nowMs: number): void {
+  const record = recordOf(tx, recordId);
+  const { name, home, state } = record;
+  if (home === undefined) return;
+  if (state !== VolumeRecordState.MISSING && nodesOfMachine(tx, home.nodeId).some(isUsable)) {
+    throw refused(
+      `cannot reset volume ${name}: its data is on node ${hostnameOf(tx, home.nodeId)}, which is ` +
+        `available. To delete the data, remove the services that mount it and run "skein volume rm ${name}"`,
+    );
+  }
+  const homeless = rehomed(record, undefined, nowMs);
+  volumeRecords.update(tx, recordId, {
+    ...homeless,
+    epoch: record.epoch + 1,
+    state: VolumeRecordState.NEW,
+  });
+  shutDown(tx, placedTasks(tx, usersOf(record), name));
+}
+
+/** The names of the services that mount this record's volume, and not a namesake on another node. */
+export function mountersOf(
+  view: View,
+  { id, value }: Stored<VolumeRecord>,
+  mounts: readonly ServiceMount[],
+): readonly string[] {
+  const elsewhere = volumeRecords
+    .find(view, value.name)
+    .flatMap((other) => (other.id === id ? [] : usersOf(other.value)));
+  const names = new Set(mounts.map(({ service }) => service.spec.annotations.name));
+  return [...names]
+    .filter((name) => usersOf(value).includes(name) || !elsewhere.includes(name))
+    .toSorted();
+}
+
+function refuseMounted(name: string, services: readonly string[]): void {
+  if (services.length === 0) return;
+  const by = `${services.length === 1 ? 'service' : 'services'} ${services.join(', ')}`;
+  throw refused(
+    `cannot remove volume ${name}: it is mounted by ${by}. Remove the mount or the service first`,
+  );
+}
+
+function dropPolicy(tx: Transaction, name: string): void {
+  for (const { id } of volumePolicies.find(tx, name)) volumePolicies.remove(tx, id);
+}
+
+/** Removes a record, and its policy unless another volume needs that. Returns the record. */
+export function remove(tx: Transaction, recordId: string): VolumeRecord {
+  const record = recordOf(tx, recordId);
+  const { name, source } = record;
+  const mounts = serviceMounts(tx);
+  refuseMounted(name, mountersOf(tx, { id: recordId, value: record }, mounts.get(name) ?? []));
+  volumeRecords.remove(tx, recordId);
+  if (volumeRecords.find(tx, name).length === 0) dropPolicy(tx, name);
+  const isSourceUsed =
+    volumeRecords.all(tx).some(({ value }) => value.source === source) ||
+    [...mounts.values()].flat().some(({ mount }) => mount.source === source);
+  if (!isSourceUsed) dropPolicy(tx, source);
+  return record;
+}
+
+/** Removes the policy of a name or template that has no record. */
+export function removePolicy(tx: Transaction, name: string): void {
+  const services = [...serviceMounts(tx).values()]
+    .flat()
+    .filter((each) => each.name === name || each.mount.source === name)
+    .map(({ service }) => service.spec.annotations.name);
+  refuseMounted(name, [...new Set(services)].toSorted());
+  if (volumePolicies.find(tx, name).length === 0) {
+    throw new RpcError(Code.NOT_FOUND, `volume ${name} not found`);
+  }
+  dropPolicy(tx, name);
+}
