@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
-import { Task } from '../../shared/wire/gen/objects.ts';
+import { Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import { threadOf, type ExecutorChoice } from '../../shared/lanes/tasks.ts';
 import { silentLog } from '../log.ts';
@@ -13,6 +13,7 @@ import { TaskThreads, type StoredTask } from './tasks.ts';
 /** A worker's task database, in memory, with what the owner of its threads does. */
 class Owner {
   readonly tasks = new Map<string, Task>();
+  readonly secrets: Secret[] = [];
   readonly removed = new Set<string>();
   readonly history = new Map<string, number[]>();
   readonly threads: TaskThreads;
@@ -28,7 +29,7 @@ class Owner {
       log: silentLog,
       source: {
         tasks: () => [...this.tasks.keys()].map((id) => this.#stored(id)),
-        secrets: () => [],
+        secrets: () => this.secrets,
         configs: () => [],
       },
       onStatuses: (updates) => {
@@ -191,3 +192,48 @@ test('an executor that cannot describe its machine says why', { timeout: 120_000
   await threads.start();
   await assert.rejects(threads.describe(), /docker/i);
 });
+
+const job = (id: string, secretIds: readonly string[]): Task => {
+  const target = { case: 'file', value: { name: 'key' } } as const;
+  const secrets = secretIds.map((secretId) => ({ secretId, secretName: secretId, target }));
+  return Task.create({
+    id,
+    desiredState: TaskState.RUNNING,
+    status: { state: TaskState.ASSIGNED },
+    spec: { runtime: { case: 'container', value: { command: ['true'], secrets } } },
+  });
+};
+
+test(
+  '[AGT20] stored tasks wait for their secrets until the first complete set',
+  { timeout: 120_000 },
+  async (t) => {
+    const stateDir = mkdtempSync(join(tmpdir(), 'skein-tasks-'));
+    t.after(() => rmSync(stateDir, { recursive: true, force: true }));
+    const owner = new Owner({ kind: 'process', stateDir }, 1);
+    const stored = [job('plain', []), job('needs', ['key']), job('lacks', ['other'])];
+    for (const task of stored) owner.tasks.set(task.id, task);
+    const statusOf = (id: string): TaskStatus => owner.tasks.get(id)?.status ?? assert.fail(id);
+    const hasEnded = (id: string): boolean => statusOf(id).state > TaskState.RUNNING;
+    await using threads = owner.threads;
+    await threads.start();
+    await owner.until(() => hasEnded('plain') && statusOf('needs').err !== '');
+    assert.equal(statusOf('plain').state, TaskState.COMPLETE);
+    assert.equal(statusOf('needs').state, TaskState.PREPARING);
+    assert.match(statusOf('needs').err, /waiting for a manager/);
+
+    owner.secrets.push(Secret.create({ id: 'key' }));
+    threads.replaceDependencies();
+    await owner.until(() => hasEnded('needs') && hasEnded('lacks'));
+    assert.equal(statusOf('needs').state, TaskState.COMPLETE);
+    assert.equal(statusOf('lacks').err, 'secret other not found');
+
+    // A new thread does not wait again.
+    await threads.kill(0);
+    await owner.assign([job('later', ['key'])]);
+    await owner.until(() => hasEnded('later'));
+    assert.equal(statusOf('later').state, TaskState.COMPLETE);
+    owner.remove([...owner.tasks.keys()]);
+    await owner.until(() => owner.removed.size === 4);
+  },
+);

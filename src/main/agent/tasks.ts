@@ -78,6 +78,8 @@ export class TaskThreads implements AsyncDisposable {
   readonly #removing = new Set<string>();
   readonly #logs = new Map<number, TaskLogs>();
   #nextSubscription = 1;
+  /** Secrets and configs are not stored: after a restart they are unknown until a complete assignment. */
+  #hasDependencies = false;
   #describing: PromiseWithResolvers<NodeDescription> | undefined;
 
   constructor(options: TaskThreadsOptions) {
@@ -165,6 +167,8 @@ export class TaskThreads implements AsyncDisposable {
     this.#sendAll({ t: 'forgetDependencies' });
     this.changeSecrets([...this.#options.source.secrets()], []);
     this.changeConfigs([...this.#options.source.configs()], []);
+    this.#hasDependencies = true;
+    this.#sendAll({ t: 'dependenciesComplete' });
   }
 
   /** Logs of the tasks that a subscription selects: iterate it, and `close` it to end early. */
@@ -210,8 +214,10 @@ export class TaskThreads implements AsyncDisposable {
     // What came up before now is in the source, but for what a first thread was asked.
     const waiting = place.generation === 1 ? (this.#waiting[index] ?? []) : [];
     this.#waiting[index] = waiting;
+    lane.send({ t: 'forgetDependencies' });
     lane.send({ t: 'secrets', put: [...source.secrets()].map((s) => Secret.encode(s)), drop: [] });
     lane.send({ t: 'configs', put: [...source.configs()].map((c) => Config.encode(c)), drop: [] });
+    if (this.#hasDependencies) lane.send({ t: 'dependenciesComplete' });
     await this.#feedTasks(lane, index);
     if (lane.dropped) return;
     const removing = [...this.#removing].filter((id) => threadOf(id, this.#threads) === index);

@@ -52,8 +52,10 @@ export type ToTasks =
   | { readonly t: 'remove'; readonly ids: readonly string[] }
   | { readonly t: 'secrets'; readonly put: readonly Uint8Array[]; readonly drop: readonly string[] }
   | { readonly t: 'configs'; readonly put: readonly Uint8Array[]; readonly drop: readonly string[] }
-  /** All secrets and configs there were are void: a complete set follows. */
+  /** Drops all secrets and configs. Tasks that need any wait until `dependenciesComplete`. */
   | { readonly t: 'forgetDependencies' }
+  /** The thread has the manager's complete set: a secret or config that is missing now does not exist. */
+  | { readonly t: 'dependenciesComplete' }
   /** Every task of this node was assigned: what the machine holds of others is to be removed. */
   | { readonly t: 'settle' }
   /** Answered with `described`. */

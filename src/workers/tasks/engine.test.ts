@@ -257,6 +257,7 @@ test('secrets and configs reach the tasks that may have them, until they are dro
     { t: 'secrets', put: [], drop: ['s'] },
     assign(taskOf('t2', { spec })),
     { t: 'forgetDependencies' },
+    { t: 'dependenciesComplete' },
     assign(taskOf('t3', { spec })),
   );
   const missing = ['DependencyError: secret s not found', 'DependencyError: config c not found'];

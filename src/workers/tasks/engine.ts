@@ -98,6 +98,10 @@ export class TasksEngine {
         break;
       case 'forgetDependencies':
         this.#dependencies.clear();
+        this.#dependencies.setPending(true);
+        break;
+      case 'dependenciesComplete':
+        this.#dependencies.setPending(false);
         break;
       case 'settle':
         void this.#settle();

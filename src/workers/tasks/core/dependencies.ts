@@ -9,6 +9,13 @@ export class DependencyError extends Error {
   override readonly name = 'DependencyError';
 }
 
+/** The manager has not sent this node's secrets and configs yet: the task is to wait for them. */
+export class DependenciesPendingError extends DependencyError {
+  constructor() {
+    super('waiting for a manager to send secrets and configs');
+  }
+}
+
 /** What one task may see. */
 export type Dependencies = {
   /** @throws DependencyError */
@@ -20,6 +27,7 @@ export type Dependencies = {
 export class DependencyStore {
   readonly #secrets = new Map<string, Secret>();
   readonly #configs = new Map<string, Config>();
+  #isPending = false;
 
   putSecret(secret: Secret): void {
     this.#secrets.set(secret.id, secret);
@@ -43,6 +51,11 @@ export class DependencyStore {
     this.#configs.clear();
   }
 
+  /** While the set is pending every lookup fails, so that no task starts with a part of it. */
+  setPending(isPending: boolean): void {
+    this.#isPending = isPending;
+  }
+
   /**
    * What this task may see: the secrets and configs that its container spec refers to. A secret that
    * a driver made for this task alone (`<id>.<task>`) stands in for the common one, under its id.
@@ -56,6 +69,7 @@ export class DependencyStore {
         if (!secrets.has(id)) {
           throw new DependencyError(`task not authorized to access secret ${id}`);
         }
+        if (this.#isPending) throw new DependenciesPendingError();
         const own = this.#secrets.get(`${id}.${task.id}`);
         const found = own === undefined ? this.#secrets.get(id) : { ...own, id };
         if (found === undefined) throw new DependencyError(`secret ${id} not found`);
@@ -65,6 +79,7 @@ export class DependencyStore {
         if (!configs.has(id)) {
           throw new DependencyError(`task not authorized to access config ${id}`);
         }
+        if (this.#isPending) throw new DependenciesPendingError();
         const found = this.#configs.get(id);
         if (found === undefined) throw new DependencyError(`config ${id} not found`);
         return found;

@@ -1,5 +1,6 @@
 /** How an operation of a controller fails, and what the task machine makes of each. */
 import type { Outcome } from '../core/decide.ts';
+import { DependenciesPendingError } from '../core/dependencies.ts';
 
 /** The operation was cancelled, and left the task as it was. */
 export class CancelledError extends Error {
@@ -40,7 +41,9 @@ export class FatalError extends Error {
 
 export function outcomeOf(error: unknown): Outcome {
   if (error instanceof CancelledError) return { kind: 'cancelled' };
-  if (error instanceof TemporaryError) return { kind: 'temporary', text: error.message };
+  if (error instanceof TemporaryError || error instanceof DependenciesPendingError) {
+    return { kind: 'temporary', text: error.message };
+  }
   const text = error instanceof Error ? error.message : String(error);
   const exitCode =
     error instanceof ExitError || error instanceof FatalError ? error.exitCode : undefined;
