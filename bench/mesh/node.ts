@@ -3,6 +3,7 @@ import { readIdentity } from '../../src/main/ca/security-context.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { MeshThread } from '../../src/main/node/mesh.ts';
 import type { Credentials } from '../../src/main/rpc/listener.ts';
+import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { freePort } from '../../test/support/cluster.ts';
 
@@ -27,7 +28,16 @@ async function serve({ credentials, task, far }: Setup): Promise<void> {
   await pool.start();
   process.once('disconnect', () => void pool.stop());
   if (task !== undefined) {
-    const ports = [{ target: 80, protocol: 0, host: '127.0.0.1', port: task, published: 0 }];
+    const ports = [
+      {
+        target: 80,
+        protocol: 0,
+        host: '127.0.0.1',
+        port: task,
+        published: 0,
+        options: NO_PORT_OPTIONS,
+      },
+    ];
     pool.open([{ taskId: 't', serviceId: 's', ports }]);
   }
   const published = await freePort();

@@ -3,6 +3,8 @@
  * name on a network of the cluster, as on one machine, and nothing is left of it afterwards.
  */
 import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Service, Task } from '../../src/shared/wire/gen/objects.ts';
 import { TUNNEL_PREFIX } from '../../src/shared/model/tunnels.ts';
@@ -106,6 +108,35 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     const { networks } = await lab.swarm.control.ListNetworks({ filters: { names: ['inner'] } });
     const late = await serve('late', 'one', [networks[0]?.id ?? '']);
     await Promise.all([reaches('two', db, 'late', late), reaches('one', late, 'db', db)]);
+  });
+
+  test('[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names', async () => {
+    const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
+    assert.ok(web !== undefined && db !== undefined);
+    const { worker, namespace } = machine('one');
+    const [command = '', ...words] = namespace.prefix;
+    const inside = (...more: readonly string[]): string => run(command, ...words, ...more);
+    const entries = (): readonly string[] =>
+      inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
+    const known = entries();
+    assert.ok(known.join().includes(TUNNEL_PREFIX));
+    await lab.endManager('SIGKILL');
+    await worker.stop();
+    worker.start();
+    await reaches('one', web, 'db', db);
+    assert.deepEqual(entries(), known);
+
+    // Without the file, as after an upgrade, the kernel's entries still stay.
+    await worker.stop();
+    rmSync(join(lab.folder('one'), 'worker', 'mesh.bin'));
+    worker.start();
+    await until('the worker answers for names', PATIENCE_MS, () =>
+      /:53\s/.test(inside('ss', '-lun')),
+    );
+    await reaches('one', web, db.networks[0]?.addresses[0]?.split('/')[0] ?? '', db);
+    assert.deepEqual(entries(), known);
+    await lab.startManager();
+    await reaches('one', web, 'db', db);
   });
 
   test('[TUN3] an internal network spans machines; an encrypted one does not', async () => {

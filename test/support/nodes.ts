@@ -35,7 +35,12 @@ export class Nodes {
     return join(this.#directory, `${name}.sock`);
   }
 
-  async start(name: string, joins?: NodeOptions['join'], port = 0): Promise<Node> {
+  async start(
+    name: string,
+    joins?: NodeOptions['join'],
+    port = 0,
+    options: Partial<NodeOptions> = {},
+  ): Promise<Node> {
     const listen = { host: '127.0.0.1', port };
     const node = await Node.start({
       stateDir: this.stateDir(name),
@@ -54,6 +59,7 @@ export class Nodes {
       log: silentLog,
       onFatal: (error) => assert.fail(String(error)),
       onLeave: () => this.left.set(name, this.#forget(name)),
+      ...options,
     });
     this.nodes.set(name, node);
     return node;

@@ -43,6 +43,11 @@ export type AgentOptions = {
   readonly tlsInfo: () => NodeTLSInfo;
   /** Connects to a manager; on a manager's own node, to itself. */
   readonly connect: (peer: Peer | undefined) => Channel;
+  /** Notified of each session that opens, and of each that ends or cannot be opened. */
+  readonly sessions?: {
+    opened(address: string): void;
+    failed(address: string, error: Error): void;
+  };
   /** The set of managers changed. */
   readonly onRemotes: (peers: readonly Peer[]) => Promise<void>;
   /** What else this node speaks of with its manager while it has a session. */
@@ -189,6 +194,7 @@ export class Agent {
       onMessage: (message) => this.#onMessage(message),
       onManagers: (managers) => this.#onManagers(managers),
       onRegistered: (id, dispatcher) => {
+        this.#options.sessions?.opened(channel.address);
         this.#registered(id);
         this.#reporter.open(async (updates) => {
           const request = { sessionId: id, updates };
@@ -200,6 +206,10 @@ export class Agent {
     const watch = setInterval(() => this.refresh(), DESCRIBE_PERIOD_MS);
     try {
       await session.run(description);
+    } catch (error) {
+      if (!this.#stop.signal.aborted)
+        this.#options.sessions?.failed(channel.address, asError(error));
+      throw error;
     } finally {
       // A manager may end the session before it answers that this node has left.
       if ((await this.#farewell) === true) this.stop();

@@ -134,10 +134,11 @@ export class SecurityContext {
 export class ExpiredError extends CertificateError {
   readonly identity: NodeIdentity;
 
-  constructor(identity: NodeIdentity) {
+  constructor(identity: NodeIdentity, nowMs: number) {
     const day = new Date(identity.notAfterMs).toISOString();
     super(
-      `the node certificate expired on ${day}: start the node with --join-addr and --join-token, ` +
+      `the node certificate expired on ${day}, and this host's clock says ${new Date(nowMs).toISOString()}. ` +
+        'If the clock is right, start the node with --join-addr and --join-token, ' +
         'and it goes on as the node that it was ("skein cluster token worker" on a manager prints both)',
     );
     this.identity = identity;
@@ -165,6 +166,6 @@ export async function loadSecurityContext(
   const { notAfterMs } = leaf === undefined ? { notAfterMs: nowMs } : validity(leaf);
   const atMs = Math.min(nowMs, notAfterMs);
   const identity = readIdentity({ certificatePem, keyPem, rootPem }, atMs);
-  if (atMs < nowMs && identity.role !== Role.MANAGER) throw new ExpiredError(identity);
+  if (atMs < nowMs && identity.role !== Role.MANAGER) throw new ExpiredError(identity, nowMs);
   return new SecurityContext(identity, store);
 }

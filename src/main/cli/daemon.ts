@@ -55,7 +55,7 @@ export async function runDaemon({ log, skein, ...options }: DaemonOptions): Prom
   try {
     node = await Node.start({ ...options, env: realEnv, log, ...events });
   } catch (error) {
-    if (isLocked && waiting.signal.aborted) return 0;
+    if (waiting.signal.aborted && (isLocked || error === waiting.signal.reason)) return 0;
     throw error;
   }
   greet(node, options, { systemd, skein });

@@ -49,6 +49,8 @@ export class ManagerCommand extends Command {
       join: address === undefined ? undefined : { address, token: joinTokenOf(flags) ?? '' },
       // Where nothing can run, nothing shall be placed.
       availability: availabilityOf(flags.availability ?? (executor ? 'active' : 'drain')),
+      requestedAvailability:
+        flags.availability === undefined ? undefined : availabilityOf(flags.availability),
       executor,
       taskThreads: flags['task-threads'],
       offer: offerOf(flags),

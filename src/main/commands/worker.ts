@@ -50,6 +50,8 @@ export class WorkerCommand extends Command {
       hostname: flags.hostname ?? '',
       join: address === undefined ? undefined : joinOf(address, token ?? ''),
       availability: availabilityOf(flags.availability),
+      requestedAvailability:
+        flags.availability === undefined ? undefined : availabilityOf(flags.availability),
       executor,
       taskThreads: flags['task-threads'],
       offer: offerOf(flags),

@@ -4,13 +4,14 @@ import { existsSync, readFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CertificateError } from '../ca/certificates.ts';
-import { parseCertificates, subjectField } from '../ca/chains.ts';
+import { parseCertificates, subjectField, validity } from '../ca/chains.ts';
 import { parsePem } from '../ca/core/pem.ts';
 import { type KeyStore, LockedError } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import { ExpiredError, loadSecurityContext, type SecurityContext } from '../ca/security-context.ts';
 import { DamagedFileError } from '../kit/damaged-file.ts';
 import { Role } from '../rpc/authorise.ts';
+import { ClockBehindError } from './clock-wait.ts';
 import { hasDataKey, headerProblem, isFounded, isJoining } from './data-key.ts';
 
 const FILES = {
@@ -47,7 +48,7 @@ export async function hasIdentity(stateDir: string): Promise<boolean> {
 
 /**
  * Who the node is; undefined when it is nobody yet.
- * @throws DamagedFileError that names the file; LockedError; ExpiredError
+ * @throws DamagedFileError that names the file; LockedError; ExpiredError; ClockBehindError
  */
 export async function loadIdentity(
   stateDir: string,
@@ -63,11 +64,26 @@ export async function loadIdentity(
     const isKnown = error instanceof LockedError || error instanceof ExpiredError;
     // OpenSSL has errors of its own for what it can't read; those of the disk name the file.
     if (isKnown || !(error instanceof Error) || 'syscall' in error) throw error;
+    const validFromMs = await laterStart(keys, nowMs);
+    if (validFromMs !== undefined) throw new ClockBehindError(nowMs, validFromMs);
     const file = error instanceof MissingError ? error.file : suspectIn(stateDir, nowMs);
     const remedy = file === 'root' ? REMEDY.root : REMEDY.own;
     throw new DamagedFileError(join(directoryOf(stateDir), FILES[file]), error.message, remedy, {
       cause: error,
     });
+  }
+}
+
+/** The start of the identity's validity, if that is after `nowMs` and the files are intact. */
+async function laterStart(keys: KeyStore, nowMs: number): Promise<number | undefined> {
+  try {
+    const pems = [(await keys.load())?.certificatePem, await keys.loadRoot()];
+    const certificates = pems.flatMap((pem = '') => parseCertificates(pem));
+    const startMs = Math.max(...certificates.map((one) => validity(one).notBeforeMs));
+    const isIntact = startMs > nowMs && (await loadSecurityContext(keys, startMs)) !== undefined;
+    return isIntact ? startMs : undefined;
+  } catch {
+    return undefined; // The caller reports the damage.
   }
 }
 

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
@@ -44,7 +45,14 @@ test('ports are served again by the successor of a thread that was killed', asyn
   const published = await freePort();
   const ports = [{ published, target: 80 }];
   thread.routes(RouteChanges.create({ complete: true, services: [{ id: 's', ports }] }));
-  const local = { target: 80, protocol: 0, host: '127.0.0.1', port: address.port, published };
+  const local = {
+    target: 80,
+    protocol: 0,
+    host: '127.0.0.1',
+    port: address.port,
+    published,
+    options: NO_PORT_OPTIONS,
+  };
   thread.open([{ taskId: 't', serviceId: 's', ports: [local] }]);
   const isServed = (): boolean => told.some(({ error }) => error === '');
   await until('the port is served', PATIENCE_MS, isServed);

@@ -10,14 +10,13 @@ import type {
   ToMesh,
 } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
-import { MachineTable } from '../../shared/model/machine-table.ts';
-import { RouteTable } from '../../shared/model/route-table.ts';
-import { NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
+import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
 import { Engine } from '../threads/engine.ts';
 import type { Outlet } from '../threads/engine-options.ts';
 import { workerEntry } from '../threads/entry.ts';
+import { MeshTables } from './mesh-tables.ts';
 
 /** How long the end of a task may wait for the thread's word. */
 const DRAIN_ANSWER_MS = 1000;
@@ -26,6 +25,8 @@ const BRIDGE_ANSWER_MS = 5000;
 export type MeshThreadOptions = MeshThreadData & {
   readonly identity: () => NodeIdentity;
   readonly log: Log;
+  /** What the node knew before its restart; empty unless given. */
+  readonly tables?: MeshTables;
   /** All ports of this node, when something about them changed. */
   readonly onPorts: (ports: readonly MeshPort[]) => void;
 };
@@ -33,15 +34,19 @@ export type MeshThreadOptions = MeshThreadData & {
 const networksOf = ({ places }: NamedTask): readonly string[] =>
   places.map(({ networkId }) => networkId);
 
+const neighbour = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
+  taskId: id,
+  isHealthy: healthy,
+  places,
+});
+
 export class MeshThread {
   readonly #options: MeshThreadOptions;
   readonly #engine: Engine<ToMesh, FromMesh>;
-  readonly #routes = new RouteTable();
+  readonly #tables: MeshTables;
   readonly #open = new Map<string, OpenTask>();
   readonly #named = new Map<string, NamedTask>();
   readonly #bridges = new Map<string, Bridge>();
-  readonly #machines = new MachineTable();
-  #neighbours: readonly NamedTask[] = [];
   readonly #draining = new Map<number, () => void>();
   readonly #bridging = new Map<number, (problem: string) => void>();
   readonly #listening = Promise.withResolvers<void>();
@@ -51,6 +56,7 @@ export class MeshThread {
   constructor(options: MeshThreadOptions) {
     const { publish, listen, log } = options;
     this.#options = options;
+    this.#tables = options.tables ?? new MeshTables();
     const data: MeshThreadData = { publish, listen };
     this.#engine = new Engine({
       name: 'mesh',
@@ -89,8 +95,16 @@ export class MeshThread {
   }
 
   routes(changes: RouteChanges): void {
-    this.#routes.merge(changes);
+    const before = this.#tables.portSource;
+    this.#tables.mergeRoutes(changes);
     this.#send({ t: 'routes', message: RouteChanges.encode(changes) });
+    if (before !== 'routes') this.#send({ t: 'portSource', source: 'routes' });
+  }
+
+  /** The node's manager sends no routes, as Docker's do not. */
+  noRoutes(): void {
+    this.#tables.noRoutes();
+    this.#send({ t: 'portSource', source: this.#tables.portSource });
   }
 
   open(tasks: readonly OpenTask[]): void {
@@ -109,15 +123,15 @@ export class MeshThread {
   }
 
   /** All tasks of other nodes that have the same engine. */
-  neighbours(tasks: readonly NamedTask[]): void {
-    this.#neighbours = tasks;
-    this.#send({ t: 'neighbours', tasks });
+  neighbours(tasks: readonly NeighbourTask[]): void {
+    this.#tables.setNeighbours(tasks);
+    this.#send({ t: 'neighbours', tasks: tasks.map(neighbour) });
   }
 
   /** Who is on the networks of this engine on other machines. */
   networks(changes: NetworkChanges): void {
-    this.#machines.merge(changes);
-    this.#send({ t: 'networks', message: NetworkChanges.encode(changes) });
+    this.#tables.mergeNetworks(changes);
+    this.#send({ t: 'networks', message: NetworkChanges.encode(changes), isRestored: false });
   }
 
   /** Resolves with why names are not answered there; with an empty text when they are. */
@@ -172,11 +186,13 @@ export class MeshThread {
 
   #feed(lane: Outlet<ToMesh>): void {
     lane.send(this.#identity());
-    if (this.#routes.isTold) lane.send({ t: 'routes', message: this.#routes.complete() });
+    const { routes, machines, neighbours, portSource, areMachinesRestored } = this.#tables;
+    lane.send({ t: 'portSource', source: portSource });
+    if (routes.isTold) lane.send({ t: 'routes', message: routes.complete() });
     lane.send({ t: 'open', tasks: [...this.#open.values()] });
     lane.send({ t: 'names', tasks: [...this.#named.values()] });
-    lane.send({ t: 'neighbours', tasks: this.#neighbours });
-    lane.send({ t: 'networks', message: this.#machines.complete() });
+    lane.send({ t: 'neighbours', tasks: neighbours.map(neighbour) });
+    lane.send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
     const used = new Set([...this.#named.values()].flatMap(networksOf));
     for (const [networkId, bridge] of this.#bridges) {
       if (used.has(networkId)) lane.send({ t: 'bridge', request: 0, bridge });

@@ -8,13 +8,13 @@ import type { MeshPort, OpenTask } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
 import { MESH_PLUGIN } from '../../shared/model/engines.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
-import type { NeighbourTask } from '../../shared/wire/gen/routes.ts';
 import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Log } from '../log.ts';
 import { MeshThread } from './mesh.ts';
+import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel, ServiceClient } from '../rpc/client.ts';
 import { Code, hasCode } from '../rpc/errors.ts';
@@ -30,6 +30,8 @@ export type MeshSettings = {
 export type NodeMeshOptions = {
   readonly settings: MeshSettings;
   readonly security: SecurityContext;
+  /** Keeps the leader's tables across restarts; closed when the mesh stops. */
+  readonly file: MeshFile;
   readonly log: Log;
 };
 
@@ -48,12 +50,6 @@ const aborted = async (signal: AbortSignal): Promise<void> => {
   if (!signal.aborted) await once(signal, 'abort');
 };
 
-const neighbour = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
-  taskId: id,
-  isHealthy: healthy,
-  places,
-});
-
 export class NodeMesh {
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
@@ -66,12 +62,13 @@ export class NodeMesh {
   #news = new Mark();
 
   constructor(options: NodeMeshOptions) {
-    const { settings, security, log } = options;
+    const { settings, security, file, log } = options;
     this.#options = options;
     this.#thread = new MeshThread({
       ...settings,
       identity: () => security.identity,
       log,
+      tables: file.tables,
       onPorts: (ports) => {
         this.#ports = ports;
         this.#news.set();
@@ -91,7 +88,7 @@ export class NodeMesh {
 
   async stop(): Promise<void> {
     this.#unwatch();
-    await this.#thread.stop();
+    await Promise.all([this.#thread.stop(), this.#options.file.close()]);
   }
 
   opened(tasks: readonly OpenTask[]): void {
@@ -208,7 +205,7 @@ export class NodeMesh {
       this.#listen(both, async () => {
         await Promise.race([this.#isBridged.promise, aborted(both)]);
         for await (const { tasks } of routes.WatchNeighbours({}, { signal: both })) {
-          this.#thread.neighbours(tasks.map(neighbour));
+          this.#thread.neighbours(tasks);
         }
       }),
       this.#listen(both, async () => {
@@ -221,6 +218,7 @@ export class NodeMesh {
     await this.#listen(signal, async () => {
       for await (const changes of routes.Watch({}, { signal })) this.#thread.routes(changes);
     });
+    if (!signal.aborted) this.#thread.noRoutes();
     over.abort();
     await Promise.all(beside);
   }

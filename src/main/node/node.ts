@@ -36,6 +36,9 @@ import { askStatus } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Channel, type ChannelTarget } from '../rpc/client.ts';
+import { StartAvailability } from './availability.ts';
+import { ClockBehindError, waitForClock } from './clock-wait.ts';
+import { ConnectionLog } from './connection-log.ts';
 import { RoleWatch } from './core/role-watch.ts';
 import { newJoiningHeaders } from './data-key.ts';
 import { ForceRefusedError, forceNewCluster, forgetForce } from './force-new-cluster.ts';
@@ -44,6 +47,7 @@ import { loadIdentity } from './identity-files.ts';
 import { headersOnRenewal, ManagerFiles, type OpenLog } from './manager-files.ts';
 import { untilUnlocked } from './locked-socket.ts';
 import { ManagerPart, type ManagerSettings } from './manager-part.ts';
+import { MeshFile } from './mesh-file.ts';
 import { type MeshSettings, NodeMesh } from './node-mesh.ts';
 import { type NodeOffer, withOffer } from './offer.ts';
 import { readPeers, writePeers } from './peers-file.ts';
@@ -59,6 +63,8 @@ export type NodeOptions = {
   readonly forceNewCluster?: boolean;
   /** Of a new node. */
   readonly availability: NodeSpecAvailability;
+  /** The value of `--availability`, if it was given: it also applies to a restored manager. */
+  readonly requestedAvailability?: NodeSpecAvailability | undefined;
   /** Where tasks run; undefined on a manager that runs none. */
   readonly executor: ExecutorChoice | undefined;
   readonly taskThreads: number;
@@ -73,7 +79,7 @@ export type NodeOptions = {
   readonly onFatal: (error: unknown) => void;
   /** The node's files are locked: it starts once somebody has given the key on its control socket. */
   readonly onLocked?: () => void;
-  /** Ends the wait for that key. */
+  /** Ends the wait for that key, or for the host's clock. */
   readonly givesUp?: AbortSignal;
   /** Somebody on this machine wants the node to leave the cluster: `forget` is to be called. */
   readonly onLeave?: () => void;
@@ -91,6 +97,7 @@ export class Node {
   #security: SecurityContext | undefined;
   readonly #files: ManagerFiles;
   readonly #roles = new RoleWatch();
+  readonly #availability: StartAvailability;
   #part: ManagerPart | undefined;
   #renewer: Renewer | undefined;
   #agent: Agent | undefined;
@@ -104,6 +111,12 @@ export class Node {
     this.#remotes = remotes;
     this.#keys = new KeyFiles(join(options.stateDir, 'certificates'));
     this.#files = new ManagerFiles(options.stateDir, this.#keys);
+    const { requestedAvailability: requested, executor, log } = options;
+    this.#availability = new StartAvailability({
+      requested,
+      hasExecutor: executor !== undefined,
+      log,
+    });
   }
 
   /** Brings the node up; resolves when it serves (manager) and runs (agent), if not yet registered. */
@@ -170,6 +183,7 @@ export class Node {
   async #start(): Promise<void> {
     const { join: named, stateDir, forceNewCluster: forced } = this.#options;
     const expired = await this.#loadIdentity();
+    const isNewNode = this.#security === undefined && expired === undefined;
     if (forced === true && this.#security?.identity.role !== Role.MANAGER) {
       throw new ForceRefusedError(`${stateDir} holds no manager`);
     }
@@ -178,17 +192,18 @@ export class Node {
       this.#security = await this.#join(named, expired);
     }
     await this.#startManager();
+    if (this.manager !== undefined) await this.#availability.applyIfNew(this.manager, this.nodeId);
     const taskKey = await loadTaskKey(this.#keys);
     this.#startRenewer(taskKey);
     // No key outlives the certificate that it was made for by long.
     if (expired !== undefined) this.#renewer?.force();
-    await this.#startAgent(taskKey);
+    await this.#startAgent(taskKey, isNewNode);
     this.#part?.supervise();
   }
 
   /** Gives what the node was when its certificate has expired and a token is there to renew it. */
   async #loadIdentity(): Promise<NodeIdentity | undefined> {
-    const { env, stateDir, join: named } = this.#options;
+    const { env, log, stateDir, join: named } = this.#options;
     try {
       this.#security = await loadIdentity(stateDir, this.#keys, env.nowMs());
       return undefined;
@@ -197,16 +212,26 @@ export class Node {
         await this.#untilUnlocked();
         return await this.#loadIdentity();
       }
+      if (error instanceof ClockBehindError) {
+        await waitForClock(error, { nowMs: env.nowMs, log, signal: this.#startSignal() });
+        return await this.#loadIdentity();
+      }
       if (!(error instanceof ExpiredError) || named === undefined || named.token === '')
         throw error;
       return error.identity;
     }
   }
 
+  /** Aborts when the node is to stop waiting for what its start needs. */
+  #startSignal(): AbortSignal {
+    const { givesUp } = this.#options;
+    return AbortSignal.any([this.#stopping.signal, ...(givesUp ? [givesUp] : [])]);
+  }
+
   async #untilUnlocked(): Promise<void> {
-    const { env, log, manager, onLocked, givesUp } = this.#options;
+    const { env, log, manager, onLocked } = this.#options;
     onLocked?.();
-    const signal = AbortSignal.any([this.#stopping.signal, ...(givesUp ? [givesUp] : [])]);
+    const signal = this.#startSignal();
     const path = manager.controlSocket;
     await untilUnlocked({ path, keys: this.#keys, nowMs: env.nowMs, log, signal });
   }
@@ -342,12 +367,12 @@ export class Node {
     return attempt === 1 || other === undefined ? this.#target(other) : this.#remoteTarget(other);
   }
 
-  async #startAgent(taskKey: Uint8Array): Promise<void> {
+  async #startAgent(taskKey: Uint8Array, isNewNode: boolean): Promise<void> {
     const { stateDir, hostname, env, log } = this.#options;
     const database = await TaskDatabase.open(join(stateDir, 'worker'), taskKey, log);
     this.#stops.push(() => database[Symbol.asyncDispose]());
     const dependencies = new Dependencies();
-    const mesh = await this.#startMesh();
+    const mesh = await this.#startMesh(taskKey, isNewNode);
     const bare = await this.#startControllers(database, dependencies);
     const controllers = mesh?.guard(bare) ?? bare;
     const agent = new Agent({
@@ -361,6 +386,11 @@ export class Node {
       hostname,
       tlsInfo: () => this.#identity.identity.tlsInfo,
       connect: (peer) => new Channel(this.#target(peer)),
+      sessions: new ConnectionLog({
+        log,
+        nowMs: env.nowMs,
+        identity: () => this.#identity.identity,
+      }),
       onRemotes: (peers) => writePeers(stateDir, peers),
       beside: mesh && ((channel, signal) => mesh.follow(channel, signal)),
       onNode: async (node) => this.#onNode(node),
@@ -378,10 +408,11 @@ export class Node {
     });
   }
 
-  async #startMesh(): Promise<NodeMesh | undefined> {
-    const { mesh: settings, log } = this.#options;
+  async #startMesh(key: Uint8Array, isNewNode: boolean): Promise<NodeMesh | undefined> {
+    const { mesh: settings, stateDir, log } = this.#options;
     if (settings === undefined) return undefined;
-    const mesh = new NodeMesh({ settings, security: this.#identity, log });
+    const file = await MeshFile.open({ directory: join(stateDir, 'worker'), key, isNewNode, log });
+    const mesh = new NodeMesh({ settings, security: this.#identity, file, log });
     this.#stops.push(() => mesh.stop());
     await mesh.start();
     this.#mesh = mesh;
@@ -428,7 +459,9 @@ export class Node {
   }
 
   /** The cluster wants this node's certificate renewed, or another role for it. */
-  #onNode({ certificate, spec, role }: NodeObject): void {
+  #onNode(node: NodeObject): void {
+    const { certificate, spec, role } = node;
+    this.#availability.check(node);
     this.#part?.hear(roleOf(spec.desiredRole));
     const told = { desired: spec.desiredRole, observed: role };
     const wanted = this.#roles.hear(told, nodeRoleOf(this.#identity.identity.role));

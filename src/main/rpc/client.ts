@@ -6,7 +6,7 @@
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { type Init, WireError } from '../../shared/wire/runtime.ts';
 import type { ChannelCall } from './channel-call.ts';
-import { type ChannelTarget, Connection } from './connection.ts';
+import { type ChannelTarget, Connection, placeOf } from './connection.ts';
 import { Code, RpcError } from './errors.ts';
 import {
   Encoded,
@@ -230,11 +230,14 @@ function callable(connection: Connection, method: Method): unknown {
 
 /** One connection to one place, and the clients of its services. */
 export class Channel {
+  /** `host:port`, or the path of a control socket. */
+  readonly address: string;
   readonly #connection: Connection;
   readonly #services = new Map<ServiceName, unknown>();
 
   /** Connects at the first call. `onLost` is told when a connection has ended, unless by `close`. */
   constructor(target: ChannelTarget, onLost?: () => void) {
+    this.address = placeOf(target);
     this.#connection = new Connection(target, onLost);
   }
 

@@ -118,7 +118,7 @@ const ANY_CERTIFICATE = {
   ca: NO_ROOTS,
 } as const;
 
-const placeOf = (target: ChannelTarget): string =>
+export const placeOf = (target: ChannelTarget): string =>
   target.to === 'socket' ? target.path : target.address;
 
 /**

@@ -5,6 +5,7 @@
  * of this node, which their controllers open, and those of others, whose nodes it asks. A fresh thread
  * is told everything at once: `identity`, `routes` with a complete message, and `open`.
  */
+import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, NamedTask } from './names.ts';
 
 /** Where a task answers for one of its ports. */
@@ -17,7 +18,15 @@ export type LocalPort = {
   readonly port: number;
   /** The number that every node answers on; for managers that tell no routes. */
   readonly published: number;
+  /** From the labels that the service had when the task was created. */
+  readonly options: PortOptions;
 };
+
+/**
+ * What decides which ports a node serves: the leader's `routes`; its own `tasks`, under managers that send no
+ * routes, as Docker's; or `both`, when such a manager has followed one that did.
+ */
+export type PortSource = 'routes' | 'tasks' | 'both';
 
 /** A task of this node that takes connections. */
 export type OpenTask = {
@@ -48,8 +57,13 @@ export type ToMesh =
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
   /** All tasks of other nodes that have the same engine. */
   | { readonly t: 'neighbours'; readonly tasks: readonly NamedTask[] }
-  /** A `skein.v1.NetworkChanges`: who is on the same networks on other machines. */
-  | { readonly t: 'networks'; readonly message: Uint8Array }
+  /**
+   * A `skein.v1.NetworkChanges`: who is on the same networks on other machines. `isRestored` when it comes from
+   * the state directory, and so may be older than what the kernel has.
+   */
+  | { readonly t: 'networks'; readonly message: Uint8Array; readonly isRestored: boolean }
+  /** `routes` until this message changes it. */
+  | { readonly t: 'portSource'; readonly source: PortSource }
   /** Answer for names there, and carry packets to other machines. Answered with `bridged`. */
   | { readonly t: 'bridge'; readonly request: number; readonly bridge: Bridge }
   /** Who this node is: at first, and after each renewal. */

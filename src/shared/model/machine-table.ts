@@ -12,12 +12,18 @@ export class MachineTable {
     if (complete) this.#networks.clear();
     const there = new Set(networks);
     for (const id of this.#networks.keys()) if (!there.has(id)) this.#networks.delete(id);
+    for (const id of networks) this.#networks.getOrInsertComputed(id, () => new Map());
     for (const machine of machines) {
       const known = this.#networks.get(machine.networkId) ?? new Map<string, NetworkMachine>();
       this.#networks.set(machine.networkId, known);
       if (machine.tasks.length > 0) known.set(machine.id, machine);
       else known.delete(machine.id);
     }
+  }
+
+  /** Whether the leader has sent this network. If not, its machines are unknown, which is not the same as none. */
+  has(networkId: string): boolean {
+    return this.#networks.has(networkId);
   }
 
   machines(networkId: string): readonly NetworkMachine[] {

@@ -29,6 +29,8 @@ type Port = { readonly publishedPort: number; readonly protocol: PortConfigProto
 /** Whether it is one is found out by whoever listens there. */
 const ADDRESS = /^[0-9a-f:.]+$/i;
 
+const LOOPBACK = '127.0.0.1';
+
 const PROTOCOL_WORDS = ['tcp', 'udp', 'sctp'] as const;
 
 export const protocolWord = (protocol: number): string => PROTOCOL_WORDS[protocol] ?? 'tcp';
@@ -37,24 +39,22 @@ export const protocolWord = (protocol: number): string => PROTOCOL_WORDS[protoco
 export const portLabel = ({ publishedPort, protocol }: Port): string =>
   `com.skein.port.${publishedPort}/${protocolWord(protocol)}`;
 
-/** What a label's text means; undefined when it is not to be understood. */
-function readPortOptions(text: string): PortOptions | undefined {
+/**
+ * The options that a service's labels give to a port. A mistake in a label never widens the port: an unknown
+ * word is ignored, and a malformed address restricts the port to loopback.
+ */
+export function portOptionsOf(labels: Readonly<Record<string, string>>, port: Port): PortOptions {
   const options = { ...NO_PORT_OPTIONS };
-  for (const word of text.split(/[\s,]+/)) {
+  for (const word of (labels[portLabel(port)] ?? '').split(/[\s,]+/)) {
     const address = /^address=(.*)$/.exec(word)?.[1];
     const hold = /^hold=(\d{1,4})s$/.exec(word)?.[1];
-    if (address !== undefined && ADDRESS.test(address)) options.address = address;
+    if (address !== undefined) options.address = ADDRESS.test(address) ? address : LOOPBACK;
     else if (hold !== undefined) options.holdSeconds = Number(hold);
     else if (word === 'proxy-protocol') options.proxyProtocol = true;
     else if (word === 'balance=local') options.localFirst = true;
-    else if (word !== '' && word !== 'balance=all') return undefined;
   }
   return options;
 }
-
-/** The options that a service's labels give to a port; none where the label is not to be understood. */
-export const portOptionsOf = (labels: Readonly<Record<string, string>>, port: Port): PortOptions =>
-  readPortOptions(labels[portLabel(port)] ?? '') ?? NO_PORT_OPTIONS;
 
 /** The options as a label holds them. */
 export function portOptionsText(options: PortOptions): string {

@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { type TestCluster, testCluster } from '../../main/ca/testing/identities.ts';
@@ -42,7 +43,9 @@ class TestMesh implements AsyncDisposable {
   }
 
   open(taskId: string, port: number, protocol = 0): void {
-    const ports = [{ target: 80, protocol, host: '127.0.0.1', port, published: 0 }];
+    const ports = [
+      { target: 80, protocol, host: '127.0.0.1', port, published: 0, options: NO_PORT_OPTIONS },
+    ];
     this.mesh.handle([{ t: 'open', tasks: [{ taskId, serviceId: 's', ports }] }]);
   }
 
@@ -119,6 +122,16 @@ describe('mesh', () => {
     closing.push(task.server);
     return task;
   }
+
+  test('[MSH11] a port that is restricted while it opens is not left open on its old address', async () => {
+    await using mesh = new TestMesh(['127.0.0.1']);
+    const port = await freePort();
+    mesh.open('a', (await start('a')).port);
+    mesh.routes(service(port));
+    mesh.routes(service(port, { address: '127.0.0.2' }));
+    await served(mesh, port);
+    await assert.rejects(ask(port, ''), { code: 'ECONNREFUSED' });
+  });
 
   test('[MSH2] [MSH5] who refuses is passed over, and an answer comes after the client has ended', async () => {
     await using mesh = new TestMesh(['127.0.0.1']);

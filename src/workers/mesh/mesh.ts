@@ -99,6 +99,10 @@ export class Mesh {
         this.#ways.routes.merge(RouteChanges.decode(message.message));
         this.#changed();
         break;
+      case 'portSource':
+        this.#ways.source = message.source;
+        this.#changed();
+        break;
       case 'open':
         for (const task of message.tasks) this.#ways.open(task);
         this.#changed();
@@ -112,7 +116,7 @@ export class Mesh {
         this.#othersChanged();
         break;
       case 'networks':
-        this.#tunnels.merge(message.message);
+        this.#tunnels.merge(message.message, message.isRestored);
         this.#othersChanged();
         break;
       case 'bridge':

@@ -42,7 +42,8 @@ export class PublishedPort {
   #listening: Listening[] = [];
   #error: string | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #isClosed = false;
+  /** Counts releases: a listener that opens after one is for an address that no longer applies. */
+  #generation = 0;
 
   constructor(served: ServedPort, host: PortHost) {
     this.#served = served;
@@ -68,21 +69,22 @@ export class PublishedPort {
 
   /** Connections that were taken go on. */
   close(): void {
-    this.#isClosed = true;
     this.#release();
   }
 
   #release(): void {
+    this.#generation += 1;
     clearTimeout(this.#timer);
     for (const one of this.#listening.splice(0)) one.close();
   }
 
   async #open(): Promise<void> {
     const { published, protocol, address } = this.#served;
+    const generation = this.#generation;
     const reserved = reservedProblem(protocol, published);
     const addresses = address === '' ? this.#host.publish : [address];
-    const problem = reserved === '' ? await this.#listen(addresses) : reserved;
-    if (this.#isClosed) return;
+    const problem = reserved === '' ? await this.#listen(addresses, generation) : reserved;
+    if (generation !== this.#generation) return;
     if (problem !== '' && reserved === '') {
       this.#timer = setTimeout(() => void this.#open(), RETRY_MS);
     }
@@ -92,7 +94,7 @@ export class PublishedPort {
   }
 
   /** Listens on all of the addresses or none. Gives the reason if it is none. */
-  async #listen(addresses: readonly string[]): Promise<string> {
+  async #listen(addresses: readonly string[], generation: number): Promise<string> {
     const { published, protocol } = this.#served;
     const use = { served: () => this.#served, host: this.#host, counters: this.#counters };
     const listen = [listenTcp, listenUdp][protocol];
@@ -110,10 +112,10 @@ export class PublishedPort {
     }
     if (listening.length === 0 && problem === '') {
       // Without IPv6 all addresses are those of IPv4.
-      if (addresses.includes('::')) return this.#listen(['0.0.0.0']);
+      if (addresses.includes('::')) return this.#listen(['0.0.0.0'], generation);
       problem = 'the machine has none of the addresses';
     }
-    if (problem !== '' || this.#isClosed) for (const one of listening) one.close();
+    if (problem !== '' || generation !== this.#generation) for (const one of listening) one.close();
     else this.#listening = listening;
     return problem;
   }

@@ -7,7 +7,7 @@ import { execFile } from 'node:child_process';
 import type { NamedTask } from '../../shared/lanes/names.ts';
 import { MachineTable } from '../../shared/model/machine-table.ts';
 import { NetworkChanges, type NeighbourTask } from '../../shared/wire/gen/routes.ts';
-import { changesOf, type TunnelWays, waysTo } from './core/tunnel-ways.ts';
+import { changesOf, type TunnelWays, waysTo, withMissing } from './core/tunnel-ways.ts';
 
 type Tunnel = {
   readonly device: string;
@@ -26,20 +26,25 @@ export class Tunnels {
   readonly #table = new MachineTable();
   /** By network. */
   readonly #tunnels = new Map<string, Tunnel>();
+  /** The table is from the state directory: it only adds to the kernel's entries (TUN5). */
+  #isRestored = false;
 
   constructor(options: TunnelsOptions) {
     this.#options = options;
   }
 
-  merge(message: Uint8Array): void {
+  merge(message: Uint8Array, isRestored: boolean): void {
+    this.#isRestored = isRestored;
     this.#table.merge(NetworkChanges.decode(message));
     for (const networkId of this.#tunnels.keys()) this.#settle(networkId);
   }
 
   /** The network's bridge has this way to other machines. */
   join(networkId: string, device: string): void {
+    // An update that is under way must finish first, or it could undo a later one.
+    const settled = this.#tunnels.get(networkId)?.settled ?? Promise.resolve();
     if (device === '') this.#tunnels.delete(networkId);
-    else this.#tunnels.set(networkId, { device, settled: Promise.resolve(), isWaiting: false });
+    else this.#tunnels.set(networkId, { device, settled, isWaiting: false });
     this.#settle(networkId);
   }
 
@@ -60,8 +65,9 @@ export class Tunnels {
   async #tell(networkId: string, tunnel: Tunnel): Promise<void> {
     await tunnel.settled;
     tunnel.isWaiting = false;
+    if (!this.#table.has(networkId)) return;
     try {
-      await tell(tunnel.device, waysTo(this.#table.machines(networkId)));
+      await tell(tunnel.device, waysTo(this.#table.machines(networkId)), this.#isRestored);
     } catch (error) {
       const problem = error instanceof Error ? error.message : String(error);
       // It went with its bridge; whoever makes that again says so.
@@ -82,8 +88,9 @@ const named = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
 });
 
 /** Other workers of this engine do the same, and earlier ones did: what the kernel knows is read anew. */
-async function tell(device: string, wanted: TunnelWays): Promise<void> {
-  const { bridge, ip } = changesOf(device, await knownOf(device), wanted);
+async function tell(device: string, table: TunnelWays, onlyAdds: boolean): Promise<void> {
+  const known = await knownOf(device);
+  const { bridge, ip } = changesOf(device, known, onlyAdds ? withMissing(known, table) : table);
   if (bridge.length > 0) await run('bridge', ['-force', '-batch', '-'], bridge);
   if (ip.length > 0) await run('ip', ['-force', '-batch', '-'], ip);
 }

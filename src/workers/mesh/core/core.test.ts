@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { OpenTask } from '../../../shared/lanes/mesh.ts';
+import { NO_PORT_OPTIONS } from '../../../shared/model/port-options.ts';
 import { RouteChanges } from '../../../shared/wire/gen/routes.ts';
 import { choose, SUSPECT_MS, Suspects } from './choose.ts';
 import { proxyHeader } from './proxy-header.ts';
@@ -43,7 +44,14 @@ test('[MSH2] a suspect is passed over as long as there are others, and tried whe
   assert.equal(ask(SUSPECT_MS)?.key, 'a');
 });
 
-const PORT = { target: 80, protocol: 0, host: '127.0.0.1', port: 20_000, published: 8080 };
+const PORT = {
+  target: 80,
+  protocol: 0,
+  host: '127.0.0.1',
+  port: 20_000,
+  published: 8080,
+  options: { ...NO_PORT_OPTIONS, address: '127.0.0.1' },
+};
 const DESTINATION = { serviceId: 's', protocol: 0, target: 80 };
 
 type Event = { readonly id: string; readonly what: 'open' | 'drain' | 'gone' };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NetworkMachine } from '../../../shared/wire/gen/routes.ts';
-import { changesOf, waysTo } from './tunnel-ways.ts';
+import { changesOf, waysTo, withMissing } from './tunnel-ways.ts';
 
 const machine = (address: string, ...containers: readonly string[][]): NetworkMachine =>
   NetworkMachine.create({
@@ -36,4 +36,13 @@ test('[TUN2] the kernel is told what is new, what is elsewhere now, and what has
     ip: ['neigh del 10.0.1.200 dev tun'],
   });
   assert.deepEqual(changesOf('tun', next, next), { bridge: [], ip: [] });
+});
+
+test('[TUN5] a restored table adds missing entries, and neither replaces nor deletes any', () => {
+  const kernel = waysTo([machine('192.0.2.2', ['10.0.1.5'], ['10.0.1.6'])]);
+  const restored = waysTo([machine('192.0.2.1', ['10.0.1.5'], ['10.0.1.7'])]);
+  assert.deepEqual(changesOf('tun', kernel, withMissing(kernel, restored)), {
+    bridge: ['fdb replace 02:42:0a:00:01:07 dev tun dst 192.0.2.1 self permanent'],
+    ip: ['neigh replace 10.0.1.7 lladdr 02:42:0a:00:01:07 dev tun nud permanent'],
+  });
 });

@@ -24,6 +24,12 @@ export function waysTo(found: readonly NetworkMachine[]): TunnelWays {
   return { machines, containers };
 }
 
+/** The kernel's entries, plus those of an older table that it lacks. */
+export const withMissing = (known: TunnelWays, older: TunnelWays): TunnelWays => ({
+  machines: new Map([...older.machines, ...known.machines]),
+  containers: new Map([...older.containers, ...known.containers]),
+});
+
 /** Commands for `bridge -batch` and `ip -batch` that make the one of the other. */
 export function changesOf(
   device: string,

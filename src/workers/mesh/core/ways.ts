@@ -2,7 +2,7 @@
  * Which tasks may take a connection: those of this node as their controllers open them, those of other
  * nodes as the leader counts them (SPEC.md, rules MSH1 and MSH4). Pure.
  */
-import type { LocalPort, OpenTask } from '../../../shared/lanes/mesh.ts';
+import type { OpenTask, PortSource } from '../../../shared/lanes/mesh.ts';
 import { RouteTable } from '../../../shared/model/route-table.ts';
 import type { RoutePort } from '../../../shared/wire/gen/routes.ts';
 
@@ -35,6 +35,7 @@ type Known = OpenTask & { readonly isDraining: boolean };
 
 export class Ways {
   readonly routes = new RouteTable();
+  source: PortSource = 'routes';
   readonly #nodeId: () => string;
   readonly #tasks = new Map<string, Known>();
   readonly #byService = new Map<string, Set<string>>();
@@ -62,22 +63,45 @@ export class Ways {
     if (ids?.delete(taskId) === true && ids.size === 0) this.#byService.delete(task.serviceId);
   }
 
-  /** Every port to answer on. From a manager that tells no routes, those of this node's own tasks. */
+  /** Every port to serve (MSH11). */
   ports(): readonly ServedPort[] {
     const { isTold, services } = this.routes;
-    if (isTold) {
-      return [...services.values()].flatMap(({ id, ports }) =>
-        ports.map((port) => ({ ...port, serviceId: id })),
-      );
+    const routed = [...services.values()].flatMap(({ id, ports }) =>
+      ports.map((port) => ({ ...port, serviceId: id })),
+    );
+    if (this.source === 'routes') {
+      // A service's address can change without new tasks, so a task's labels may be too wide. Loopback never is.
+      return isTold ? routed : this.#ownPorts([]).filter(({ address }) => isLoopback(address));
     }
-    const found = new Map<string, ServedPort>();
-    for (const { serviceId, ports } of this.#tasks.values()) {
-      for (const port of ports) {
-        const { published, protocol } = port;
-        if (published > 0) found.set(`${published}/${protocol}`, servedPort(serviceId, port));
-      }
-    }
-    return [...found.values()];
+    const own = this.#ownPorts(routed);
+    if (this.source === 'tasks') return own;
+    const taken = new Set(own.map(keyOf));
+    return [...routed.filter((port) => !taken.has(keyOf(port))), ...own];
+  }
+
+  /** The ports of this node's tasks, each on the narrowest address that a task or a route gives it. */
+  #ownPorts(routed: readonly ServedPort[]): readonly ServedPort[] {
+    const own = [...this.#tasks.values()].flatMap(({ serviceId, ports }) =>
+      ports
+        .filter(({ published }) => published > 0)
+        .map(({ published, target, protocol, options }) => ({
+          serviceId,
+          published,
+          target,
+          protocol,
+          ...options,
+        })),
+    );
+    const routes = new Map(routed.map((port) => [keyOf(port), port]));
+    return [...Map.groupBy(own, keyOf)].flatMap(([key, ports]) => {
+      const newest = ports.at(-1);
+      if (newest === undefined) return [];
+      const route = routes.get(key);
+      const isRouted = route?.serviceId === newest.serviceId;
+      const address = narrowest(isRouted ? [...ports, route] : ports);
+      const port = isRouted && this.source === 'both' ? route : newest;
+      return address === undefined ? [] : [{ ...port, target: newest.target, address }];
+    });
   }
 
   /** This node's own tasks that take new connections. */
@@ -94,6 +118,7 @@ export class Ways {
 
   /** All of the cluster that take new connections of this port. */
   everywhere(port: ServedPort): readonly Way[] {
+    if (this.source === 'tasks') return this.here(port);
     const tasks = this.routes.services.get(port.serviceId)?.tasks ?? [];
     const elsewhere = tasks.flatMap(({ nodeId, count }): Way[] => {
       const node = this.routes.nodes.get(nodeId);
@@ -107,13 +132,14 @@ export class Ways {
   }
 }
 
-const servedPort = (serviceId: string, port: LocalPort): ServedPort => ({
-  serviceId,
-  published: port.published,
-  target: port.target,
-  protocol: port.protocol,
-  address: '',
-  proxyProtocol: false,
-  localFirst: false,
-  holdSeconds: 0,
-});
+const keyOf = ({ published, protocol }: ServedPort): string => `${published}/${protocol}`;
+
+const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
+
+/** Empty for all addresses; undefined when the ports name different ones, and none of them is loopback. */
+function narrowest(ports: readonly ServedPort[]): string | undefined {
+  const named = [...new Set(ports.map(({ address }) => address))].filter((one) => one !== '');
+  const specific = named.filter((one) => one !== '0.0.0.0' && one !== '::');
+  if (specific.length > 1) return specific.findLast(isLoopback);
+  return specific[0] ?? named.at(-1) ?? '';
+}

@@ -137,14 +137,18 @@ const inspected = (mode: string, ports: Brought, address: string) => ({
 });
 
 test('[DOC12] a container is reached at its own address, or where the engine brings its port', () => {
-  const task = Task.create({ endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] } });
+  const task = Task.create({
+    serviceAnnotations: { labels: { 'com.skein.port.8080/tcp': 'address=::1 proxy-protocol' } },
+    endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] },
+  });
+  const options = { address: '::1', proxyProtocol: true, localFirst: false, holdSeconds: 0 };
   const brought = { '80/tcp': [{ HostIp: '127.0.0.1', HostPort: '32768' }] };
   for (const [found, host, port] of [
     [inspected('default', {}, '172.17.0.2'), '172.17.0.2', 80],
     [inspected('default', brought, '172.17.0.2'), '127.0.0.1', 32_768],
     [inspected('host', {}, ''), '127.0.0.1', 80],
   ] as const) {
-    const expected = { target: 80, protocol: 0, published: 8080, host, port };
+    const expected = { target: 80, protocol: 0, published: 8080, host, port, options };
     assert.deepEqual(containerPorts(task, found), [expected]);
   }
   assert.deepEqual(containerPorts(task, inspected('none', {}, '')), []);

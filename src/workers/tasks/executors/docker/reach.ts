@@ -7,7 +7,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type Docker from 'dockerode';
 import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
-import { protocolWord } from '../../../../shared/model/port-options.ts';
+import { portOptionsOf, protocolWord } from '../../../../shared/model/port-options.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { ingressPorts } from '../ingress-ports.ts';
@@ -79,13 +79,13 @@ export function containerPorts(task: Task, found: Inspected): LocalPort[] {
   const networks = Object.values(settings.Networks);
   const address = HostConfig.NetworkMode === 'host' ? LOOPBACK : networks.find((n) => n.IPAddress);
   const host = typeof address === 'string' ? address : address?.IPAddress;
-  return ingressPorts(task).flatMap(
-    ({ targetPort: target, publishedPort: published, protocol }) => {
-      const brought = settings.Ports?.[`${target}/${protocolWord(protocol)}`];
-      const local = brought?.find(({ HostIp }) => HostIp === LOOPBACK);
-      const common = { target, protocol, published };
-      if (local !== undefined) return [{ ...common, host: LOOPBACK, port: Number(local.HostPort) }];
-      return host === undefined || host === '' ? [] : [{ ...common, host, port: target }];
-    },
-  );
+  return ingressPorts(task).flatMap((config) => {
+    const { targetPort: target, publishedPort: published, protocol } = config;
+    const options = portOptionsOf(task.serviceAnnotations.labels, config);
+    const brought = settings.Ports?.[`${target}/${protocolWord(protocol)}`];
+    const local = brought?.find(({ HostIp }) => HostIp === LOOPBACK);
+    const common = { target, protocol, published, options };
+    if (local !== undefined) return [{ ...common, host: LOOPBACK, port: Number(local.HostPort) }];
+    return host === undefined || host === '' ? [] : [{ ...common, host, port: target }];
+  });
 }

@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { after } from '../../../../shared/kit/after.ts';
 import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
+import { portOptionsOf } from '../../../../shared/model/port-options.ts';
 import type { PayloadSources } from '../../../../shared/model/templates.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
@@ -185,11 +186,13 @@ export class ProcessController implements Controller {
 
   async localPorts(): Promise<readonly LocalPort[]> {
     const given = await this.#parts.ports.assign(this.#task, this.#directory);
-    return ingressPorts(this.#task).flatMap(({ targetPort: target, publishedPort, protocol }) =>
-      given
+    return ingressPorts(this.#task).flatMap((config) => {
+      const { targetPort: target, publishedPort: published, protocol } = config;
+      const options = portOptionsOf(this.#task.serviceAnnotations.labels, config);
+      return given
         .filter((port) => port.target === target)
-        .map(({ host, port }) => ({ target, protocol, host, port, published: publishedPort })),
-    );
+        .map(({ host, port }) => ({ target, protocol, host, port, published, options }));
+    });
   }
 
   /**

@@ -1,0 +1,98 @@
+/** What a node does and logs when it starts again, and when its managers or its clock fail it. */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { CALL, Nodes, PATIENCE_MS } from '../../../test/support/nodes.ts';
+import { until } from '../../../test/support/until.ts';
+import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
+import { NodeRole } from '../../shared/wire/gen/types.ts';
+import { BackupFile } from '../backup/backup-file.ts';
+import { restore } from '../backup/restore.ts';
+import { writeFrom } from '../backup/testing/write-from.ts';
+import { realEnv } from '../env.ts';
+import { silentLog } from '../log.ts';
+import { Channel } from '../rpc/client.ts';
+
+const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
+
+async function setUp(t: TestContext) {
+  const directory = await mkdtemp(join(tmpdir(), 'skein-restart-'));
+  const cluster = new Nodes(directory);
+  t.after(async () => {
+    for (const name of cluster.nodes.keys()) await cluster.stop(name);
+    await rm(directory, { recursive: true });
+  });
+  const manager = await cluster.start('manager');
+  await manager.ready;
+  const lines: string[] = [];
+  const add = (fields: object, text: string): void =>
+    void lines.push(`${text} ${JSON.stringify(fields)}`);
+  const logged = (pattern: RegExp): Promise<string> =>
+    until(`the log has ${pattern}`, PATIENCE_MS, () => lines.find((line) => pattern.test(line)));
+  return { cluster, manager, logged, log: { ...silentLog, info: add, warn: add } };
+}
+
+test('[NODE31] [NODE30] a worker logs the loss and return of its manager, and its removal; leaving deletes its routes', async (t) => {
+  const { cluster, manager, log, logged } = await setUp(t);
+  const address = manager.manager?.address ?? assert.fail();
+  const mesh = { publish: [], listen: { host: '127.0.0.1', port: 0 } };
+  const joins = await cluster.joinWith('worker', manager);
+  const worker = await cluster.start('worker', joins, 0, { log, mesh });
+  const file = join(cluster.stateDir('worker'), 'worker', 'mesh.bin');
+  await until('the routes are saved', PATIENCE_MS, () => existsSync(file));
+  await cluster.stop('manager');
+  const warning = await logged(/^cannot reach a manager.*ECONNREFUSED/);
+  assert.ok(warning.includes(`"address":"${address}"`), warning);
+  await cluster.start('manager', undefined, Number(address.split(':')[1]));
+  await logged(/^connected to a manager again/);
+  await cluster.ask((control) => control.RemoveNode({ nodeId: worker.nodeId, force: true }, CALL));
+  await logged(/was removed.*must join again/);
+  await worker.forget();
+  assert.ok(!existsSync(file));
+});
+
+test('[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped', async (t) => {
+  const { cluster, manager, log, logged } = await setUp(t);
+  await cluster.stop('manager');
+  let behindMs = 365 * 86_400_000;
+  const env = { ...realEnv, nowMs: () => Date.now() - behindMs };
+  const reason = new Error('stopped');
+  const stopped = cluster.start('manager', undefined, 0, {
+    env,
+    givesUp: AbortSignal.abort(reason),
+  });
+  await assert.rejects(stopped, reason);
+  const starting = cluster.start('manager', undefined, 0, { env, log });
+  await logged(/^this host's clock says .* waiting/);
+  behindMs = 0;
+  assert.equal((await starting).nodeId, manager.nodeId);
+  await cluster.becomes('manager', NodeRole.MANAGER);
+});
+
+test('[NODE33] flags set the availability of a restored manager at its first start, and only then', async (t) => {
+  const { cluster, log, logged } = await setUp(t);
+  const backup = cluster.stateDir('backup');
+  using channel = new Channel({ to: 'socket', path: cluster.socket('manager') });
+  await writeFrom(channel.service('Operations').Backup({}), backup);
+  await cluster.stop('manager');
+  const cases = [
+    ['unflagged', PAUSE, {}, PAUSE],
+    ['none', ACTIVE, { executor: undefined }, DRAIN],
+    ['flagged', ACTIVE, { requestedAvailability: DRAIN }, DRAIN],
+  ] as const;
+  for (const [name, availability, options, expected] of cases) {
+    using file = new BackupFile(backup, undefined);
+    await restore({ file, stateDir: cluster.stateDir(name), availability, env: realEnv });
+    await (
+      await cluster.start(name, undefined, 0, options)
+    ).ready;
+    assert.equal((await cluster.object(name)).spec.availability, expected, name);
+    await cluster.stop(name);
+  }
+  await cluster.start('flagged', undefined, 0, { requestedAvailability: ACTIVE, log });
+  await logged(/^--availability active .* is "drain"/);
+  assert.equal((await cluster.object('flagged')).spec.availability, DRAIN);
+});
