@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { engineSockets, findEngine } from './engine.ts';
+import { detectEngine, engineSockets, findEngine } from './engine.ts';
 
 test('the engine is that of the flag, of DOCKER_HOST, of the context, or at a usual place', async () => {
   const home = mkdtempSync(join(tmpdir(), 'skein-engine-'));
@@ -38,6 +38,22 @@ test('the engine is that of the flag, of DOCKER_HOST, of the context, or at a us
       says: 'no Docker Engine answers at /nowhere.sock',
     });
     await assert.rejects(findEngine('tcp://x', environment), /^CommandError: --engine-addr tcp:/);
+  } finally {
+    server.close();
+    rmSync(home, { recursive: true });
+  }
+});
+
+test('an engine counts as installed if it is named by the flag, or hangs on its socket', async () => {
+  const home = mkdtempSync(join(tmpdir(), 'skein-engine-'));
+  const socket = join(home, 'engine.sock');
+  const environment = { DOCKER_HOST: `unix://${socket}` };
+  const server = createServer(() => undefined);
+  try {
+    const waited = { socketPath: socket, isThere: false, isInstalled: true, isNamed: true };
+    assert.partialDeepStrictEqual(await detectEngine(socket, {}), waited);
+    await new Promise<void>((resolve) => void server.listen(socket, resolve));
+    assert.partialDeepStrictEqual(await detectEngine(undefined, environment), waited);
   } finally {
     server.close();
     rmSync(home, { recursive: true });

@@ -1,8 +1,10 @@
 /** Which Docker Engine of this machine is meant, and whether it is there. */
 import { createHash } from 'node:crypto';
-import { request } from 'node:http';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { pingEngine } from '../kit/ping-engine.ts';
+import type { DetectedEngine } from '../node/executor/choice.ts';
 import { CommandError } from './command-error.ts';
 import { dockerFile, field } from './docker-config.ts';
 
@@ -59,18 +61,10 @@ export function engineSockets(environment: Environment): readonly string[] {
   return [...new Set(sockets)];
 }
 
-function ask(socketPath: string): Promise<Answer> {
-  return new Promise((resolve) => {
-    const ping = request({ socketPath, path: '/_ping', timeout: ANSWER_TIMEOUT_MS }, (response) => {
-      response.resume();
-      resolve(response.statusCode === 200 ? 'there' : 'silent');
-    });
-    ping.on('timeout', () => ping.destroy());
-    ping.on('error', (error) => {
-      resolve('code' in error && error.code === 'EACCES' ? 'closed' : 'silent');
-    });
-    ping.end();
-  });
+async function ask(socketPath: string): Promise<Answer> {
+  const failure = await pingEngine(socketPath, ANSWER_TIMEOUT_MS);
+  if (failure === undefined) return 'there';
+  return failure.code === 'EACCES' ? 'closed' : 'silent';
 }
 
 /**
@@ -104,4 +98,33 @@ export async function findEngine(
   };
   const answer = answers[first] ?? 'silent';
   return { socketPath, isThere: answer === 'there', says: `${texts[answer]}${passedOver}` };
+}
+
+/** Both exist if systemd runs and starts Docker at boot. */
+const ENABLED_SERVICE = [
+  '/run/systemd/system',
+  '/etc/systemd/system/multi-user.target.wants/docker.service',
+];
+
+/**
+ * As `findEngine`, and whether an engine that does not respond is worth waiting for: it was named with
+ * --engine-addr, its socket exists, or systemd is set up to start it.
+ */
+export async function detectEngine(
+  address: string | undefined,
+  environment: Environment = process.env,
+): Promise<DetectedEngine> {
+  const found = await findEngine(address, environment);
+  const isNamed = address !== undefined || pathOf(environment['DOCKER_HOST'] ?? '') !== undefined;
+  if (found.isThere || address !== undefined) return { ...found, isNamed, isInstalled: true };
+  const present = engineSockets(environment).find((path) => existsSync(path));
+  if (present === undefined) {
+    const isInstalled =
+      process.getuid?.() === 0 && ENABLED_SERVICE.every((path) => existsSync(path));
+    return { ...found, isNamed, isInstalled };
+  }
+  // Waiting does not help a user who may not open the socket.
+  const isInstalled = (await ask(present)) !== 'closed';
+  const engine = present === found.socketPath ? found : await findEngine(present, environment);
+  return { ...engine, isNamed, isInstalled };
 }

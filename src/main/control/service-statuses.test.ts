@@ -120,3 +120,21 @@ test('[CTL84] nobody knows whether a task runs whose node is down', async () => 
   const { statuses } = await bench.call('ListServiceStatuses', { services: ['s'] });
   assert.equal(statuses[0]?.runningTasks, 2);
 });
+
+test('[CTL84] a task does not count as running while the engine of its node is down', async () => {
+  const bench = new Bench();
+  await bench.write((tx) => {
+    for (const [id, type] of [
+      ['up', 'Volume'],
+      ['down', 'EngineDown'],
+    ] as const) {
+      tx.nodes.create(Node.create({ id, description: { engine: { plugins: [{ type }] } } }));
+      tx.tasks.create(Task.create({ id, serviceId: id, nodeId: id, status: { state: RUNNING } }));
+    }
+  });
+  const { statuses } = await bench.call('ListServiceStatuses', { services: ['up', 'down'] });
+  assert.deepEqual(
+    statuses.map(({ runningTasks }) => runningTasks),
+    [1, 0],
+  );
+});

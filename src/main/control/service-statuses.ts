@@ -1,4 +1,5 @@
 /** How many tasks of a service run and how many should, counted on rows without decoding any. */
+import { engineOutageOf } from '../../shared/model/engine-outage.ts';
 import type {
   ListServiceStatusesRequest,
   ListServiceStatusesResponse,
@@ -39,13 +40,16 @@ async function statuses(
   return { statuses: counted };
 }
 
-/** Tells whether a task runs as far as anybody knows: of one whose node is away nobody does. */
+/** Whether a task is known to run. That is not known while its node, or the node's engine, is down. */
 function runningTest(view: View): (task: TaskRow) => boolean {
   const down = new Map<string, boolean>();
   const isDown = (nodeId: string): boolean => {
     const known = down.get(nodeId);
     if (known !== undefined) return known;
-    const isNow = view.nodes.get(nodeId)?.status.state === NodeStatusState.DOWN;
+    const node = view.nodes.get(nodeId);
+    const isNow =
+      node?.status.state === NodeStatusState.DOWN ||
+      engineOutageOf(node?.description) !== undefined;
     down.set(nodeId, isNow);
     return isNow;
   };

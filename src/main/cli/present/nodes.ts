@@ -1,4 +1,5 @@
 /** Nodes as lists show them. */
+import { engineOutageOf, outageMessage } from '../../../shared/model/engine-outage.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import {
@@ -16,6 +17,12 @@ export const statusWord = ({ status }: Node): string => wordFor(NodeStatusState,
 export const availabilityWord = ({ spec }: Node): string =>
   wordFor(NodeSpecAvailability, spec.availability);
 
+/** The leader's message, or the outage of the node's engine if an older leader has ignored it. */
+export function statusMessage({ status, description }: Node): string {
+  const outage = engineOutageOf(description);
+  return status.message === '' && outage !== undefined ? outageMessage(outage) : status.message;
+}
+
 /** By host name. */
 export function nodesInOrder(nodes: readonly Node[]): readonly Node[] {
   return nodes.toSorted((a, b) =>
@@ -31,7 +38,7 @@ function managerWord({ managerStatus, role }: Node): string {
 
 /** What the node's state comes from, and what its certificate wants of somebody. */
 const messageText = (node: Node): string =>
-  [node.status.message, certificateNotice(node, realEnv.nowMs())].filter(Boolean).join('; ');
+  [statusMessage(node), certificateNotice(node, realEnv.nowMs())].filter(Boolean).join('; ');
 
 export const nodeColumns = (short: (id: string) => string): readonly Column<Node>[] => [
   { title: 'id', cell: (node) => short(node.id) },
@@ -52,7 +59,7 @@ export function nodeJson(node: Node): Json {
     role: wordFor(NodeRole, node.role),
     desiredRole: wordFor(NodeRole, node.spec.desiredRole),
     status: statusWord(node),
-    message: node.status.message,
+    message: statusMessage(node),
     certificate: certificateNotice(node, realEnv.nowMs()) || null,
     address: node.status.addr,
     availability: availabilityWord(node),

@@ -10,6 +10,7 @@ import * as watch from '../../../shared/wire/gen/watch.ts';
 import { NodeStatusState, PlacementPreference, TaskState } from '../../../shared/wire/gen/types.ts';
 import { ageText } from './age.ts';
 import { messageJson, withoutEmpty } from './message-json.ts';
+import { nodeJson } from './nodes.ts';
 import { tableOf, wrap } from './table.ts';
 import { taskColumns, taskJson } from './tasks.ts';
 
@@ -177,6 +178,18 @@ test('a task that ran on a node that is down is told apart', () => {
   };
   assert.deepEqual(current(NodeStatusState.READY), ['running 5 minutes', 'ready']);
   assert.deepEqual(current(NodeStatusState.DOWN), ['running 5 minutes (node down)', 'down']);
+});
+
+test('an engine outage shows in the lists of tasks and nodes, whatever the leader made of it', () => {
+  const engine = { plugins: [{ type: 'EngineDown', name: 'no socket at /d.sock' }] };
+  const node = Node.create({ status: { state: NodeStatusState.READY }, description: { engine } });
+  const column = taskColumns(400_000)((id) => id).find(({ title }) => title === 'current');
+  const current = (state: TaskState): string | undefined =>
+    column?.cell({ node, task: Task.create({ status: { state, timestamp: { seconds: 100 } } }) });
+  assert.equal(current(TaskState.RUNNING), 'running 5 minutes (engine down)');
+  assert.equal(current(TaskState.FAILED), 'failed 5 minutes');
+  const message = 'Docker Engine is down: no socket at /d.sock';
+  assert.partialDeepStrictEqual(nodeJson(node), { message });
 });
 
 test('ages', () => {

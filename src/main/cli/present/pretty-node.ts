@@ -2,7 +2,7 @@
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
 import { timeText, wordFor } from './message-json.ts';
-import { availabilityWord, statusWord } from './nodes.ts';
+import { availabilityWord, statusMessage, statusWord } from './nodes.ts';
 import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';
 
 function managerLines({ managerStatus }: Node): readonly string[] {
@@ -26,7 +26,7 @@ export function prettyNode(node: Node): string {
     ...entry(0, 'Joined at', meta.createdAt && timeText(meta.createdAt)),
     'Status:',
     ...entry(1, 'State', capitalized(statusWord(node))),
-    ...entry(1, 'Message', status.message),
+    ...entry(1, 'Message', statusMessage(node)),
     ...entry(1, 'Availability', capitalized(availabilityWord(node))),
     ...entry(1, 'Address', status.addr),
     ...managerLines(node),

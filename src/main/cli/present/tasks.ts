@@ -1,4 +1,5 @@
 /** Tasks as lists show them; why a task is not where it should be is never cut. */
+import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { taskName } from '../../../shared/model/names.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -69,14 +70,18 @@ export function inOrder<Row extends { readonly task: Place }>(
 const hostnameOf = ({ task, node }: TaskRow, short: (id: string) => string): string =>
   node?.description?.hostname || short(task.nodeId);
 
-/** Whether nobody can tell any more what becomes of a task: its node is down, and it had not ended. */
-const isUnheard = ({ task, node }: TaskRow): boolean =>
-  node?.status.state === NodeStatusState.DOWN && task.status.state <= TaskState.RUNNING;
+/** Why the state of a task that had not ended may be out of date. */
+function doubtOf({ task, node }: TaskRow): string | undefined {
+  if (task.status.state > TaskState.RUNNING) return undefined;
+  if (engineOutageOf(node?.description) !== undefined) return 'engine down';
+  return node?.status.state === NodeStatusState.DOWN ? 'node down' : undefined;
+}
 
 function currentText(row: TaskRow, nowMs: number): string {
   const { state, timestamp } = row.task.status;
   const text = `${stateWord(state)} ${ageText(nowMs - millisOf(timestamp))}`;
-  return isUnheard(row) ? `${text} (node down)` : text;
+  const doubt = doubtOf(row);
+  return doubt === undefined ? text : `${text} (${doubt})`;
 }
 
 export const taskColumns =

@@ -11,7 +11,9 @@ import type { ClusterWish, WorkerWish } from '../../config/cluster-file.ts';
 import { CommandError } from '../command-error.ts';
 import { type Control, withCluster } from '../connection.ts';
 import { theCluster } from '../lookup.ts';
-import { findEngine } from '../engine.ts';
+import { autoExecutor } from '../../node/executor/choice.ts';
+import { readExecutorHistory } from '../../node/executor/record.ts';
+import { detectEngine } from '../engine.ts';
 import { freeAddressPool } from './address-pool.ts';
 import { type ClusterFiles, refuseOtherFile } from './cluster-files.ts';
 import { freePort, lastWords, launch, poll, stopAll } from './processes.ts';
@@ -112,16 +114,16 @@ export class LocalCluster {
     const executors = await this.#executors();
     if (this.#record.manager === undefined) {
       say(`starting a manager at ${this.#record.address}; state in ${stateDir}`);
-      const manager = this.#launchManager(executors.get(MANAGER) ?? 'none');
+      const manager = this.#launchManager(executors.get(MANAGER)?.flag ?? 'none');
       await this.#keep({ ...this.#record, manager });
     }
     const token = await this.#managerAnswers();
     await this.#endSurplus();
     for (const worker of this.#options.wish.workers) {
       if (this.#record.workers.some(({ name }) => name === worker.name)) continue;
-      const executor = executors.get(worker.name) ?? 'process';
-      say(`starting ${worker.name} (${executor.replace(/:.*/, '')})`);
-      const launched = this.#launchWorker(worker, executor, token);
+      const { flag = 'auto', expected = flag } = executors.get(worker.name) ?? {};
+      say(`starting ${worker.name} (${expected})`);
+      const launched = this.#launchWorker(worker, flag, token);
       await this.#keep({ ...this.#record, workers: [...this.#record.workers, launched] });
     }
     await this.#nodesReady();
@@ -148,24 +150,34 @@ export class LocalCluster {
     return [...workers, ...own];
   }
 
-  /** Which executor each node gets, said once with the reason. */
-  async #executors(): Promise<ReadonlyMap<string, string>> {
+  /** Each node's --executor, and what it is expected to mean, which is printed once with the reason. */
+  async #executors(): Promise<ReadonlyMap<string, { flag: string; expected: string }>> {
     const { executor, engineAddress, say } = this.#options;
     const runners = this.#runners;
     const wished = runners.map((node) => executor ?? node.executor);
-    let meant = 'process';
+    const meant = new Map<string, string>();
     if (wished.includes('auto')) {
-      const { isThere, says } = await findEngine(engineAddress);
-      meant = isThere ? 'docker' : 'process';
-      say(`tasks run as ${isThere ? 'containers' : 'processes'}: ${says}`);
+      const engine = await detectEngine(engineAddress);
+      const lines = new Set<string>();
+      for (const { name } of runners.filter((_, at) => wished[at] === 'auto')) {
+        const history = await readExecutorHistory(join(this.#stateDir, name));
+        const { kind, why } = autoExecutor(history, engine);
+        meant.set(name, kind);
+        lines.add(`tasks run as ${kind === 'docker' ? 'containers' : 'processes'}: ${why}`);
+        if (kind === 'docker' && !engine.isThere) {
+          lines.add('waiting for the Docker Engine: start it, or use --executor process');
+        }
+      }
+      for (const line of lines) say(line);
     } else if (wished.length > 0) {
       const by = executor === undefined ? 'the file says so' : '--executor says so';
       say(`tasks run on: ${[...new Set(wished)].join(', ')} (${by})`);
     }
     return new Map(
       runners.map(({ name }, at) => {
-        const kind = wished[at] === 'auto' ? meant : (wished[at] ?? meant);
-        return [name, kind === 'simulated' ? `simulated:${at + 1}` : kind];
+        const kind = wished[at] ?? 'auto';
+        const flag = kind === 'simulated' ? `simulated:${at + 1}` : kind;
+        return [name, { flag, expected: meant.get(name) ?? kind.replace(/:.*/, '') }];
       }),
     );
   }

@@ -10,6 +10,7 @@ import {
   type Plugin,
 } from '../../../shared/lanes/placement.ts';
 import { matchesConstraints } from '../../../shared/model/constraints.ts';
+import { isOutagePlugin } from '../../../shared/model/engine-outage.ts';
 import { architectureName, type CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
 
@@ -32,8 +33,15 @@ export const FILTERS = [
   {
     name: 'ready',
     asks: 'node',
-    passes: ({ available }) => available,
+    // The next filter gives the more precise reason.
+    passes: (facts) => facts.available || isEngineDown(facts),
     says: (nodes) => `${nodes} not available for new tasks`,
+  },
+  {
+    name: 'engine',
+    asks: 'node',
+    passes: (facts) => !isEngineDown(facts),
+    says: (nodes) => `Docker Engine is down on ${nodes}`,
   },
   {
     name: 'resource',
@@ -129,6 +137,10 @@ function hasGenerically(nodes: NodeTable, node: number, profile: CompiledProfile
     if (nodes.freeGeneric(node, kind) < count) return false;
   }
   return true;
+}
+
+function isEngineDown({ plugins }: NodeFacts): boolean {
+  return plugins?.some(isOutagePlugin) ?? false;
 }
 
 function hasPlugin(facts: NodeFacts, wanted: Plugin): boolean {

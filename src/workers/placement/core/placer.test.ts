@@ -116,6 +116,15 @@ test('[PL1] a node that is not available takes nothing', () => {
   assert.equal(outcome({}, [off, off]), 'no suitable node (2 nodes not available for new tasks)');
 });
 
+test('[PL1] a node whose Docker Engine is down is refused with that reason', () => {
+  const down = nodeFacts({
+    available: false,
+    plugins: [{ type: 'EngineDown', name: 'no socket' }],
+  });
+  assert.equal(outcome({}, [down, nodeFacts()]), 1);
+  assert.equal(outcome({}, [down]), 'no suitable node (Docker Engine is down on 1 node)');
+});
+
 test('[PL2] reservations must be free, and only those that are made', () => {
   const small = nodeFacts({ nanoCpus: 1e9, memoryBytes: 100 });
   assert.equal(outcome({ nanoCpus: 1e9, memoryBytes: 100 }, [small]), 0);
