@@ -41,6 +41,9 @@ import { ClockBehindError, waitForClock } from './clock-wait.ts';
 import { ConnectionLog } from './connection-log.ts';
 import { RoleWatch } from './core/role-watch.ts';
 import { newJoiningHeaders } from './data-key.ts';
+import { type ExecutorRequest, settleExecutor } from './executor/choice.ts';
+import { EngineMonitor } from './executor/engine-monitor.ts';
+import { readExecutorHistory } from './executor/record.ts';
 import { ForceRefusedError, forceNewCluster, forgetForce } from './force-new-cluster.ts';
 import { forgetCluster, stepDown } from './leaving.ts';
 import { loadIdentity } from './identity-files.ts';
@@ -66,7 +69,7 @@ export type NodeOptions = {
   /** The value of `--availability`, if it was given: it also applies to a restored manager. */
   readonly requestedAvailability?: NodeSpecAvailability | undefined;
   /** Where tasks run; undefined on a manager that runs none. */
-  readonly executor: ExecutorChoice | undefined;
+  readonly executor: ExecutorRequest;
   readonly taskThreads: number;
   /** What the operator says of this node, beside what its machine has. */
   readonly offer?: NodeOffer;
@@ -102,6 +105,7 @@ export class Node {
   #renewer: Renewer | undefined;
   #agent: Agent | undefined;
   #controllers: TaskThreads | undefined;
+  #engineMonitor: EngineMonitor | undefined;
   #mesh: NodeMesh | undefined;
   #running: Promise<void> = Promise.resolve();
   #stops: (() => Promise<void> | void)[] = [];
@@ -369,11 +373,14 @@ export class Node {
 
   async #startAgent(taskKey: Uint8Array, isNewNode: boolean): Promise<void> {
     const { stateDir, hostname, env, log } = this.#options;
+    const history = await readExecutorHistory(stateDir);
     const database = await TaskDatabase.open(join(stateDir, 'worker'), taskKey, log);
     this.#stops.push(() => database[Symbol.asyncDispose]());
+    const context = { stateDir, history, tasks: database.all(), log };
+    const executor = await settleExecutor(this.#options.executor, context);
     const dependencies = new Dependencies();
     const mesh = await this.#startMesh(taskKey, isNewNode);
-    const bare = await this.#startControllers(database, dependencies);
+    const bare = await this.#startControllers(executor, database, dependencies);
     const controllers = mesh?.guard(bare) ?? bare;
     const agent = new Agent({
       env,
@@ -420,16 +427,18 @@ export class Node {
   }
 
   async #startControllers(
+    executor: ExecutorChoice | undefined,
     database: TaskDatabase,
     dependencies: Dependencies,
   ): Promise<AgentControllers> {
-    const { hostname, executor, taskThreads, env, log } = this.#options;
+    const { hostname, taskThreads, env, log } = this.#options;
     const events = {
       onOpen: (tasks: readonly OpenTask[]) => this.#mesh?.opened(tasks),
       onNames: (tasks: readonly NamedTask[]) => this.#mesh?.named(tasks),
       onBridge: async (bridge: Bridge) => (await this.#mesh?.bridge(bridge)) ?? false,
-      onStatuses: (updates: readonly StatusUpdate[]) => {
+      onStatuses: async (updates: readonly StatusUpdate[]) => {
         this.#mesh?.statuses(updates);
+        await this.#engineMonitor?.beforeReport(updates);
         return this.#agent?.statuses(updates);
       },
       onRemoved: (ids: readonly string[]) => {
@@ -455,13 +464,28 @@ export class Node {
     await controllers.start();
     this.#stops.push(() => controllers.stop());
     const { offer } = this.#options;
-    return offer === undefined ? controllers : withOffer(controllers, offer);
+    const watched = this.#watchEngine(executor, controllers);
+    return offer === undefined ? watched : withOffer(watched, offer);
+  }
+
+  #watchEngine(executor: ExecutorChoice, controllers: AgentControllers): AgentControllers {
+    if (executor.kind !== 'docker') return controllers;
+    const monitor = new EngineMonitor({
+      socketPath: executor.socketPath ?? '/var/run/docker.sock',
+      controllers,
+      log: this.#options.log,
+      onChange: () => this.#agent?.reconnect(),
+    });
+    this.#engineMonitor = monitor;
+    this.#stops.push(() => monitor.stop());
+    return monitor.controllers;
   }
 
   /** The cluster wants this node's certificate renewed, or another role for it. */
   #onNode(node: NodeObject): void {
     const { certificate, spec, role } = node;
     this.#availability.check(node);
+    this.#engineMonitor?.onNode(node);
     this.#part?.hear(roleOf(spec.desiredRole));
     const told = { desired: spec.desiredRole, observed: role };
     const wanted = this.#roles.hear(told, nodeRoleOf(this.#identity.identity.role));
