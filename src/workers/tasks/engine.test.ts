@@ -211,6 +211,22 @@ test('[ENG3] what is left of an unknown task is discarded when it is to go', asy
   assert.deepEqual(lane.take('removed'), [{ t: 'removed', ids: ['t9'] }]);
 });
 
+test('[ENG3] an unknown task is not reported as removed while the runtime is unreachable', async () => {
+  let isAway = true;
+  const { lane, handle, advance, warnings } = engineWith({
+    executor: {
+      discard: () => (isAway ? Promise.reject(new TemporaryError('away')) : Promise.resolve()),
+    },
+  });
+  await handle({ t: 'remove', ids: ['t9'] });
+  await advance(1000);
+  assert.deepEqual(lane.take('removed'), []);
+  isAway = false;
+  await advance(1000);
+  assert.deepEqual(lane.take('removed'), [{ t: 'removed', ids: ['t9'] }]);
+  assert.deepEqual(warnings, []);
+});
+
 test('[ENG4] leftovers of unknown tasks go, those of other threads and of known tasks stay', async () => {
   const ids = Array.from({ length: 20 }, (_, at) => `t${at}`);
   const mine = ids.filter((id) => threadOf(id, 2) === 1);

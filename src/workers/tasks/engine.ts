@@ -6,10 +6,11 @@ import type { Sender } from '../../shared/lanes/lane.ts';
 import { threadOf, type FromTasks, type ToTasks } from '../../shared/lanes/tasks.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
-import { unresolved } from './core/decide.ts';
+import { RETRY_AFTER_MS, unresolved } from './core/decide.ts';
 import { DependencyStore } from './core/dependencies.ts';
 import { taskDigest } from './core/digest.ts';
 import { TaskMachine } from './core/task-machine.ts';
+import { TemporaryError } from './executors/errors.ts';
 import type { Controller, Executor, ExecutorLog } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';
 import { LogSubscriptions } from './logs.ts';
@@ -194,9 +195,17 @@ export class TasksEngine {
   }
 
   async #discard(taskId: string): Promise<void> {
+    const { executor, clock } = this.#options;
     try {
-      await this.#options.executor.discard(taskId);
+      await executor.discard(taskId);
     } catch (error) {
+      if (error instanceof TemporaryError) {
+        await new Promise<void>((resolve) => {
+          clock.agenda.at(clock.nowMs() + RETRY_AFTER_MS, resolve);
+        });
+        if (!this.#runners.has(taskId)) await this.#discard(taskId);
+        return;
+      }
       const fields = { taskId, error: String(error) };
       this.#options.log.warn(fields, 'what is left of an unknown task could not be removed');
     }

@@ -8,7 +8,7 @@ import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import { NOTHING_ATTACHED, type Attached, type Operation, type Outcome } from './core/decide.ts';
 import type { TaskMachine, Effect } from './core/task-machine.ts';
 import { Cancellation } from './executors/cancellation.ts';
-import { outcomeOf } from './executors/errors.ts';
+import { outcomeOf, TemporaryError } from './executors/errors.ts';
 import type { Controller, ExecutorLog } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';
 
@@ -169,7 +169,9 @@ export class TaskRunner {
     this.#obey(this.#machine.removed(outcome));
   }
 
+  /** A temporary error is in the task's status already, and would be logged with every retry. */
   #warn(text: string, error: unknown): void {
+    if (error instanceof TemporaryError) return;
     this.#host.log.warn({ taskId: this.taskId, error: String(error) }, text);
   }
 }
