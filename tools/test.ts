@@ -23,7 +23,12 @@ function command(program: string, args: readonly string[], env: NodeJS.ProcessEn
 }
 
 /** Thousands of processes load the same sources: each is stripped of its types and compiled once. */
-const TEST_ENV = { NODE_ENV: 'test', NODE_COMPILE_CACHE: enableCompileCache().directory };
+const TEST_ENV = {
+  NODE_ENV: 'test',
+  // Workers and commands do not ask a public registry about the tests' images.
+  DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1',
+  NODE_COMPILE_CACHE: enableCompileCache().directory,
+};
 
 function nodeTests(
   patterns: readonly string[],

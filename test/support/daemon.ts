@@ -61,7 +61,7 @@ export class Daemon {
     const [program = process.execPath, ...rest] = [...prefix, process.execPath, entry, ...args];
     const child = spawn(program, rest, {
       stdio: ['ignore', log, log],
-      env: { ...process.env, ...env },
+      env: { ...process.env, DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1', ...env },
     });
     closeSync(log);
     this.#child = child;

@@ -10,6 +10,7 @@ import type { HostPort } from '../node/manager-part.ts';
 import type { MeshSettings } from '../node/node-mesh.ts';
 import type { NodeOffer } from '../node/offer.ts';
 import { CommandError, ExitCode } from './command-error.ts';
+import { hostPullPolicy } from '../../shared/model/pull-policy.ts';
 import { findEngine } from './engine.ts';
 import { flagMap, forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
@@ -182,14 +183,14 @@ export async function executorOf(
   switch (kind) {
     case 'auto': {
       const { socketPath, isThere, says } = await findEngine(flags['engine-addr']);
-      if (isThere) return { kind: 'docker', socketPath, pull: 'missing' };
+      if (isThere) return { kind: 'docker', socketPath, pull: hostPullPolicy(process.env) };
       warn(`tasks run as processes: ${says}`);
       return { kind: 'process', stateDir: join(flags['state-dir'], 'tasks') };
     }
     case 'docker': {
       const { socketPath, isThere, says } = await findEngine(flags['engine-addr']);
       if (!isThere) warn(says);
-      return { kind, socketPath, pull: 'missing' };
+      return { kind, socketPath, pull: hostPullPolicy(process.env) };
     }
     case 'process':
       return { kind, stateDir: join(flags['state-dir'], 'tasks') };

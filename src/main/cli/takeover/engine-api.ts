@@ -1,11 +1,11 @@
 /** What a Docker Engine tells of its swarm, over its own API. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import Docker from 'dockerode';
+import type Docker from 'dockerode';
 import * as v from 'valibot';
-import { withoutVariables } from '../../../shared/kit/without-variables.ts';
 import { RUNTIME_PLUGIN } from '../../../shared/lanes/placement.ts';
 import { CommandError } from '../command-error.ts';
+import { engineClient } from '../engine-client.ts';
 import { findEngine } from '../engine.ts';
 import type { SwarmFacts } from './core/obstacles.ts';
 
@@ -76,7 +76,7 @@ async function connect(address: string | undefined, environment: Environment) {
   if (url === undefined) {
     const { socketPath, isThere, says } = await findEngine(address, environment);
     if (!isThere) throw new CommandError(says);
-    const docker = withoutVariables(process.env, 'DOCKER_', () => new Docker({ socketPath }));
+    const docker = engineClient({ socketPath });
     return { docker, address: socketPath };
   }
   const folder = environment['DOCKER_CERT_PATH'];
@@ -94,7 +94,7 @@ async function connect(address: string | undefined, environment: Environment) {
     timeout: ANSWER_TIMEOUT_MS,
     ...tls,
   } as const;
-  const docker = withoutVariables(process.env, 'DOCKER_', () => new Docker(options));
+  const docker = engineClient(options);
   return { docker, address: url.host };
 }
 

@@ -17,6 +17,7 @@ import type { Controller, ExecutorLog, LogOptions, LogRecord } from '../executor
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
+import type { EngineClient } from './client.ts';
 import type { EngineEvents } from './events.ts';
 import { imageReference, type EngineImages } from './images.ts';
 import { containerLogs } from './logs.ts';
@@ -27,7 +28,7 @@ import { tar } from './tar.ts';
 
 /** What all containers of one engine share. */
 export type DockerParts = {
-  readonly docker: Docker;
+  readonly docker: EngineClient;
   readonly events: EngineEvents;
   readonly images: EngineImages;
   readonly networks: EngineNetworks;
@@ -66,7 +67,7 @@ export class DockerController implements Controller {
     if ((await this.#own(cancellation)) !== undefined) return;
     const { images, networks } = this.#parts;
     const files = filesOf(this.#spec, this.#sources);
-    const pullFailure = await images.ensure(this.#spec, cancellation);
+    const pullFailure = await images.ensure(this.#task, this.#spec, cancellation);
     const doors = await networks.ensure(this.#task, cancellation);
     try {
       await this.#create(files, doors, cancellation);
@@ -146,11 +147,15 @@ export class DockerController implements Controller {
   }
 
   async *logs(options: LogOptions, signal: AbortSignal): AsyncGenerator<LogRecord> {
-    if (this.#spec.tty) throw new FatalError('logs not supported on services with TTY');
     if (options.follow && !(await this.#hasStarted(signal))) return;
     const found = await this.#own();
     if (found === undefined) return;
-    yield* containerLogs(this.#parts.docker, found.Id, options, signal);
+    yield* containerLogs(
+      this.#parts.docker,
+      { id: found.Id, hasTty: found.Config.Tty },
+      options,
+      signal,
+    );
   }
 
   async containerStatus(): Promise<ContainerStatus | undefined> {
@@ -203,8 +208,7 @@ export class DockerController implements Controller {
     cancellation: Cancellation,
   ): Promise<void> {
     const { docker, files: store, networks, log } = this.#parts;
-    const { ApiVersion } = await call(() => docker.version(), cancellation);
-    const api = Number(ApiVersion.split('.')[1]);
+    const api = await call(() => docker.apiVersion(), cancellation);
     const mounts = this.#writeFiles(files);
     const bindings = await ingressBindings(docker, this.#task, cancellation);
     const settings = (withFiles: boolean): Docker.ContainerCreateOptions => {

@@ -543,9 +543,16 @@ describe('docker', { skip: skip ?? false }, () => {
     assert.equal((await inspect(controller)).State.Running, true);
   });
 
-  test('[EXE9] a task with a terminal has no log to read', async () => {
-    await using controller = make(taskOf({ ...shell('true'), tty: true }));
-    await assert.rejects(logged(controller), /logs not supported on services with TTY/);
+  test('[EXE9] a task with a terminal has a log', async () => {
+    const script = 'echo out; echo err >&2; head -c 20000 /dev/zero | tr "\\0" x; echo';
+    await using controller = make(taskOf({ ...shell(script), tty: true }));
+    await run(controller);
+    await endOf(controller);
+    const lines = ['out', 'err', 'x'.repeat(16_384), 'x'.repeat(20_000 - 16_384)];
+    assert.deepEqual(
+      await logged(controller),
+      lines.map((line) => `stdout: ${line}`),
+    );
     await writeFile(join(filesBase, 'done'), '');
   });
 });

@@ -1,7 +1,6 @@
 /** Tasks as containers of a Docker Engine on this machine. */
 import { hostname, machine } from 'node:os';
-import Docker from 'dockerode';
-import { withoutVariables } from '../../../../shared/kit/without-variables.ts';
+import type Docker from 'dockerode';
 import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/lanes/placement.ts';
 import {
   expandContainerSpec,
@@ -18,6 +17,7 @@ import type { Controller, Executor, ExecutorLog, ExecutorNode } from '../executo
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
 import { call, ignoring } from './calls.ts';
+import { engineClient } from './client.ts';
 import { DockerController, type DockerParts } from './controller.ts';
 import { EngineEvents } from './events.ts';
 import { EngineImages } from './images.ts';
@@ -42,8 +42,7 @@ export function dockerExecutor(
   names: Names = NO_NAMES,
 ): Executor {
   const { socketPath = SOCKET_DEFAULT } = options;
-  // $DOCKER_HOST would win over the socket, and certificates that it names would have to be there.
-  const docker = withoutVariables(process.env, 'DOCKER_', () => new Docker({ socketPath }));
+  const docker = engineClient({ socketPath });
   const files = new TaskFiles(node.nodeId, options.filesBase);
   if (!files.inMemory) {
     log.warn({ directory: files.directory }, 'no memory file system: secrets are kept on disk');
@@ -125,6 +124,7 @@ class DockerExecutor implements Executor {
 
   close(): Promise<void> {
     this.#parts.events.close();
+    this.#parts.images.close();
     return Promise.resolve();
   }
 

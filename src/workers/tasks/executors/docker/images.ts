@@ -1,13 +1,32 @@
-/** Images: used as the engine has them, else pulled, with the registry's own words when that fails. */
+/** Decides whether a task's image is pulled, and how long the task waits for the pull (rule DOC3). */
 import type Docker from 'dockerode';
+import { type PullPolicy, pullPolicyOf } from '../../../../shared/model/pull-policy.ts';
+import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { CancelledError } from '../errors.ts';
 import type { ExecutorLog } from '../executor.ts';
-import { call, callOptional } from './calls.ts';
+import { callOptional } from './calls.ts';
+import { pull, type PullLine } from './pull.ts';
 
-/** How often a pull's progress is told. */
+/** How often a pull's progress is logged. */
 const PROGRESS_MS = 5_000;
+
+/** How long a task waits for a pull before it uses the engine's copy of the image. */
+export type PullLimits = {
+  /** For the registry's first answer. */
+  readonly answerMs: number;
+  /** The same, after an earlier task of the same service version timed out. */
+  readonly answerAgainMs: number;
+  /** For a download that makes no progress. */
+  readonly stallMs: number;
+};
+
+/** A replacement task pulls during its restart delay, and `answerMs` is less than the default delay. */
+const LIMITS: PullLimits = { answerMs: 4_000, answerAgainMs: 500, stallMs: 30_000 };
+
+/** A pull that its task stopped waiting for. It continues, so that a slow registry serves later tasks. */
+type Overdue = { readonly specVersion: number | undefined; readonly abort: AbortController };
 
 /** A reference without its tag if it has a digest: that alone decides. */
 export function imageReference(image: string): string {
@@ -21,93 +40,105 @@ function repositoryAndTag(name: string): [repository: string, tag: string | unde
   return [name.slice(0, colon), name.slice(colon + 1)];
 }
 
+const isImageId = (reference: string): boolean => /^(?:sha256:|[\da-f]{64}$)/.test(reference);
+
 export class EngineImages {
   readonly #docker: Docker;
-  readonly #policy: 'missing' | 'always';
+  readonly #policy: PullPolicy;
   readonly #log: ExecutorLog;
+  readonly #limits: PullLimits;
+  /** By service id, until a pull for the service ends in time. */
+  readonly #overdue = new Map<string, Overdue>();
 
-  constructor(docker: Docker, policy: 'missing' | 'always', log: ExecutorLog) {
+  /** @param policy for services that have no policy of their own */
+  constructor(docker: Docker, policy: PullPolicy, log: ExecutorLog, limits = LIMITS) {
     this.#docker = docker;
     this.#policy = policy;
     this.#log = log;
+    this.#limits = limits;
   }
 
   /**
-   * Sees to it that the engine has the image, as far as the policy asks.
+   * Pulls the task's image if its policy asks for that.
    *
-   * @returns why the pull failed, if it did: it matters only if the container cannot be made
+   * @returns why the pull failed, if it did: it matters only if the container cannot be created
    */
-  async ensure(spec: ContainerSpec, cancellation: Cancellation): Promise<string | undefined> {
+  async ensure(
+    task: Task,
+    spec: ContainerSpec,
+    cancellation: Cancellation,
+  ): Promise<string | undefined> {
     const reference = imageReference(spec.image);
-    const isId = reference.startsWith('sha256:');
-    if (this.#policy === 'missing' || isId) {
-      const image = this.#docker.getImage(reference);
-      const found = await callOptional(async () => image.inspect(), cancellation);
-      if (found !== undefined || isId) return undefined;
-    }
+    if (isImageId(reference)) return undefined;
+    const image = this.#docker.getImage(reference);
+    const isLocal = (await callOptional(async () => image.inspect(), cancellation)) !== undefined;
+    const policy = pullPolicyOf(task.serviceAnnotations.labels) ?? this.#policy;
+    if (isLocal && (policy === 'missing' || reference.includes('@'))) return undefined;
     try {
-      await this.#pull(reference, spec.pullOptions?.registryAuth ?? '', cancellation);
+      if (isLocal) await this.#refresh(task, spec, cancellation);
+      else await this.#pull(spec, cancellation.signal);
       return undefined;
     } catch (error) {
-      if (error instanceof CancelledError) throw error;
+      if (cancellation.cancelled) throw new CancelledError();
       const text = error instanceof Error ? error.message : String(error);
-      this.#log.warn({ image: spec.image, error: text }, 'an image could not be pulled');
+      const message = isLocal ? 'cannot pull image; using the local copy' : 'cannot pull image';
+      this.#log.warn({ image: spec.image, error: text }, message);
       return text;
     }
   }
 
-  async #pull(reference: string, auth: string, cancellation: Cancellation): Promise<void> {
-    const [name = '', digest] = reference.split('@');
-    const [repository, tag] = repositoryAndTag(name);
-    const stream = await call(async () => {
-      const options = {
-        fromImage: repository,
-        tag: digest ?? tag ?? 'latest',
-        abortSignal: cancellation.signal,
-        // The credentials go as the client gave them, whatever scheme they are of.
-        ...(auth !== '' && { authconfig: { key: auth } }),
-      };
-      return this.#docker.createImage(options);
-    }, cancellation);
-    await call(() => this.#follow(reference, stream), cancellation);
+  /** Aborts the pulls that no task waits for. */
+  close(): void {
+    for (const { abort } of this.#overdue.values()) abort.abort();
+    this.#overdue.clear();
   }
 
-  /** Reads a pull's progress to its end. @throws what the registry or the engine said */
-  async #follow(image: string, stream: NodeJS.ReadableStream): Promise<void> {
-    let toldMs = performance.now();
-    for await (const line of linesOf(stream)) {
-      const { error, errorDetail, status, progress } = pullLine(line);
-      // Engines are about to leave out the first.
-      const problem = errorDetail?.message ?? error;
-      if (problem !== undefined) throw new Error(problem);
-      if (performance.now() - toldMs < PROGRESS_MS) continue;
-      toldMs = performance.now();
-      this.#log.info({ image, status, progress }, 'pulling an image');
+  /** Pulls a tag that the engine already has. @throws also when the registry exceeds a limit */
+  async #refresh(task: Task, spec: ContainerSpec, cancellation: Cancellation): Promise<void> {
+    const { answerMs, answerAgainMs, stallMs } = this.#limits;
+    const { serviceId } = task;
+    const specVersion = task.specVersion?.index;
+    const earlier = this.#overdue.get(serviceId);
+    const isRepeat = earlier !== undefined && earlier.specVersion === specVersion;
+    const abort = new AbortController();
+    const { promise: timedOut, resolve } = Promise.withResolvers<string>();
+    let timer = setTimeout(resolve, isRepeat ? answerAgainMs : answerMs, 'did not answer in time');
+    let isWaiting = true;
+    const onProgress = (): void => {
+      clearTimeout(timer);
+      if (isWaiting) timer = setTimeout(resolve, stallMs, 'stopped sending the image');
+    };
+    const signal = AbortSignal.any([abort.signal, cancellation.signal]);
+    let problem: string | void = undefined;
+    try {
+      problem = await Promise.race([this.#pull(spec, signal, onProgress), timedOut]);
+    } finally {
+      isWaiting = false;
+      clearTimeout(timer);
+      // At most one overdue pull per service stays open.
+      this.#overdue.get(serviceId)?.abort.abort();
+      if (problem === undefined) this.#overdue.delete(serviceId);
+      else this.#overdue.set(serviceId, { specVersion, abort });
     }
+    if (problem !== undefined) throw new Error(`the registry ${problem}`);
   }
-}
 
-/** The last one may have no end. */
-async function* linesOf(stream: NodeJS.ReadableStream): AsyncGenerator<string, void> {
-  stream.setEncoding('utf8');
-  let rest = '';
-  for await (const chunk of stream) {
-    const lines = (rest + String(chunk)).split('\n');
-    rest = lines.pop() ?? '';
-    yield* lines;
+  #pull(spec: ContainerSpec, signal: AbortSignal, onProgress?: () => void): Promise<void> {
+    const image = imageReference(spec.image);
+    const [name = '', digest] = image.split('@');
+    const [repository, tag] = repositoryAndTag(name);
+    let loggedMs = performance.now();
+    return pull(this.#docker, {
+      repository,
+      version: digest ?? tag ?? 'latest',
+      auth: spec.pullOptions?.registryAuth ?? '',
+      signal,
+      onProgress: ({ status, progress }: PullLine) => {
+        onProgress?.();
+        if (performance.now() - loggedMs < PROGRESS_MS) return;
+        loggedMs = performance.now();
+        this.#log.info({ image, status, progress }, 'pulling an image');
+      },
+    });
   }
-  yield rest;
-}
-
-type PullLine = {
-  readonly error?: string;
-  readonly errorDetail?: { readonly message?: string };
-  readonly status?: string;
-  readonly progress?: string;
-};
-
-function pullLine(line: string): PullLine {
-  if (line.trim() === '') return {};
-  const parsed: unknown = JSON.parse(line);
-  return typeof parsed === 'object' && parsed !== null ? parsed : {};
 }

@@ -1,4 +1,7 @@
-/** A container's log as the engine sends it: frames of one stream each, a line with its time in each. */
+/**
+ * Reads a container's log. The engine sends one frame per timestamped line, or for a container with a TTY
+ * the same lines without frames.
+ */
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import type { Timestamp } from '../../../../shared/wire/gen/well-known.ts';
@@ -6,17 +9,19 @@ import type { LogOptions, LogRecord } from '../executor.ts';
 import { call } from './calls.ts';
 
 const HEADER_BYTES = 8;
+/** The engine splits longer lines into pieces, and puts a timestamp before each. */
+const PIECE_BYTES = 16 * 1024;
 
 /** Reads a log. Ends when the engine ends it; aborting `signal` ends it too. */
 export async function* containerLogs(
   docker: Docker,
-  containerId: string,
+  { id, hasTty }: { readonly id: string; readonly hasTty: boolean },
   options: LogOptions,
   signal: AbortSignal,
 ): AsyncGenerator<LogRecord> {
-  const stream = await call(() => openLog(docker, containerId, options, signal));
+  const stream = await call(() => openLog(docker, id, options, signal));
   try {
-    for await (const frame of frames(stream)) yield recordOf(frame);
+    for await (const frame of hasTty ? ttyFrames(stream) : frames(stream)) yield recordOf(frame);
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
@@ -75,6 +80,37 @@ export async function* frames(stream: AsyncIterable<unknown>): AsyncGenerator<Fr
     }
     rest = rest.subarray(at);
   }
+}
+
+/** Cuts the log of a container with a TTY into the frames that it would have without one. */
+export async function* ttyFrames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
+  // latin1 keeps one character per byte.
+  let rest = '';
+  for await (const chunk of stream) {
+    rest += Buffer.isBuffer(chunk) ? chunk.toString('latin1') : String(chunk);
+    for (let end = pieceEnd(rest); end > 0; end = pieceEnd(rest)) {
+      yield ttyFrame(rest.slice(0, end));
+      rest = rest.slice(end);
+    }
+  }
+  if (rest !== '') yield ttyFrame(rest);
+}
+
+/** A terminal merges both streams, and ends its lines with CR LF. */
+const ttyFrame = (piece: string): Frame => ({
+  stream: 'stdout',
+  data: Buffer.from(piece.endsWith('\r\n') ? `${piece.slice(0, -2)}\n` : piece, 'latin1'),
+});
+
+const NEXT_TIMESTAMP = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}(?:Z|[+-]\d\d:\d\d) /;
+
+/** Where the first line, or the first piece of a long line, ends; 0 if it is incomplete. */
+function pieceEnd(text: string): number {
+  const lineEnd = text.indexOf('\n') + 1;
+  const full = text.indexOf(' ') + 1 + PIECE_BYTES;
+  // A piece grows when the log driver replaces bytes that are not valid UTF-8.
+  const next = text.slice(full, lineEnd === 0 ? undefined : lineEnd).search(NEXT_TIMESTAMP);
+  return next === -1 ? lineEnd : full + next;
 }
 
 function recordOf({ stream, data }: Frame): LogRecord {

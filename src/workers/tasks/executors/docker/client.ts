@@ -1,0 +1,10 @@
+/** The executor's client for its Docker Engine. */
+import Docker from 'dockerode';
+import { type Versioned, withApiVersion } from '../../../../shared/kit/engine-api-version.ts';
+import { withoutVariables } from '../../../../shared/kit/without-variables.ts';
+
+export type EngineClient = Docker & Versioned;
+
+/** dockerode would let $DOCKER_HOST win over the options, and require the files of $DOCKER_CERT_PATH. */
+export const engineClient = (options: Docker.DockerOptions): EngineClient =>
+  withApiVersion(withoutVariables(process.env, 'DOCKER_', () => new Docker(options)));

@@ -1,0 +1,65 @@
+/** One pull of an image by the engine. */
+import type Docker from 'dockerode';
+import { call } from './calls.ts';
+
+export type PullRequest = {
+  readonly repository: string;
+  /** A tag or a digest. */
+  readonly version: string;
+  /** The client's encoded credentials, or ''. */
+  readonly auth: string;
+  readonly signal: AbortSignal;
+  /** Called for each report that shows an advance, and not for repeated ones. */
+  readonly onProgress: (report: PullLine) => void;
+};
+
+export type PullLine = {
+  readonly id?: string;
+  readonly error?: string;
+  readonly errorDetail?: { readonly message?: string };
+  readonly status?: string;
+  readonly progress?: string;
+};
+
+/** @throws the error of the registry or the engine */
+export async function pull(docker: Docker, request: PullRequest): Promise<void> {
+  const { repository, version, auth, signal, onProgress } = request;
+  const options = {
+    fromImage: repository,
+    tag: version,
+    abortSignal: signal,
+    // The credentials are passed on unchanged, whatever their scheme.
+    ...(auth !== '' && { authconfig: { key: auth } }),
+  };
+  const stream = await call(async () => docker.createImage(options));
+  const lastByLayer = new Map<string | undefined, string>();
+  await call(async () => {
+    for await (const line of linesOf(stream)) {
+      const report = pullLine(line);
+      // `error` is deprecated in favour of `errorDetail`.
+      const problem = report.errorDetail?.message ?? report.error;
+      if (problem !== undefined) throw new Error(problem);
+      if (lastByLayer.get(report.id) === line || report.status?.startsWith('Retrying')) continue;
+      lastByLayer.set(report.id, line);
+      onProgress(report);
+    }
+  });
+}
+
+/** The last line may lack its line end. */
+async function* linesOf(stream: NodeJS.ReadableStream): AsyncGenerator<string, void> {
+  stream.setEncoding('utf8');
+  let rest = '';
+  for await (const chunk of stream) {
+    const lines = (rest + String(chunk)).split('\n');
+    rest = lines.pop() ?? '';
+    yield* lines;
+  }
+  yield rest;
+}
+
+function pullLine(line: string): PullLine {
+  if (line.trim() === '') return {};
+  const parsed: unknown = JSON.parse(line);
+  return typeof parsed === 'object' && parsed !== null ? parsed : {};
+}
