@@ -279,7 +279,7 @@ describe('process', () => {
     }
   });
 
-  test('[PRC11] a start that waits for health can be cancelled, and a task that ends has started', async () => {
+  test('[PRC11] a start that waits for health can be cancelled, and fails if the task exits', async () => {
     const healthcheck = { ...often, test: ['CMD', 'false'], retries: 1000 };
     const controller = make(taskOf({ ...shell('sleep 0.5; exit 4'), healthcheck }));
     await controller.prepare(go());
@@ -287,8 +287,7 @@ describe('process', () => {
     const starting = controller.start(cancellation);
     cancellation.cancel();
     await assert.rejects(starting, /cancelled/);
-    await controller.start(go());
-    await assert.rejects(controller.wait(go()), ExitError);
+    await assert.rejects(controller.start(go()), ExitError);
     await controller.remove();
   });
 
