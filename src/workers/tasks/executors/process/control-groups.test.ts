@@ -1,5 +1,13 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
@@ -61,4 +69,43 @@ test('[PRC8] a machine without groups says what it cannot enforce', () => {
     groups.add('t1', 1);
     assert.deepEqual([groups.members('t1'), groups.taskIds(), groups.remove('t1')], [[], [], true]);
   }
+});
+
+const UNIT = 'system.slice/skein-worker.service';
+
+test('[PRC12] version 2: groups are below the delegated service, and the root is not written', () => {
+  mkdirSync(join(root, UNIT, 'daemon'), { recursive: true });
+  const groups = new ControlGroups('n', `cgroup2 ${root} cgroup2 rw 0 0`, `0::/${UNIT}/daemon\n`);
+  groups.create('t1', LIMITS);
+  assert.equal(read(UNIT, 'skein-n/t1/memory.max'), '1048576');
+  assert.equal(read(UNIT, 'cgroup.subtree_control'), '+pids');
+  assert.deepEqual(readdirSync(root), ['system.slice']);
+});
+
+test('[PRC12] version 2: the group that systemd starts the node in gets no children', () => {
+  mkdirSync(join(root, UNIT), { recursive: true });
+  const groups = new ControlGroups('n', `cgroup2 ${root} cgroup2 rw 0 0`, `0::/${UNIT}\n`);
+  groups.create('t1', LIMITS);
+  assert.equal(read('skein-n/t1/pids.max'), '10');
+  assert.deepEqual(readdirSync(join(root, UNIT)), []);
+});
+
+test('[PRC12] version 1: new groups are below the service, and those at the root are still found', () => {
+  mkdirSync(join(root, UNIT), { recursive: true });
+  const mounts = `cgroup ${root} cgroup rw,memory 0 0`;
+  const earlier = new ControlGroups('n', mounts, '4:memory:/\n');
+  for (const id of ['old', 'empty']) earlier.create(id, { ...LIMITS, memoryBytes: 0 });
+  earlier.add('old', 41);
+  writeFileSync(join(root, 'skein-n/old/memory.oom_control'), 'oom_kill 1\n');
+
+  const groups = new ControlGroups('n', mounts, `5:cpu:/\n4:memory:/${UNIT}\n0::/${UNIT}\n`);
+  groups.create('new', LIMITS);
+  assert.equal(read(UNIT, 'skein-n/new/memory.limit_in_bytes'), '1048576');
+  assert.deepEqual(groups.taskIds().toSorted(), ['empty', 'new', 'old']);
+  assert.deepEqual(groups.members('old'), [41]);
+  assert.equal(groups.ranOutOfMemory('old'), true);
+  groups.add('old', 43);
+  assert.equal(read('skein-n/old/cgroup.procs'), '43', 'a health check joins the existing group');
+  assert.equal(groups.remove('empty'), true);
+  assert.deepEqual(groups.taskIds().toSorted(), ['new', 'old']);
 });

@@ -2,6 +2,9 @@
  * Control groups of tasks: limits of memory, processor time and processes, and the certainty that
  * nothing of a task outlives it. Version 1 (a hierarchy for each controller) and version 2 (one for
  * all); where neither can be written, tasks run without, and it is said once.
+ *
+ * Under systemd the groups are created below the service's own cgroup, the only subtree that systemd
+ * delegates. Otherwise they are at the root of the hierarchy. Existing groups are found in both places.
  */
 import {
   existsSync,
@@ -11,7 +14,7 @@ import {
   rmdirSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 
 export type Limits = {
   /** Each 0 for no limit. */
@@ -25,19 +28,37 @@ type Controller = (typeof CONTROLLERS)[number];
 
 const PERIOD_US = 100_000;
 
+const MEMBERSHIP = '/proc/self/cgroup';
+
+/** A mounted hierarchy, and where the node's group may be in it, the preferred place first. */
+type Hierarchy = {
+  readonly version: 1 | 2;
+  readonly controllers: readonly Controller[];
+  readonly candidates: readonly string[];
+};
+
 /** Where each controller's groups of ours are; the same place for all in version 2. */
 type Layout = { readonly version: 1 | 2; readonly roots: ReadonlyMap<Controller, string> };
 
 export class ControlGroups {
   readonly #layout: Layout | undefined;
+  /** Every directory that may hold groups of this node's tasks, also from an earlier start. */
+  readonly #searched: readonly string[];
 
   /**
    * Finds out where groups can be made, and makes none yet.
    *
    * @param mounts the text of `/proc/self/mounts`
+   * @param membership the text of `/proc/self/cgroup`
    */
-  constructor(nodeId: string, mounts: string = readFileSync('/proc/self/mounts', 'utf8')) {
-    this.#layout = layoutOf(mounts, `skein-${nodeId}`);
+  constructor(
+    nodeId: string,
+    mounts: string = readFileSync('/proc/self/mounts', 'utf8'),
+    membership: string = existsSync(MEMBERSHIP) ? readFileSync(MEMBERSHIP, 'utf8') : '',
+  ) {
+    const hierarchies = hierarchiesOf(mounts, membership, `skein-${nodeId}`);
+    this.#layout = layoutOf(hierarchies);
+    this.#searched = hierarchies.flatMap(({ candidates }) => candidates);
   }
 
   /** Undefined when this machine allows none. */
@@ -79,7 +100,6 @@ export class ControlGroups {
   /** Processes in the task's group. */
   members(taskId: string): number[] {
     const pids = this.#paths(taskId)
-      .filter((path) => existsSync(path))
       .flatMap((path) => readFileSync(join(path, 'cgroup.procs'), 'utf8').split('\n'))
       .filter((line) => line !== '');
     return [...new Set(pids.map(Number))];
@@ -87,24 +107,23 @@ export class ControlGroups {
 
   /** Whether the kernel has ended a process of the group for want of memory. */
   ranOutOfMemory(taskId: string): boolean {
-    const root = this.#layout?.roots.get('memory');
-    if (root === undefined) return false;
     const name = this.#layout?.version === 2 ? 'memory.events' : 'memory.oom_control';
-    const path = join(root, taskId, name);
-    return existsSync(path) && /^oom_kill [1-9]/m.test(readFileSync(path, 'utf8'));
+    return this.#paths(taskId)
+      .map((path) => join(path, name))
+      .some((path) => existsSync(path) && /^oom_kill [1-9]/m.test(readFileSync(path, 'utf8')));
   }
 
   /** Takes the task's group away; returns false while processes are in it. */
   remove(taskId: string): boolean {
     const gone = this.#paths(taskId).map(removeDirectory).every(Boolean);
     // With the last task's group the node's goes.
-    for (const root of this.#roots()) removeDirectory(root);
+    for (const root of this.#searched) removeDirectory(root);
     return gone;
   }
 
   /** Tasks that have a group. */
   taskIds(): string[] {
-    const entries = [...this.#roots()].flatMap((root) =>
+    const entries = this.#searched.flatMap((root) =>
       existsSync(root) ? readdirSync(root, { withFileTypes: true }) : [],
     );
     return [...new Set(entries.filter((entry) => entry.isDirectory()).map((entry) => entry.name))];
@@ -114,8 +133,9 @@ export class ControlGroups {
     return new Set(this.#layout?.roots.values());
   }
 
+  /** The groups that the task has. */
   #paths(taskId: string): string[] {
-    return [...this.#roots()].map((root) => join(root, taskId));
+    return this.#searched.map((root) => join(root, taskId)).filter((path) => existsSync(path));
   }
 }
 
@@ -139,33 +159,61 @@ function settings(
   ];
 }
 
-/** What this machine has, as far as groups can be made there. */
-function layoutOf(mounts: string, name: string): Layout | undefined {
-  const roots = new Map<Controller, string>();
-  const lines = mounts.split('\n').map((line) => line.split(' '));
-  for (const [, path = '', type, options = ''] of lines) {
-    if (type !== 'cgroup') continue;
-    const controllers = CONTROLLERS.filter((controller) => options.split(',').includes(controller));
-    const root = join(path, name);
-    if (controllers.length === 0 || !makeRoot(root)) continue;
-    removeDirectory(root);
-    for (const controller of controllers) roots.set(controller, root);
+function hierarchiesOf(mounts: string, membership: string, name: string): Hierarchy[] {
+  return mounts.split('\n').flatMap((line): Hierarchy[] => {
+    const [, path = '', type, options = ''] = line.split(' ');
+    if (type !== 'cgroup' && type !== 'cgroup2') return [];
+    const version = type === 'cgroup' ? 1 : 2;
+    const controllers = CONTROLLERS.filter((c) => version === 2 || options.split(',').includes(c));
+    if (controllers.length === 0) return [];
+    const service = serviceGroup(membership, version === 2 ? '' : (controllers[0] ?? ''));
+    const parents = service === undefined ? [path] : [join(path, service), path];
+    return [{ version, controllers, candidates: parents.map((parent) => join(parent, name)) }];
+  });
+}
+
+/**
+ * The cgroup of the systemd service that this process runs in, if groups may be created below it.
+ *
+ * In version 2 a group with limited children cannot hold processes, so systemd could not restart the service
+ * in it while tasks run. It qualifies only if systemd starts the node in a subgroup (`DelegateSubgroup=daemon`).
+ *
+ * @param controller empty for version 2
+ */
+function serviceGroup(membership: string, controller: string): string | undefined {
+  const pattern = controller === '' ? /^(.*\.service)\/daemon$/ : /^(.*\.service)(?:\/daemon)?$/;
+  for (const line of membership.split('\n')) {
+    const [, controllers = '', ...path] = line.split(':');
+    if (controllers.split(',').includes(controller)) return pattern.exec(path.join(':'))?.[1];
   }
-  if (roots.size > 0) return { version: 1, roots };
-  const unified = lines.find(([, , type]) => type === 'cgroup2')?.[1];
-  if (unified === undefined) return undefined;
-  const root = join(unified, name);
-  const usable = makeRoot(root) ? delegated(unified, root) : [];
-  removeDirectory(root);
-  if (usable.length === 0) return undefined;
-  return { version: 2, roots: new Map(usable.map((controller) => [controller, root])) };
+  return undefined;
+}
+
+/** Where new groups are created; version 1 if it has any of the controllers. */
+function layoutOf(hierarchies: readonly Hierarchy[]): Layout | undefined {
+  for (const version of [1, 2] as const) {
+    const roots = new Map(hierarchies.filter((each) => each.version === version).flatMap(rootsIn));
+    if (roots.size > 0) return { version, roots };
+  }
+  return undefined;
+}
+
+/** The first writable candidate of a hierarchy, for each controller that is usable there. */
+function rootsIn({ version, controllers, candidates }: Hierarchy): [Controller, string][] {
+  for (const root of candidates) {
+    if (!makeRoot(root)) continue;
+    const usable = version === 1 ? controllers : delegated(dirname(root), root);
+    removeDirectory(root);
+    if (usable.length > 0) return usable.map((controller) => [controller, root]);
+  }
+  return [];
 }
 
 /** In version 2 each level hands its controllers down; returns those that reach ours. */
-function delegated(unified: string, root: string): Controller[] {
+function delegated(parent: string, root: string): Controller[] {
   return CONTROLLERS.filter((controller) => {
     try {
-      for (const path of [unified, root]) handDown(path, [controller]);
+      for (const path of [parent, root]) handDown(path, [controller]);
       return true;
     } catch {
       // Not ours to hand down, or this level has processes of its own.
