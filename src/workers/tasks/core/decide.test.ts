@@ -104,3 +104,8 @@ test('[TSK16] a task without a controller is rejected or failed, unless it is ov
   const over = status(S.COMPLETE);
   assert.equal(unresolved(over, text, 1), over);
 });
+
+test('[EXE20] a task that exits with code 0 before it is healthy goes from STARTING to COMPLETE', () => {
+  const next = observe(status(S.STARTING), 'start', result({ kind: 'completed' }), 5000);
+  assert.deepEqual([next.state, next.message, next.err], [S.COMPLETE, 'finished', '']);
+});

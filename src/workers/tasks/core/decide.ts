@@ -20,6 +20,8 @@ export const RETRY_AFTER_MS = 1_000;
 /** How an action ended. `fatal` text becomes the task's `err` as it stands. */
 export type Outcome =
   | { readonly kind: 'done' }
+  /** The task exited with code 0 during its start. */
+  | { readonly kind: 'completed' }
   | { readonly kind: 'cancelled' }
   | { readonly kind: 'temporary'; readonly text: string }
   | { readonly kind: 'fatal'; readonly text: string; readonly exitCode: number | undefined };
@@ -83,7 +85,7 @@ export function observe(
   if (outcome.kind === 'fatal') {
     return stamped(status, failed(status, outcome.text), exited(attached, outcome), nowMs);
   }
-  const [state, message] = RESULTS[action];
+  const [state, message] = RESULTS[outcome.kind === 'completed' ? 'wait' : action];
   return stamped(status, { ...status, state, message, err: '' }, attached, nowMs);
 }
 

@@ -28,6 +28,15 @@ export class ExitError extends Error {
   }
 }
 
+/** The task exited with code 0 before it was healthy: it is complete, and was never RUNNING. */
+export class CompletedEarly extends Error {
+  override readonly name = 'CompletedEarly';
+
+  constructor() {
+    super('task: exited before it was healthy');
+  }
+}
+
 /** Cannot succeed; the message is for the task's owner. */
 export class FatalError extends Error {
   override readonly name = 'FatalError';
@@ -41,6 +50,7 @@ export class FatalError extends Error {
 
 export function outcomeOf(error: unknown): Outcome {
   if (error instanceof CancelledError) return { kind: 'cancelled' };
+  if (error instanceof CompletedEarly) return { kind: 'completed' };
   if (error instanceof TemporaryError || error instanceof DependenciesPendingError) {
     return { kind: 'temporary', text: error.message };
   }

@@ -53,7 +53,10 @@ export type Controller = {
   readonly update: (task: Task) => Promise<void>;
   /** Everything that `start` needs. Done already is success. */
   readonly prepare: (cancellation: Cancellation) => Promise<void>;
-  /** Resolves when the task runs (and is healthy, if it says how to tell), or has ended since. */
+  /**
+   * Resolves when the task has been started; with a health check, only once it is healthy. If it exits
+   * before that, rejects as `wait` would, or with CompletedEarly for code 0.
+   */
   readonly start: (cancellation: Cancellation) => Promise<void>;
   /** Resolves when the task has ended with code 0; any other end is an error. */
   readonly wait: (cancellation: Cancellation) => Promise<void>;

@@ -12,12 +12,19 @@ import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { ContainerStatus, PortStatus } from '../../../../shared/wire/gen/types.ts';
 import type { Cancellation } from '../cancellation.ts';
-import { CancelledError, ExitError, FatalError } from '../errors.ts';
+import {
+  CancelledError,
+  CompletedEarly,
+  ExitError,
+  FatalError,
+  TemporaryError,
+} from '../errors.ts';
 import type { Controller, ExecutorLog, LogOptions, LogRecord } from '../executor.ts';
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import type { EngineClient } from './client.ts';
+import { confirmingEnd } from './confirm-end.ts';
 import type { EngineEvents } from './events.ts';
 import { imageReference, type EngineImages } from './images.ts';
 import { containerLogs } from './logs.ts';
@@ -47,6 +54,8 @@ export class DockerController implements Controller {
   readonly #sources: PayloadSources;
   readonly #name: string;
   #task: Task;
+  /** The task's status may still show a temporary error. */
+  #showsError: boolean;
   #inspecting: Promise<Inspected | undefined> | undefined;
 
   /** @param sources the expanded spec, and what its secrets and configs are made from */
@@ -56,6 +65,7 @@ export class DockerController implements Controller {
     this.#spec = sources.spec;
     this.#sources = sources;
     this.#name = taskName(task);
+    this.#showsError = task.status.err !== '';
   }
 
   update(task: Task): Promise<void> {
@@ -81,7 +91,12 @@ export class DockerController implements Controller {
     }
   }
 
-  async start(cancellation: Cancellation): Promise<void> {
+  start(cancellation: Cancellation): Promise<void> {
+    this.#showsError = false;
+    return this.#confirmingEnd(this.#start(cancellation), cancellation);
+  }
+
+  async #start(cancellation: Cancellation): Promise<void> {
     const found = await this.#existing(cancellation);
     if (found.State.StartedAt === NEVER) {
       // A restart of the machine empties the memory file system, and a neighbour may have taken the
@@ -89,34 +104,46 @@ export class DockerController implements Controller {
       this.#writeFiles(filesOf(this.#spec, this.#sources));
       await this.#parts.networks.ensure(this.#task, cancellation);
       const container = this.#container();
-      const abortSignal = cancellation.signal;
+      // Not aborted: the engine would start the container anyway, possibly after a shutdown has found it stopped.
       await ignoring(
         [304],
-        call(() => container.start({ abortSignal }), cancellation),
+        call(() => container.start(), cancellation),
       );
     }
-    await this.#until((state) => {
-      if (!state.Running) return true;
-      const health = state.Health?.Status ?? 'none';
-      return health === 'none' || health === 'healthy' || health === 'unhealthy';
-    }, cancellation);
-    await this.#failIfUnhealthy(cancellation);
+    const state = await this.#until(
+      ({ Running, Health }) => !Running || Health?.Status !== 'starting',
+      cancellation,
+    );
+    await this.#failIfUnhealthy(state, cancellation);
+    if (state.Running || (state.Health?.Status ?? 'none') === 'none') return;
+    throw state.ExitCode === 0 ? new CompletedEarly() : exitError(state);
   }
 
   async wait(cancellation: Cancellation): Promise<void> {
+    try {
+      await this.#confirmingEnd(this.#wait(cancellation), cancellation);
+    } catch (error) {
+      if (error instanceof TemporaryError) this.#showsError = error.message !== '';
+      throw error;
+    }
+  }
+
+  async #wait(cancellation: Cancellation): Promise<void> {
     await this.#parts.networks.show(this.#task, cancellation);
+    if (this.#showsError && (await this.#existing(cancellation)).State.Running) {
+      // The container has survived an outage of the engine. An empty text clears the task's error.
+      throw new TemporaryError('');
+    }
     const state = await this.#until(
       ({ Running, Health }) => !Running || Health?.Status === 'unhealthy',
       cancellation,
     );
-    await this.#failIfUnhealthy(cancellation);
-    if (state.ExitCode !== 0) {
-      throw new ExitError(state.ExitCode, state.OOMKilled ? 'out of memory' : state.Error);
-    }
+    await this.#failIfUnhealthy(state, cancellation);
+    if (state.ExitCode !== 0) throw exitError(state);
   }
 
-  async shutdown(cancellation: Cancellation): Promise<void> {
-    await this.#stop(cancellation);
+  shutdown(cancellation: Cancellation): Promise<void> {
+    return this.#confirmingEnd(this.#stop(cancellation), cancellation);
   }
 
   async terminate(): Promise<void> {
@@ -131,7 +158,7 @@ export class DockerController implements Controller {
     const { networks, files } = this.#parts;
     const found = await this.#own();
     if (found !== undefined) {
-      await this.#stop();
+      await this.#confirmingEnd(this.#stop());
       const container = this.#container();
       await ignoring(
         [404],
@@ -268,9 +295,13 @@ export class DockerController implements Controller {
     }
   }
 
-  async #failIfUnhealthy(cancellation: Cancellation): Promise<void> {
-    const { State } = await this.#existing(cancellation);
-    if (!State.Running || State.Health?.Status !== 'unhealthy') return;
+  #confirmingEnd(operation: Promise<void>, cancellation?: Cancellation): Promise<void> {
+    const stop = (): Promise<void> => this.#stop(cancellation);
+    return confirmingEnd(operation, { docker: this.#parts.docker, taskId: this.#task.id, stop });
+  }
+
+  async #failIfUnhealthy(state: Inspected['State'], cancellation: Cancellation): Promise<void> {
+    if (!state.Running || state.Health?.Status !== 'unhealthy') return;
     await this.#stop(cancellation);
     throw new FatalError('dockerexec: unhealthy container');
   }
@@ -306,6 +337,10 @@ export class DockerController implements Controller {
     }
     return false;
   }
+}
+
+function exitError({ ExitCode, OOMKilled, Error: reason }: Inspected['State']): ExitError {
+  return new ExitError(ExitCode, OOMKilled ? 'out of memory' : reason);
 }
 
 function isMissingImage(error: unknown): boolean {

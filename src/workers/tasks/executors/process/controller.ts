@@ -20,7 +20,13 @@ import {
   type PortStatus,
 } from '../../../../shared/wire/gen/types.ts';
 import type { Cancellation } from '../cancellation.ts';
-import { CancelledError, ExitError, FatalError, TemporaryError } from '../errors.ts';
+import {
+  CancelledError,
+  CompletedEarly,
+  ExitError,
+  FatalError,
+  TemporaryError,
+} from '../errors.ts';
 import type { Controller, ExecutorLog, ExecutorNode, LogOptions, LogRecord } from '../executor.ts';
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
@@ -103,15 +109,17 @@ export class ProcessController implements Controller {
   async start(cancellation: Cancellation): Promise<void> {
     const record = readRecord(this.#directory);
     if (record === undefined) throw new FatalError('process: the task was not prepared');
-    if (record.state === 'ended') return;
-    if (this.#adopt() === undefined) {
-      if (record.state === 'started') return;
-      await this.#launch();
-    }
+    const wasLaunched = record.state === 'started' || record.state === 'ended';
+    if (this.#adopt() === undefined && !wasLaunched) await this.#launch();
+    if (checkOf(this.#spec.healthcheck) === undefined) return;
     const health = this.#watchHealth();
-    if (health === undefined || this.#live === undefined) return;
-    await cancellable(Promise.race([this.#live.ended, health.known]), cancellation);
-    await this.#failIfUnhealthy(health, cancellation);
+    if (health !== undefined && this.#live !== undefined) {
+      await cancellable(Promise.race([this.#live.ended, health.known]), cancellation);
+      await this.#failIfUnhealthy(health, cancellation);
+    }
+    if (readRecord(this.#directory)?.state !== 'ended') return;
+    this.#failUnlessExitedWell();
+    throw new CompletedEarly();
   }
 
   async wait(cancellation: Cancellation): Promise<void> {
@@ -126,6 +134,10 @@ export class ProcessController implements Controller {
       );
       if (health !== undefined) await this.#failIfUnhealthy(health, cancellation);
     }
+    this.#failUnlessExitedWell();
+  }
+
+  #failUnlessExitedWell(): void {
     const record = readRecord(this.#directory);
     const exitCode = record?.state === 'ended' ? record.exitCode : undefined;
     if (exitCode === undefined) {

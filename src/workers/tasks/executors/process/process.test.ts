@@ -17,7 +17,7 @@ import { freePort } from '../../../../../test/support/cluster.ts';
 import { until } from '../../../../../test/support/until.ts';
 import { Cancellation } from '../cancellation.ts';
 import { endOf, executorContract, logged, run, type Program } from '../contract.test.ts';
-import { ExitError } from '../errors.ts';
+import { CompletedEarly, ExitError } from '../errors.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { PortWatch } from './port-watch.ts';
 import { processExecutor } from './executor.ts';
@@ -289,6 +289,20 @@ describe('process', () => {
     await assert.rejects(starting, /cancelled/);
     await assert.rejects(controller.start(go()), ExitError);
     await controller.remove();
+  });
+
+  test('[EXE20] a process that exited before it was healthy has not started, also when adopted', async () => {
+    const healthcheck = { ...often, test: ['CMD', 'false'], retries: 1000 };
+    for (const [code, error] of [
+      [4, ExitError],
+      [0, CompletedEarly],
+    ] as const) {
+      const task = taskOf({ ...shell(`exit ${code}`), healthcheck });
+      await using controller = make(task);
+      await assert.rejects(run(controller), error);
+      await using adopted = make(task);
+      await assert.rejects(adopted.start(go()), error);
+    }
   });
 
   const DEPENDENCIES: Dependencies = {
