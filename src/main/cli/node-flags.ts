@@ -2,16 +2,16 @@
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { join } from 'node:path';
 import { Flags } from '@oclif/core';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
-import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
+import type { ExecutorRequest } from '../node/executor/choice.ts';
+import { processStateDir } from '../node/executor/record.ts';
 import type { HostPort } from '../node/manager-part.ts';
 import type { MeshSettings } from '../node/node-mesh.ts';
 import type { NodeOffer } from '../node/offer.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { hostPullPolicy } from '../../shared/model/pull-policy.ts';
-import { findEngine } from './engine.ts';
+import { detectEngine } from './engine.ts';
 import { flagMap, forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
 import { offeredResourcesOf } from '../spec/syntax/container-settings.ts';
@@ -43,7 +43,7 @@ export const nodeFlags = {
   }),
   executor: Flags.string({
     description:
-      'where tasks run: docker, process, simulated, none, or auto (docker if one answers)',
+      'where tasks run: docker, process, simulated, none, or auto (the executor of the first start: docker if an engine is found)',
     default: 'auto',
   }),
   'engine-addr': Flags.string({
@@ -170,30 +170,23 @@ export function advertised(given: HostPort | undefined, listen: HostPort): HostP
   return { host: first?.address ?? '127.0.0.1', port: listen.port };
 }
 
-/** Which executor the flags mean; undefined for none. `warn` hears why tasks run as processes. */
-export async function executorOf(
-  flags: {
-    readonly executor: string;
-    readonly 'engine-addr'?: string | undefined;
-    readonly 'state-dir': string;
-  },
-  warn: (text: string) => void,
-): Promise<ExecutorChoice | undefined> {
+/** The executor that the flags request; undefined for none. The node resolves `auto` from its state. */
+export async function executorOf(flags: {
+  readonly executor: string;
+  readonly 'engine-addr'?: string | undefined;
+  readonly 'state-dir': string;
+}): Promise<ExecutorRequest> {
   const [kind = '', seed] = flags.executor.split(':');
   switch (kind) {
-    case 'auto': {
-      const { socketPath, isThere, says } = await findEngine(flags['engine-addr']);
-      if (isThere) return { kind: 'docker', socketPath, pull: hostPullPolicy(process.env) };
-      warn(`tasks run as processes: ${says}`);
-      return { kind: 'process', stateDir: join(flags['state-dir'], 'tasks') };
-    }
-    case 'docker': {
-      const { socketPath, isThere, says } = await findEngine(flags['engine-addr']);
-      if (!isThere) warn(says);
-      return { kind, socketPath, pull: hostPullPolicy(process.env) };
-    }
+    case 'auto':
+    case 'docker':
+      return {
+        kind: kind === 'auto' ? kind : 'engine',
+        engine: await detectEngine(flags['engine-addr']),
+        pull: hostPullPolicy(process.env),
+      };
     case 'process':
-      return { kind, stateDir: join(flags['state-dir'], 'tasks') };
+      return { kind, stateDir: processStateDir(flags['state-dir']) };
     case 'simulated':
       return { kind, seed: Number(seed ?? 1) };
     case 'none':

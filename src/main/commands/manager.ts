@@ -41,7 +41,7 @@ export class ManagerCommand extends Command {
     const { daemonLog } = await import('../cli/daemon-log.ts');
     const address = flags['join-addr'];
     const log = daemonLog(flags['log-level'], processTerminal());
-    const executor = await executorOf(flags, (text) => log.warn({}, text));
+    const executor = await executorOf(flags);
     process.exitCode = await runDaemon({
       stateDir: flags['state-dir'],
       hostname: flags.hostname ?? '',

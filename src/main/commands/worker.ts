@@ -43,7 +43,7 @@ export class WorkerCommand extends Command {
       );
     }
     const log = daemonLog(flags['log-level'], processTerminal());
-    const executor = await executorOf(flags, (text) => log.warn({}, text));
+    const executor = await executorOf(flags);
     if (executor === undefined) throw new CommandError('a worker needs an executor');
     process.exitCode = await runDaemon({
       stateDir,
