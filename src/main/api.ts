@@ -18,6 +18,8 @@ export type Client = Disposable & {
   readonly logs: ServiceClient<'Logs'>;
   /** The managers: who leads, backups, keys. */
   readonly operations: ServiceClient<'Operations'>;
+  /** Named volumes: where their data is, and their modes. */
+  readonly volumes: ServiceClient<'Volumes'>;
 };
 
 /**
@@ -30,6 +32,7 @@ export function connect(socketPath: string): Client {
     control: channel.service('Control'),
     logs: channel.service('Logs'),
     operations: channel.service('Operations'),
+    volumes: channel.service('Volumes'),
     [Symbol.dispose]: () => channel.close(),
   };
 }

@@ -49,6 +49,8 @@ const modules = await Promise.all(
     'snapshot',
     'specs',
     'types',
+    'volume_records',
+    'volumes',
     'watch',
     'well-known',
   ].map(async (name): Promise<Record<string, unknown>> => ({

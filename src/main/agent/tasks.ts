@@ -23,6 +23,7 @@ import type { Log } from '../log.ts';
 import { Engine } from '../threads/engine.ts';
 import type { OpenThreads, Outlet, ThreadPlace, Threads } from '../threads/engine-options.ts';
 import { workerEntry } from '../threads/entry.ts';
+import { endingAmong } from './ending-tasks.ts';
 import { TaskLogs } from './task-logs.ts';
 
 /** A task of this node: `bytes` is a `docker.swarmkit.v1.Task` that carries its newest status. */
@@ -276,6 +277,11 @@ export class TaskThreads implements AsyncDisposable {
       case 'bridge':
         void this.#bridge(message, index);
         break;
+      case 'whichEnd': {
+        const ids = endingAmong(this.#options.source.tasks(), message.ids);
+        this.#send(index, { t: 'ending', request: message.request, ids });
+        break;
+      }
       case 'removed':
         for (const id of message.ids) this.#removing.delete(id);
         await onRemoved(message.ids);

@@ -12,6 +12,7 @@ export type Cluster = {
   readonly logs: ServiceClient<'Logs'>;
   readonly operations: ServiceClient<'Operations'>;
   readonly routes: ServiceClient<'Routes'>;
+  readonly volumes: ServiceClient<'Volumes'>;
 };
 
 /** Nobody manages at that socket, or nobody yet. */
@@ -35,6 +36,7 @@ export async function withCluster<T>(
       logs: channel.service('Logs'),
       operations: channel.service('Operations'),
       routes: channel.service('Routes'),
+      volumes: channel.service('Volumes'),
     };
     return await use({ ...clients, control: checkedControl(clients) });
   } catch (error) {

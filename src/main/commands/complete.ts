@@ -1,8 +1,9 @@
 /** `skein complete`: what a shell offers when Tab is pressed. The shells' own files only pass the words on. */
 import type { Command } from '@oclif/core';
 import { ClientCommand } from '../cli/client-command.ts';
-import { type Control, withCluster } from '../cli/connection.ts';
+import { type Cluster, withCluster } from '../cli/connection.ts';
 import { stackOf } from '../cli/stacks.ts';
+import { referenceOf } from '../cli/volume/lookup.ts';
 import { COMMANDS } from './index.ts';
 
 type Id = keyof typeof COMMANDS;
@@ -13,19 +14,23 @@ const IDS = (): readonly string[] => Object.keys(COMMANDS).filter((id) => id !==
 const CALL = { timeoutMs: 1000 } as const;
 
 /** The names that a topic's commands take. */
-const NAMES: Readonly<Record<string, (control: Control) => Promise<readonly string[]>>> = {
-  service: async (control) =>
+const NAMES: Readonly<Record<string, (cluster: Cluster) => Promise<readonly string[]>>> = {
+  service: async ({ control }) =>
     (await control.ListServices({}, CALL)).services.map(({ spec }) => spec.annotations.name),
-  node: async (control) =>
+  node: async ({ control }) =>
     (await control.ListNodes({}, CALL)).nodes.map(({ description }) => description?.hostname ?? ''),
-  stack: async (control) =>
+  stack: async ({ control }) =>
     (await control.ListServices({}, CALL)).services.map((service) => stackOf(service) ?? ''),
-  network: async (control) =>
+  network: async ({ control }) =>
     (await control.ListNetworks({}, CALL)).networks.map(({ spec }) => spec.annotations.name),
-  secret: async (control) =>
+  secret: async ({ control }) =>
     (await control.ListSecrets({}, CALL)).secrets.map(({ spec }) => spec.annotations.name),
-  config: async (control) =>
+  config: async ({ control }) =>
     (await control.ListConfigs({}, CALL)).configs.map(({ spec }) => spec.annotations.name),
+  volume: async ({ volumes }) => {
+    const all = (await volumes.ListNamedVolumes({}, CALL)).volumes;
+    return all.map((volume) => referenceOf(volume, all));
+  },
 };
 /** Commands that take no name that is there already. */
 const NAMELESS = /:(?:create|ls)$/;
@@ -40,6 +45,16 @@ function commandNames(before: readonly string[]): readonly string[] {
   const [topic] = before;
   const next = before.length === 0 ? ids : ids.filter(([first]) => first === topic);
   return [...new Set(next.map((id) => id[before.length] ?? ''))];
+}
+
+/** What the next argument names: an object of the command's topic, but for the node of `volume adopt`. */
+function kindOfArgument(id: Id, words: readonly string[]): string {
+  const given = words
+    .slice(2)
+    .filter(
+      (word, at, rest) => !word.startsWith('-') && !['--socket', '-s'].includes(rest[at - 1] ?? ''),
+    );
+  return id === 'volume:adopt' && given.length > 0 ? 'node' : (id.split(':')[0] ?? '');
 }
 
 export class CompleteCommand extends ClientCommand {
@@ -73,11 +88,11 @@ export class CompleteCommand extends ClientCommand {
       const shown = Object.entries(flags).filter(([, { hidden }]) => hidden !== true);
       return [...shown.map(([name]) => `--${name}`), '--help'];
     }
-    const names = NAMES[id.split(':')[0] ?? ''];
+    const names = NAMES[kindOfArgument(id, words)];
     if (names === undefined || NAMELESS.test(id)) return [];
     const at = words.findIndex((word) => word === '--socket' || word === '-s');
     const socket = (at === -1 ? undefined : words[at + 1]) ?? defaultSocket;
     // Without a manager there are no names, and Tab is no place to say so.
-    return withCluster(socket, ({ control }) => names(control)).catch(() => []);
+    return withCluster(socket, names).catch(() => []);
   }
 }

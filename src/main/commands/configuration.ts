@@ -13,6 +13,7 @@ const TOPICS = {
   service: { description: 'What runs: services and their tasks' },
   stack: { description: 'Services that belong together, as Compose files describe them' },
   task: { description: 'Single tasks of services' },
+  volume: { description: 'Named volumes and the nodes that have their data' },
 };
 
 /** In a checkout this file is source, in a package it is compiled and stands one folder deeper. */

@@ -58,5 +58,11 @@ export const COMMANDS = {
   'task:inspect': () => import('./task/inspect.ts').then((m) => m.TaskInspectCommand),
   'task:ls': () => import('./task/ls.ts').then((m) => m.TaskLsCommand),
   up: () => import('./up.ts').then((m) => m.UpCommand),
+  'volume:adopt': () => import('./volume/adopt.ts').then((m) => m.VolumeAdoptCommand),
+  'volume:inspect': () => import('./volume/inspect.ts').then((m) => m.VolumeInspectCommand),
+  'volume:ls': () => import('./volume/ls.ts').then((m) => m.VolumeLsCommand),
+  'volume:reset': () => import('./volume/reset.ts').then((m) => m.VolumeResetCommand),
+  'volume:rm': () => import('./volume/rm.ts').then((m) => m.VolumeRmCommand),
+  'volume:update': () => import('./volume/update.ts').then((m) => m.VolumeUpdateCommand),
   worker: () => import('./worker.ts').then((m) => m.WorkerCommand),
 };

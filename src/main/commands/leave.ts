@@ -26,7 +26,9 @@ export class LeaveCommand extends ClientCommand {
   ];
 
   static override flags = {
-    force: Flags.boolean({ description: 'as a manager too, whatever becomes of the cluster' }),
+    force: Flags.boolean({
+      description: 'Leave even as a manager, or with the only copy of a volume',
+    }),
   };
 
   async run(): Promise<void> {

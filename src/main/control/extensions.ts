@@ -11,6 +11,7 @@ import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { inUse } from './references.ts';
 import { found, invalidArgument, inWords } from './refusals.ts';
+import { refuseReserved } from './reserved-kinds.ts';
 
 type ExtensionHandlers = Pick<
   Handlers<'Control'>,
@@ -30,6 +31,7 @@ function create(context: ControlContext, request: CreateExtensionRequest): Promi
   if (annotations === undefined || annotations.name === '') {
     throw invalidArgument('extension name must be provided');
   }
+  refuseReserved('create', 'extension', annotations.name);
   const extension = Extension.create({ id: context.env.newId(), annotations, description });
   const taken = new RpcError(Code.ALREADY_EXISTS, `extension ${annotations.name} already exists`);
   return context.store.update((tx) => {
@@ -58,6 +60,7 @@ async function remove(
       throw new RpcError(Code.NOT_FOUND, `could not find extension ${extensionId}`);
     }
     const { name } = extension.annotations;
+    refuseReserved('remove', 'extension', name);
     const users = tx.resources
       .find('kind', name)
       .map((resource) => resource.annotations.name)

@@ -23,6 +23,7 @@ import { Code, RpcError } from '../rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import { StoreError, type Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
+import { handOverRecords, heldBy, heldText } from '../volumes/held.ts';
 import type { ControlContext } from './context.ts';
 import { type Facets, isOneOf, listMatching, matchesLabels } from './filters.ts';
 import { failedPrecondition, found, refuseProblems, required } from './refusals.ts';
@@ -156,6 +157,13 @@ async function remove(
 function removeIn(context: ControlContext, tx: Transaction, id: string, force: boolean): void {
   const node = found(tx.nodes.get(id), 'node', id);
   refuseRemoval(context, node, force);
+  const held = force ? [] : heldBy(tx, id);
+  if (held.length > 0) {
+    throw failedPrecondition(
+      `cannot remove node ${node.description?.hostname ?? id}: ${heldText(held)}`,
+    );
+  }
+  handOverRecords(tx, id);
   for (const task of liveTasks(tx, id)) orphan(context, tx, task);
   bar(tx, node);
   tx.nodes.remove(id);

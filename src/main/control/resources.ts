@@ -13,6 +13,7 @@ import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { listUnion } from './filters.ts';
 import { found, invalidArgument, inWords } from './refusals.ts';
+import { refuseReserved } from './reserved-kinds.ts';
 
 type ResourceHandlers = Pick<
   Handlers<'Control'>,
@@ -35,6 +36,9 @@ function create(context: ControlContext, request: CreateResourceRequest): Promis
     throw invalidArgument('Resource must have a name');
   }
   if (kind === '') throw invalidArgument('Resource must belong to an Extension');
+  refuseReserved('create', 'resource', kind);
+  // Names are unique across kinds, so this one could block a record.
+  refuseReserved('create', 'resource', annotations.name);
   const resource = Resource.create({ id: context.env.newId(), annotations, kind, payload });
   const words = {
     NAME_CONFLICT: new RpcError(
@@ -71,6 +75,7 @@ function update({ store }: ControlContext, request: UpdateResourceRequest): Prom
   if (id === '' || version === undefined) throw invalidArgument('must include ID and version');
   return store.update((tx) => {
     const stored = found(tx.resources.get(id), 'resource', id);
+    refuseReserved('update', 'resource', stored.kind);
     if (annotations !== undefined && annotations.name !== stored.annotations.name) {
       throw invalidArgument('cannot change resource name');
     }
@@ -92,7 +97,8 @@ async function remove(
 ): Promise<RemoveResourceResponse> {
   if (resourceId === '') throw invalidArgument('resource ID must be present');
   await store.update((tx) => {
-    found(tx.resources.get(resourceId), 'resource', resourceId);
+    const { kind } = found(tx.resources.get(resourceId), 'resource', resourceId);
+    refuseReserved('remove', 'resource', kind);
     tx.resources.remove(resourceId);
   });
   return RemoveResourceResponse.create();

@@ -48,6 +48,9 @@ import { stopping } from '../rpc/unavailable.ts';
 import { refusal } from '../store/refusals.ts';
 import { ReplicatedStore } from '../store/store.ts';
 import { TermStore } from '../store/term-store.ts';
+import { heldBy, heldText } from '../volumes/held.ts';
+import { NodeVolumes } from '../volumes/node-volumes.ts';
+import { volumesService } from '../volumes/service.ts';
 import { CLUSTER_DEFAULTS, type Founder, foundingEntry } from './founding.ts';
 import { Managers } from './managers.ts';
 import { Moves } from './moves.ts';
@@ -117,6 +120,7 @@ export class Manager {
   readonly #authorities = authoritiesFor(() => this.#options.security.credentials);
   readonly #gossip: GossipSeed;
   readonly #routes: Routes;
+  readonly #nodeVolumes: NodeVolumes;
   #listeners: Listener[] = [];
   #advertised = '';
   /** Present once the log is replayed. */
@@ -182,6 +186,7 @@ export class Manager {
     });
     this.#broker = new LogBroker(store, env);
     this.#routes = new Routes(store);
+    this.#nodeVolumes = new NodeVolumes(store, env, log);
     this.#authority = new CertificateAuthority({
       store,
       clusterId: organization,
@@ -392,7 +397,10 @@ export class Manager {
   async #leave(force: boolean): Promise<void> {
     if (!force) {
       const text = leaveRefusal(await this.#managers.leaveStanding());
-      throw new RpcError(Code.FAILED_PRECONDITION, text);
+      const { nodeId } = this.#options.security.identity;
+      const held = this.store.view((view) => heldBy(view, nodeId));
+      const volumes = held.length === 0 ? '' : `. Also, ${heldText(held)}`;
+      throw new RpcError(Code.FAILED_PRECONDITION, `${text}${volumes}`);
     }
     this.#options.onLeave();
   }
@@ -405,6 +413,13 @@ export class Manager {
       ...this.#dispatcher.implementations,
       ...this.#broker.implementations,
       this.#routes.implementation,
+      this.#nodeVolumes.implementation,
+      volumesService({
+        store: this.store,
+        env,
+        nodes: this.#nodeVolumes,
+        requireSupport: () => this.#gate.require([{ feature: 'volumes', of: 'managers' }]),
+      }),
       attachments({ store: this.store, env }),
       implement(
         'Control',
@@ -567,6 +582,7 @@ export class Manager {
       },
       stageOf('log broker', this.#broker),
       stageOf('routes', this.#routes),
+      stageOf('volumes', this.#nodeVolumes),
       dispatcher,
     ];
   }

@@ -59,6 +59,8 @@ export type ManagerPartOptions = {
   readonly onChange: () => void;
   /** Somebody on this machine wants the node to leave the cluster, and may. */
   readonly onLeave: () => void;
+  /** The volumes whose only data this node has. */
+  readonly heldVolumes?: () => Promise<readonly string[]>;
   readonly onFatal: (error: unknown) => void;
 };
 
@@ -177,10 +179,10 @@ export class ManagerPart {
 
   /** Without it the node can do all but leave on request. */
   async #openSocket(): Promise<void> {
-    const { settings, security, log, onLeave } = this.#options;
+    const { settings, security, log, onLeave, heldVolumes } = this.#options;
     const path = settings.controlSocket;
     try {
-      this.#socket ??= await listenAsWorker({ path, security, log, onLeave });
+      this.#socket ??= await listenAsWorker({ path, security, log, onLeave, heldVolumes });
     } catch (error) {
       log.info({ error, path }, 'this worker has no control socket');
     }

@@ -39,6 +39,8 @@ import { Channel, type ChannelTarget } from '../rpc/client.ts';
 import { StartAvailability } from './availability.ts';
 import { ClockBehindError, waitForClock } from './clock-wait.ts';
 import { ConnectionLog } from './connection-log.ts';
+import { EngineVolumes } from '../volumes/worker/engine-volumes.ts';
+import { VolumeAgent } from '../volumes/worker/volume-agent.ts';
 import { RoleWatch } from './core/role-watch.ts';
 import { newJoiningHeaders } from './data-key.ts';
 import { type ExecutorRequest, settleExecutor } from './executor/choice.ts';
@@ -107,6 +109,7 @@ export class Node {
   #controllers: TaskThreads | undefined;
   #engineMonitor: EngineMonitor | undefined;
   #mesh: NodeMesh | undefined;
+  #volumes: VolumeAgent | undefined;
   #running: Promise<void> = Promise.resolve();
   #stops: (() => Promise<void> | void)[] = [];
 
@@ -293,6 +296,7 @@ export class Node {
       renew: () => this.#renewer?.force(),
       onChange: () => this.#agent?.reconnect(),
       onLeave: () => this.#options.onLeave?.(),
+      heldVolumes: async () => (await this.#volumes?.held()) ?? [],
       onFatal,
     });
     this.#part = part;
@@ -382,6 +386,8 @@ export class Node {
     const mesh = await this.#startMesh(taskKey, isNewNode);
     const bare = await this.#startControllers(executor, database, dependencies);
     const controllers = mesh?.guard(bare) ?? bare;
+    if (executor?.kind === 'docker')
+      this.#volumes = new VolumeAgent(new EngineVolumes(executor.socketPath), log);
     const agent = new Agent({
       env,
       log,
@@ -399,7 +405,9 @@ export class Node {
         identity: () => this.#identity.identity,
       }),
       onRemotes: (peers) => writePeers(stateDir, peers),
-      beside: mesh && ((channel, signal) => mesh.follow(channel, signal)),
+      beside: async (channel, signal) => {
+        await Promise.all([mesh?.follow(channel, signal), this.#volumes?.follow(channel, signal)]);
+      },
       onNode: async (node) => this.#onNode(node),
       onRootCa: (pem) => this.#onRootCa(pem),
       onReady: () => {
@@ -447,10 +455,11 @@ export class Node {
       },
     };
     if (executor === undefined) return noControllers({ env, ...events });
+    const markersDir = join(this.#options.stateDir, 'worker', 'volumes');
     const controllers = new TaskThreads({
       nodeId: this.nodeId,
       hostname,
-      executor,
+      executor: executor.kind === 'docker' ? { ...executor, markersDir } : executor,
       threads: taskThreads,
       log,
       source: {

@@ -9,6 +9,7 @@ import { Code, RpcError } from '../rpc/errors.ts';
 import { Health } from '../rpc/health.ts';
 import { listenSocket } from '../rpc/listener.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
+import { heldText } from '../volumes/held.ts';
 
 export const NOT_A_MANAGER =
   'this node is not a manager: workers cannot show or change the cluster. ' +
@@ -18,7 +19,7 @@ const refuse = (): never => {
   throw new RpcError(Code.FAILED_PRECONDITION, NOT_A_MANAGER);
 };
 
-function refusing(name: 'Control' | 'Logs'): Implementation {
+function refusing(name: 'Control' | 'Logs' | 'Volumes'): Implementation {
   const methods = Object.keys(SERVICES[name]).map((method) => [method, refuse]);
   return implement(name, Object.fromEntries(methods));
 }
@@ -29,11 +30,13 @@ export type WorkerSocketOptions = {
   readonly log: Log;
   /** Somebody on this machine wants the node to leave the cluster. */
   readonly onLeave: () => void;
+  /** The volumes whose only data this node has. */
+  readonly heldVolumes?: (() => Promise<readonly string[]>) | undefined;
 };
 
 /** @throws when another process answers there, or this one may not make a socket there */
 export async function listenAsWorker(options: WorkerSocketOptions): Promise<AsyncDisposable> {
-  const { path, security, log, onLeave } = options;
+  const { path, security, log, onLeave, heldVolumes } = options;
   const listener = await listenSocket({
     path,
     credentials: security.credentials,
@@ -41,8 +44,14 @@ export async function listenAsWorker(options: WorkerSocketOptions): Promise<Asyn
       new Health([]).service,
       refusing('Control'),
       refusing('Logs'),
+      refusing('Volumes'),
       implement('Operations', {
-        Leave: () => {
+        Leave: async ({ force }) => {
+          const held = force ? [] : ((await heldVolumes?.()) ?? []);
+          if (held.length > 0) {
+            const text = `cannot take this node out of the cluster: ${heldText(held)}`;
+            throw new RpcError(Code.FAILED_PRECONDITION, text);
+          }
           onLeave();
           return {};
         },

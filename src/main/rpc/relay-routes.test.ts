@@ -52,7 +52,7 @@ test('what the store alone tells is read wherever it is asked; of nodes the lead
     }
     assert.ok(reads.includes('Control.ListServiceStatuses'));
     const nodes = answered(entrance, 'leader', 'reads');
-    assert.deepEqual(nodes, ['Control.GetNode', 'Control.ListNodes']);
+    assert.deepEqual(nodes, ['Control.GetNode', 'Control.ListNodes', 'Volumes.ListNamedVolumes']);
   }
 });
 
@@ -67,7 +67,7 @@ test('everything that writes, and what only a leader runs, goes to the leader', 
     assert.ok(control.length > 20, 'the calls were not found');
     assert.deepEqual(
       control.filter((name) => !/\.(?:Create|Update|Remove)[A-Z]/.test(name)),
-      [],
+      ['Volumes.Adopt', 'Volumes.Remove', 'Volumes.Reset', 'Volumes.SetMode'],
     );
   }
 });

@@ -40,15 +40,18 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   // What one manager knows and has on its disk; it tells when no leader can.
   Operations: { tcp: 'here', socket: 'here' },
   Routes: { tcp: 'leader', socket: 'leader' },
+  Volumes: { tcp: 'leader', socket: 'leader' },
+  NodeVolumes: { tcp: 'leader', socket: 'leader' },
 };
 
 /** The services whose reads need nothing but the store. */
-const READABLE_HERE: ReadonlySet<ServiceName> = new Set(['Control', 'CA']);
+const READABLE_HERE: ReadonlySet<ServiceName> = new Set(['Control', 'CA', 'Volumes']);
 
-/** Reads that tell more than the store does: the leader knows best which managers are reached. */
+/** Reads that need more than the store: which managers are reachable, and the sizes of volumes. */
 const READ_AT_LEADER: ReadonlySet<string> = new Set([
   SERVICES.Control.GetNode.path,
   SERVICES.Control.ListNodes.path,
+  SERVICES.Volumes.ListNamedVolumes.path,
 ]);
 
 /**
@@ -62,6 +65,8 @@ const REPEATABLE: ReadonlySet<string> = new Set([
   SERVICES.Dispatcher.UpdateTaskStatus.path,
   SERVICES.Dispatcher.UpdateVolumeStatus.path,
   SERVICES.Routes.Report.path,
+  SERVICES.NodeVolumes.Report.path,
+  SERVICES.NodeVolumes.CompleteOrder.path,
 ]);
 
 const READS = /\/(?:Get|List)[A-Z]\w*$/;
@@ -75,7 +80,7 @@ function placeIn(service: ServiceName, path: string, entrance: Entrance): Place 
   if (READABLE_HERE.has(service) && READS.test(path)) {
     return { at: READ_AT_LEADER.has(path) ? at : 'here', confirmed: 'reads' };
   }
-  return { at, confirmed: service === 'Control' ? 'writes' : 'nothing' };
+  return { at, confirmed: service === 'Control' || service === 'Volumes' ? 'writes' : 'nothing' };
 }
 
 const placesByPath = new Map(

@@ -13,7 +13,7 @@ export type ServiceMount = {
   readonly isNamedPerNode: boolean;
 };
 
-export const isWanted = ({ desiredState, state }: TaskRow): boolean =>
+const isWanted = ({ desiredState, state }: TaskRow): boolean =>
   desiredState <= TaskState.RUNNING && state <= TaskState.RUNNING;
 
 /** The slots in use, or the first slot while the service has no tasks. */

@@ -2,7 +2,7 @@
  * What users can do to volume records (VAPI1 to VAPI6). Each operation is one transaction, and throws an
  * `RpcError` before it writes anything if it is refused.
  */
-import { isSticky, modeName } from '../../shared/model/volumes.ts';
+import { isSticky, modeName, mountedText } from '../../shared/model/volumes.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
@@ -21,8 +21,7 @@ import { placeOf, rehomed, volumePolicies, volumeRecords } from './records.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 
-export const usersOf = ({ users }: VolumeRecord): readonly string[] =>
-  users.map(({ service }) => service);
+const usersOf = ({ users }: VolumeRecord): readonly string[] => users.map(({ service }) => service);
 
 function recordOf(view: View, id: string): VolumeRecord {
   const record = volumeRecords.get(view, id)?.value;
@@ -188,11 +187,7 @@ export function mountersOf(
 }
 
 function refuseMounted(name: string, services: readonly string[]): void {
-  if (services.length === 0) return;
-  const by = `${services.length === 1 ? 'service' : 'services'} ${services.join(', ')}`;
-  throw refused(
-    `cannot remove volume ${name}: it is mounted by ${by}. Remove the mount or the service first`,
-  );
+  if (services.length > 0) throw refused(mountedText(name, services));
 }
 
 function dropPolicy(tx: Transaction, name: string): void {

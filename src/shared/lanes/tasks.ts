@@ -19,6 +19,8 @@ export type ExecutorChoice =
       readonly socketPath: string | undefined;
       /** When an image is pulled: when the engine does not have it, or before every task. */
       readonly pull: 'missing' | 'always';
+      /** Where the worker remembers the volumes that it has marked. */
+      readonly markersDir?: string;
     }
   | {
       readonly kind: 'process';
@@ -62,6 +64,8 @@ export type ToTasks =
   | { readonly t: 'describe' }
   /** Whether names are answered at the bridge asked about. */
   | { readonly t: 'bridged'; readonly request: number; readonly isServed: boolean }
+  /** The answer to `whichEnd`. */
+  | { readonly t: 'ending'; readonly request: number; readonly ids: readonly string[] }
   /** Read logs: a `docker.swarmkit.v1.SubscriptionMessage`. */
   | { readonly t: 'logs'; readonly subscription: number; readonly message: Uint8Array }
   /** So many more bytes of log messages may be sent. */
@@ -81,6 +85,8 @@ export type FromTasks =
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
   /** Containers are to ask for names there. Answered with `bridged`. */
   | { readonly t: 'bridge'; readonly request: number; readonly bridge: Bridge }
+  /** Which of these tasks are to stop, have ended, or are no longer this node's? Answered with `ending`. */
+  | { readonly t: 'whichEnd'; readonly request: number; readonly ids: readonly string[] }
   /** Nothing of these tasks is left. */
   | { readonly t: 'removed'; readonly ids: readonly string[] }
   /** A `docker.swarmkit.v1.NodeDescription`; or why there is none. */

@@ -16,7 +16,8 @@ export const EPOCH_LABEL = 'com.skein.volume.epoch';
 /** The error of a task that was rejected because its volume is gone or holds other data. */
 export const missingVolumeText = (name: string, hostname: string): string =>
   `volume ${name} is missing on node ${hostname}, so the task was not started. Restore the data ` +
-  `there, or start with an empty volume: skein volume reset ${name}`;
+  `there and run "skein volume adopt ${name} ${hostname}", or start with an empty volume: ` +
+  `skein volume reset ${name}`;
 
 /** The volume that an error made by `missingVolumeText` names. */
 export const missingVolumeOf = (err: string): string | undefined =>

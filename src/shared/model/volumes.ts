@@ -75,3 +75,14 @@ export function volumeNameOf(source: string, owner: VolumeOwner): VolumeName {
     throw error;
   }
 }
+
+/** As Docker Engine checks it. A template is checked by the engine once it is expanded. */
+export const volumeNameProblem = (name: string): string | undefined =>
+  name.length <= 255 && (name.includes('{{') || /^[a-z0-9][\w.-]*$/i.test(name))
+    ? undefined
+    : `${JSON.stringify(name)} is not a volume name; use up to 255 letters, digits, "_", "." and "-"`;
+
+/** The error for removing a volume that these services mount. */
+export const mountedText = (name: string, services: readonly string[]): string =>
+  `cannot remove volume ${name}: it is mounted by ${services.length === 1 ? 'service' : 'services'} ` +
+  `${services.join(', ')}. Remove the mount or the service first`;

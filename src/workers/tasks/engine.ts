@@ -120,6 +120,7 @@ export class TasksEngine {
         this.#logs.close(message.subscription);
         break;
       case 'bridged':
+      case 'ending':
         // Those who asked hear of it from the thread's entry.
         break;
     }

@@ -1,6 +1,7 @@
 /** A controller thread: the lane on one side, the tasks engine on the other. */
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type { FromTasks, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
+import { EndingTasks } from './ending-tasks.ts';
 import { TasksEngine } from './engine.ts';
 import type { ExecutorLog } from './executors/executor.ts';
 import { MeshNames } from './names.ts';
@@ -20,7 +21,8 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
         void lane.send({ t: 'said', level, text, fields: new Map(Object.entries(fields)) });
     const log = { info: say('info'), warn: say('warn') };
     const names = new MeshNames((message) => void lane.send(message));
-    const executor = openExecutor(data, { clock, log, names });
+    const ending = new EndingTasks((message) => void lane.send(message));
+    const executor = openExecutor(data, { clock, log, names, endingAmong: ending.among });
     const { nodeId, threads } = data;
     const engine = new TasksEngine({ nodeId, executor, clock, log, lane, index, threads });
     const opened = engine.open();
@@ -30,6 +32,7 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
         engine.handle(messages);
         for (const message of messages) {
           if (message.t === 'bridged') names.answered(message.request, message.isServed);
+          if (message.t === 'ending') ending.answered(message.request, message.ids);
         }
       },
       stop: async () => {

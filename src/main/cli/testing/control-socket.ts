@@ -16,6 +16,8 @@ import { openMemoryStore } from '../../store/testing/memory-log.ts';
 import type { Store } from '../../store/transaction.ts';
 import { FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
+import { NodeVolumes } from '../../volumes/node-volumes.ts';
+import { volumesService } from '../../volumes/service.ts';
 import { Network, type Cluster, type Node } from '../../../shared/wire/gen/objects.ts';
 import {
   ManagerStatus,
@@ -46,6 +48,8 @@ const SELF = ManagerFeatures.create({ nodeId: 'manager', leader: true, features:
 export type ControlSocketOptions = {
   readonly cluster?: Cluster;
   readonly nodes?: readonly Node[];
+  /** False for a manager that is older than volume records. */
+  readonly hasVolumes?: boolean;
   readonly logs?: Handlers<'Logs'>;
   readonly operations?: Partial<Handlers<'Operations'>>;
 };
@@ -77,11 +81,20 @@ export async function openControlSocket(
     secretDriverProblem: async (name) => (name === 'vault' ? undefined : 'not found'),
     nextTurn: () => Promise.resolve(),
   });
+  const nodes = new NodeVolumes(store, realEnv, silentLog);
+  nodes.start();
+  const volumes = volumesService({
+    store,
+    env: realEnv,
+    nodes,
+    requireSupport: () => Promise.resolve(),
+  });
   const listener = await listenSocket({
     path,
     credentials: await identities.member('manager', Role.MANAGER),
     services: [
       implement('Control', handlers),
+      ...(options.hasVolumes === false ? [] : [volumes, nodes.implementation]),
       ...(options.logs === undefined ? [] : [implement('Logs', options.logs)]),
       implement('Operations', {
         ListFeatures: () => ({ managers: [SELF] }),

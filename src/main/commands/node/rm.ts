@@ -8,7 +8,9 @@ export class NodeRmCommand extends RemovalCommand {
   static override summary = 'Remove nodes that are down';
   static override usage = 'node rm [FLAGS] NODE...';
   static override flags = {
-    force: Flags.boolean({ description: 'even if it is not down' }),
+    force: Flags.boolean({
+      description: 'Remove the node even if it is not down, or has the only copy of a volume',
+    }),
   };
   protected override readonly kind = 'node';
 

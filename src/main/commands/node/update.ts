@@ -9,6 +9,7 @@ import { flagMap } from '../../cli/flag-map.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findNode } from '../../cli/lookup.ts';
 import { availabilityOf } from '../../cli/node-flags.ts';
+import { drainNotes } from '../../cli/volume/notes.ts';
 
 const many = (description: string) =>
   Flags.string({ description, multiple: true, multipleNonGreedy: true });
@@ -38,7 +39,8 @@ export class NodeUpdateCommand extends ClientCommand {
       throw new CommandError('say what to change, e.g. --availability drain', ExitCode.USAGE);
     }
     const added = flagMap('label-add', flags['label-add'] ?? []);
-    await withCluster(socket, async ({ control }) => {
+    await withCluster(socket, async (cluster) => {
+      const { control } = cluster;
       const { id, spec, meta } = await findNode(control, args.node);
       const { labels } = spec.annotations;
       const gone = flags['label-rm'] ?? [];
@@ -56,6 +58,7 @@ export class NodeUpdateCommand extends ClientCommand {
       };
       if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
       else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
+      if (flags.availability === 'drain') this.terminal.err(await drainNotes(cluster, id));
       this.print(id);
     });
   }

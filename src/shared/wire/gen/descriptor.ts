@@ -1637,6 +1637,72 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
   ],
+  'skein.v1.NamedVolume': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['record', 'record', 3, 'skein.v1.VolumeRecord', 'optional'],
+    ['mode', 'mode', 4, 'skein.v1.VolumeMode', 'optional'],
+    ['written_mode', 'writtenMode', 5, 'skein.v1.VolumeMode', 'optional'],
+    ['status', 'status', 6, 'skein.v1.NamedVolume.Status', 'optional'],
+    ['hostname', 'hostname', 7, 'string', 'optional'],
+    ['used_by', 'usedBy', 8, 'string', 'repeated'],
+    ['size', 'size', 9, 'skein.v1.VolumeSize', 'optional'],
+    ['node_ids', 'nodeIds', 10, 'string', 'repeated'],
+  ],
+  'skein.v1.VolumeSize': [['bytes', 'bytes', 1, 'uint64', 'optional']],
+  'skein.v1.ListNamedVolumesRequest': [],
+  'skein.v1.ListNamedVolumesResponse': [
+    ['volumes', 'volumes', 1, 'skein.v1.NamedVolume', 'repeated'],
+  ],
+  'skein.v1.SetVolumeModeRequest': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
+    ['dry_run', 'dryRun', 3, 'bool', 'optional'],
+  ],
+  'skein.v1.SetVolumeModeResponse': [
+    ['changed', 'changed', 1, 'bool', 'optional'],
+    ['previous', 'previous', 2, 'skein.v1.VolumeMode', 'optional'],
+  ],
+  'skein.v1.AdoptVolumeRequest': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['node_id', 'nodeId', 2, 'string', 'optional'],
+  ],
+  'skein.v1.AdoptVolumeResponse': [],
+  'skein.v1.ResetVolumeRequest': [['id', 'id', 1, 'string', 'optional']],
+  'skein.v1.ResetVolumeResponse': [],
+  'skein.v1.RemoveNamedVolumeRequest': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+  ],
+  'skein.v1.RemoveNamedVolumeResponse': [
+    ['kept_because', 'keptBecause', 1, 'string', 'optional'],
+    ['failed', 'failed', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.ReportedVolume': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['is_local', 'isLocal', 2, 'bool', 'optional'],
+    ['record_id', 'recordId', 3, 'string', 'optional'],
+    ['epoch', 'epoch', 4, 'uint64', 'optional'],
+    ['size', 'size', 5, 'skein.v1.VolumeSize', 'optional'],
+  ],
+  'skein.v1.ReportVolumesRequest': [
+    ['volumes', 'volumes', 1, 'skein.v1.ReportedVolume', 'repeated'],
+    ['truncated', 'truncated', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.ReportVolumesResponse': [],
+  'skein.v1.WatchVolumeOrdersRequest': [],
+  'skein.v1.VolumeOrder': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['record_id', 'recordId', 3, 'string', 'optional'],
+  ],
+  'skein.v1.CompleteVolumeOrderRequest': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['error', 'error', 2, 'string', 'optional'],
+  ],
+  'skein.v1.CompleteVolumeOrderResponse': [],
+  'skein.v1.ListHeldVolumesRequest': [],
+  'skein.v1.ListHeldVolumesResponse': [['names', 'names', 1, 'string', 'repeated']],
 };
 
 export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
@@ -1793,4 +1859,13 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
   },
   'skein.v1.VolumeMode': { UNSET: 0, FOLLOW: 1, PINNED: 2, LOOSE: 3, PER_NODE: 4 },
   'skein.v1.VolumeRecord.State': { NEW: 0, BOUND: 1, MISSING: 2 },
+  'skein.v1.NamedVolume.Status': {
+    UNTRACKED: 0,
+    NEW: 1,
+    READY: 2,
+    MISSING: 3,
+    NODE_DOWN: 4,
+    NODE_DRAINED: 5,
+    NODE_REMOVED: 6,
+  },
 };

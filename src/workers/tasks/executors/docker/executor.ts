@@ -12,6 +12,7 @@ import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import { TUNNEL_PLUGIN } from '../../../../shared/model/engines.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
+import type { EndingAmong } from '../../ending-tasks.ts';
 import { FatalError } from '../errors.ts';
 import type { Controller, Executor, ExecutorLog, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';
@@ -24,6 +25,9 @@ import { EngineImages } from './images.ts';
 import { EngineNetworks } from './networks.ts';
 import { hasBridgesHere } from './reach.ts';
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './settings.ts';
+import { VolumeController } from './volume-controller.ts';
+import { VolumeMarkers } from './volume-markers.ts';
+import { VolumeChecks, volumesOf } from './volumes.ts';
 
 export type DockerOptions = {
   readonly socketPath: string | undefined;
@@ -31,6 +35,10 @@ export type DockerOptions = {
   readonly labels: Readonly<Record<string, string>>;
   /** Where secrets are kept; undefined for the first memory file system. */
   readonly filesBase?: string;
+  /** Where the worker remembers the volumes that it has marked; without it, none are marked. */
+  readonly markersDir?: string;
+  /** Without it, tasks do not wait for other writers of their volumes. */
+  readonly endingAmong?: EndingAmong;
 };
 
 const SOCKET_DEFAULT = '/var/run/docker.sock';
@@ -63,12 +71,21 @@ class DockerExecutor implements Executor {
   readonly #node: ExecutorNode;
   readonly #options: DockerOptions;
   readonly #parts: DockerParts;
+  readonly #volumeChecks: VolumeChecks;
   #templateNode: TemplateNode;
 
   constructor(node: ExecutorNode, options: DockerOptions, parts: DockerParts) {
     this.#node = node;
     this.#options = options;
     this.#parts = parts;
+    const { markersDir, endingAmong } = options;
+    const markers = markersDir === undefined ? undefined : new VolumeMarkers(markersDir, parts.log);
+    this.#volumeChecks = new VolumeChecks({
+      docker: parts.docker,
+      nodeId: node.nodeId,
+      markers,
+      endingAmong,
+    });
     this.#templateNode = {
       hostname: node.hostname || hostname(),
       platform: { architecture: machine(), os: 'linux' },
@@ -102,7 +119,15 @@ class DockerExecutor implements Executor {
     if (runtime.value.image === '') throw new FatalError('dockerexec: image required');
     const context = templateContext(task, this.#templateNode);
     const spec = expandContainerSpec(runtime.value, context);
-    return new DockerController(this.#parts, task, { ...dependencies, context, spec });
+    const sources = { ...dependencies, context, spec };
+    const volumes = {
+      taskId: task.id,
+      hostname: this.#templateNode.hostname,
+      volumes: volumesOf(spec.mounts),
+    };
+    return volumes.volumes.length === 0
+      ? new DockerController(this.#parts, task, sources)
+      : new VolumeController(this.#parts, task, sources, { checks: this.#volumeChecks, volumes });
   }
 
   async leftovers(): Promise<readonly string[]> {

@@ -1,0 +1,57 @@
+/** Finds volumes by the names that users type: NAME, or NAME@NODE where several records share a name. */
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { CommandError } from '../command-error.ts';
+import type { Cluster } from '../connection.ts';
+import { requireFeature } from '../features.ts';
+import { byAlphabet } from '../present/alphabet.ts';
+
+/** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */
+export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolume[]> {
+  await requireFeature(cluster, 'volumes');
+  const { volumes } = await cluster.volumes.ListNamedVolumes({});
+  return volumes.toSorted(
+    (a, b) => byAlphabet(a.name, b.name) || byAlphabet(a.hostname, b.hostname),
+  );
+}
+
+/** The shortest reference that `findVolume` resolves to this volume. */
+export function referenceOf(volume: NamedVolume, all: readonly NamedVolume[]): string {
+  const namesakes = all.filter(({ name }) => name === volume.name);
+  if (namesakes.length === 1) return volume.name;
+  const isNodeUnique =
+    volume.hostname !== '' &&
+    namesakes.filter(({ hostname }) => hostname === volume.hostname).length === 1;
+  return isNodeUnique ? `${volume.name}@${volume.hostname}` : volume.id;
+}
+
+const isMeant = (reference: string, { id, name, hostname, record }: NamedVolume): boolean =>
+  reference === name ||
+  (record !== undefined &&
+    [id, `${name}@${hostname}`, `${name}@${record.home?.nodeId}`].includes(reference));
+
+/** @throws CommandError if the reference names no volume, or several */
+export async function findVolume(cluster: Cluster, reference: string): Promise<NamedVolume> {
+  const all = await listVolumes(cluster);
+  const found = all.filter((volume) => isMeant(reference, volume));
+  const [first] = found;
+  if (first === undefined) {
+    throw new CommandError(`volume "${reference}" not found; list volumes with "skein volume ls"`);
+  }
+  if (found.length === 1) return first;
+  const references = found.map((volume) => referenceOf(volume, all));
+  throw new CommandError(`volume "${reference}" is ambiguous; use one of ${references.join(', ')}`);
+}
+
+/** @throws CommandError also for a volume without a record */
+export async function findTrackedVolume(
+  cluster: Cluster,
+  reference: string,
+  verb: string,
+): Promise<NamedVolume> {
+  const volume = await findVolume(cluster, reference);
+  if (volume.record !== undefined) return volume;
+  throw new CommandError(
+    `cannot ${verb} volume ${volume.name}: the cluster does not track where its data is, because each ` +
+      'node has its own or no task has used it yet',
+  );
+}

@@ -1,0 +1,128 @@
+/** Warnings and hints about volumes, for the commands that deploy, scale, list and drain (VAPI14). */
+import { isSticky, localVolumesOf, modeName } from '../../../shared/model/volumes.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { UpdateConfigUpdateOrder } from '../../../shared/wire/gen/types.ts';
+import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import { Code, hasCode } from '../../rpc/errors.ts';
+import type { Cluster } from '../connection.ts';
+import { harmless } from '../log-lines.ts';
+
+type Clients = Pick<Cluster, 'volumes'>;
+type Note = (volume: NamedVolume, spec: ServiceSpec) => string | undefined;
+
+/** The volumes that have a record; none under a leader that keeps no records. */
+async function trackedVolumes({ volumes }: Clients): Promise<readonly NamedVolume[]> {
+  try {
+    return (await volumes.ListNamedVolumes({})).volumes.filter(
+      ({ record }) => record !== undefined,
+    );
+  } catch (error) {
+    if (hasCode(error, Code.UNIMPLEMENTED)) return [];
+    throw error;
+  }
+}
+
+const linesOf = (notes: readonly (string | undefined)[]): string =>
+  [...new Set(notes)].map((note) => (note === undefined ? '' : `${harmless(note)}\n`)).join('');
+
+/** Services that are bound to the volume, which excludes a global service that merely mounts its name. */
+const boundServices = ({ record, usedBy }: NamedVolume): readonly string[] =>
+  usedBy.filter((name) => record?.users.some(({ service }) => service === name));
+
+async function notesOn(
+  clients: Clients,
+  specs: readonly ServiceSpec[],
+  notes: readonly Note[],
+): Promise<string> {
+  const mounting = specs.filter(({ task }) => localVolumesOf(task).length > 0);
+  if (mounting.length === 0) return '';
+  const volumes = await trackedVolumes(clients);
+  return linesOf(
+    mounting.flatMap((spec) =>
+      volumes
+        .filter((volume) => boundServices(volume).includes(spec.annotations.name))
+        .flatMap((volume) => notes.map((note) => note(volume, spec))),
+    ),
+  );
+}
+
+const leftBehind: Note = ({ name, hostname, record }, { annotations }) => {
+  const former = record?.formerHomes[0]?.hostname;
+  if (record?.leftBehind !== true || former === undefined) return undefined;
+  return (
+    `Warning: service ${annotations.name} started on node ${hostname} without the data of volume ${name}, ` +
+    `which is on node ${former} (mode loose). To return to that data: skein volume adopt ${name} ${former}`
+  );
+};
+
+/** For a volume that is loose by default, and not because the user said so. */
+export const looseHint = ({ name, mode, writtenMode }: NamedVolume): string | undefined =>
+  mode === VolumeMode.LOOSE && writtenMode !== VolumeMode.LOOSE
+    ? `Note: volume ${name} has mode loose, so its task may start on another node without the data. ` +
+      `To keep the task with its data: skein volume update --mode follow ${name}`
+    : undefined;
+
+const scaledPastOne: Note = ({ name, hostname, mode, writtenMode, record }, spec) => {
+  const replicas = spec.mode?.case === 'replicated' ? spec.mode.value.replicas : 1;
+  // A template gives each slot a volume of its own.
+  if (
+    replicas <= 1 ||
+    !isSticky(mode) ||
+    writtenMode !== VolumeMode.UNSET ||
+    record?.source !== name
+  )
+    return undefined;
+  return (
+    `Warning: only one replica of service ${spec.annotations.name} stays with the data of volume ${name} ` +
+    `on node ${hostname}; replicas on other nodes get a separate volume. Choose with ` +
+    `"skein volume update --mode follow ${name}" (all on one node) or "--mode per-node"`
+  );
+};
+
+const startFirst: Note = ({ name, record }, { annotations, task, update, rollback }) => {
+  const writes = localVolumesOf(task).some(
+    ({ source, readonly }) => source === record?.source && !readonly,
+  );
+  const overlaps = [update, rollback].some(
+    (config) => config?.order === UpdateConfigUpdateOrder.START_FIRST,
+  );
+  if (!writes || !overlaps) return undefined;
+  return (
+    `Warning: service ${annotations.name} has order start-first, so the old and the new task write to ` +
+    `volume ${name} at the same time during an update. Use stop-first for a database`
+  );
+};
+
+/** After services were created or updated. */
+export const deployNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
+  notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]);
+
+export const scaleNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
+  notesOn(clients, specs, [scaledPastOne]);
+
+/** Beside a list of tasks. */
+export const taskNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
+  notesOn(clients, specs, [leftBehind]);
+
+/** What draining this node does to the services whose data only it has. */
+export async function drainNotes(clients: Clients, nodeId: string): Promise<string> {
+  const volumes = await trackedVolumes(clients);
+  return linesOf(
+    volumes
+      .filter(
+        (volume) =>
+          volume.nodeIds.includes(nodeId) &&
+          (volume.nodeIds.length === 1 || volume.status === NamedVolumeStatus.NODE_DRAINED),
+      )
+      .flatMap((volume) =>
+        boundServices(volume).map((service) => {
+          const { name, hostname, mode } = volume;
+          const effect = isSticky(mode)
+            ? `stops and waits until node ${hostname} is active again`
+            : 'moves to another node without its data';
+          return `Warning: service ${service} ${effect}: volume ${name} is on this node (mode ${modeName(mode)})`;
+        }),
+      ),
+  );
+}

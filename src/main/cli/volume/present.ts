@@ -1,0 +1,43 @@
+/** Volumes as table rows and as JSON. */
+import { modeName } from '../../../shared/model/volumes.ts';
+import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import { type Json, timeText, wordFor } from '../present/message-json.ts';
+import type { Column } from '../present/table.ts';
+
+export const stateText = ({ status }: NamedVolume): string => wordFor(NamedVolumeStatus, status);
+
+const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
+
+function sizeText({ size }: NamedVolume): string {
+  if (size === undefined) return '';
+  const power = Math.min(UNITS.length - 1, Math.floor(Math.log2(Math.max(1, size.bytes)) / 10));
+  return `${Number((size.bytes / 1024 ** power).toFixed(1))}${UNITS[power]}`;
+}
+
+export const VOLUME_COLUMNS: readonly Column<NamedVolume>[] = [
+  { title: 'name', cell: ({ name }) => name },
+  { title: 'node', cell: ({ hostname }) => hostname },
+  { title: 'mode', cell: ({ mode }) => modeName(mode) },
+  { title: 'size', cell: sizeText },
+  { title: 'used by', cell: ({ usedBy }) => usedBy.join(', '), wraps: 'in column' },
+  { title: 'state', cell: stateText },
+];
+
+export function volumeJson(volume: NamedVolume): Json {
+  const { id, name, hostname, record, mode, writtenMode, size, usedBy } = volume;
+  return {
+    id,
+    name,
+    node: hostname,
+    nodeId: record?.home?.nodeId ?? '',
+    mode: modeName(mode),
+    writtenMode: modeName(writtenMode),
+    state: stateText(volume),
+    sizeBytes: size?.bytes ?? null,
+    usedBy,
+    epoch: record?.epoch ?? 0,
+    since: record?.since === undefined ? null : timeText(record.since),
+    formerNodes: record?.formerHomes.map((place) => place.hostname) ?? [],
+    leftBehind: record?.leftBehind ?? false,
+  };
+}

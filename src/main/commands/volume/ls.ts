@@ -1,0 +1,47 @@
+/** `skein volume ls`. */
+import { Flags } from '@oclif/core';
+import { modeName } from '../../../shared/model/volumes.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { withCluster } from '../../cli/connection.ts';
+import { filtersOf } from '../../cli/filters.ts';
+import { harmless } from '../../cli/log-lines.ts';
+import { listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
+import { looseHint } from '../../cli/volume/notes.ts';
+import { stateText, VOLUME_COLUMNS, volumeJson } from '../../cli/volume/present.ts';
+
+const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
+  name: ({ name }, value) => name.startsWith(value),
+  node: ({ hostname, nodeIds }, value) => hostname === value || nodeIds.includes(value),
+  mode: ({ mode }, value) => modeName(mode) === value,
+  service: ({ usedBy }, value) => usedBy.includes(value),
+  state: (volume, value) => stateText(volume) === value,
+};
+
+export class VolumeLsCommand extends ClientCommand {
+  static override summary = 'List named volumes and the nodes that have their data';
+  static override description = `Filters: ${Object.keys(FILTERS).join(', ')}.`;
+  static override flags = {
+    ...listFlags,
+    quiet: Flags.boolean({ char: 'q', description: 'Print only volume names' }),
+  };
+
+  async run(): Promise<void> {
+    const { flags } = await this.parse(VolumeLsCommand);
+    const filters = [...filtersOf(flags.filter, Object.keys(FILTERS))];
+    const all = await withCluster(flags.socket, listVolumes);
+    const rows = all.filter((volume) =>
+      filters.every(([key, values]) => values.some((value) => FILTERS[key]?.(volume, value))),
+    );
+    this.list(flags, {
+      rows,
+      id: (volume) => referenceOf(volume, all),
+      columns: () => VOLUME_COLUMNS,
+      json: volumeJson,
+    });
+    if (flags.quiet || flags.format !== 'table') return;
+    for (const hint of new Set(rows.map(looseHint))) {
+      if (hint !== undefined) this.terminal.err(`${harmless(hint)}\n`);
+    }
+  }
+}

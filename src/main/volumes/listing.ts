@@ -1,0 +1,102 @@
+/** The list of volumes that users see (VAPI8). */
+import { MODE_LABEL, parseMode } from '../../shared/model/volumes.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import {
+  VolumeMode,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
+import { NamedVolume, NamedVolumeStatus, type VolumeSize } from '../../shared/wire/gen/volumes.ts';
+import type { Stored } from '../store/record-kind.ts';
+import type { View } from '../store/view.ts';
+import { nodesOfMachine } from './machines.ts';
+import { type ServiceMount, serviceMounts } from './mounts.ts';
+import { mountersOf } from './operations.ts';
+import { policyModeOf, volumePolicies, volumeRecords } from './records.ts';
+
+type SizeOf = (nodeId: string, name: string) => VolumeSize | undefined;
+
+function statusOf({ home, state }: VolumeRecord, nodes: readonly Node[]): NamedVolumeStatus {
+  if (home === undefined) return NamedVolumeStatus.NEW;
+  if (nodes.length === 0) return NamedVolumeStatus.NODE_REMOVED;
+  if (state === VolumeRecordState.MISSING) return NamedVolumeStatus.MISSING;
+  const up = nodes.filter(({ status }) => status.state !== NodeStatusState.DOWN);
+  if (up.length === 0) return NamedVolumeStatus.NODE_DOWN;
+  if (up.every(({ spec }) => spec.availability === NodeSpecAvailability.DRAIN))
+    return NamedVolumeStatus.NODE_DRAINED;
+  return state === VolumeRecordState.NEW ? NamedVolumeStatus.NEW : NamedVolumeStatus.READY;
+}
+
+function writtenModeOf(
+  view: View,
+  name: string,
+  source: string,
+  mounts: readonly ServiceMount[],
+): VolumeMode {
+  const labelled = mounts.map(({ mount }) => parseMode(mount.volumeOptions?.labels[MODE_LABEL]));
+  return (
+    policyModeOf(view, name, source) ??
+    labelled.find((mode) => mode !== undefined) ??
+    VolumeMode.UNSET
+  );
+}
+
+function tracked(
+  view: View,
+  stored: Stored<VolumeRecord>,
+  mounts: readonly ServiceMount[],
+  sizeOf: SizeOf,
+): NamedVolume {
+  const { id, value: record } = stored;
+  const { name, source, mode, home } = record;
+  const nodes = nodesOfMachine(view, home?.nodeId ?? '');
+  return {
+    id,
+    name,
+    record,
+    mode,
+    writtenMode: writtenModeOf(view, name, source, mounts),
+    status: statusOf(record, nodes),
+    hostname: view.nodes.get(home?.nodeId ?? '')?.description?.hostname ?? home?.hostname ?? '',
+    usedBy: mountersOf(view, stored, mounts),
+    size: nodes.map((node) => sizeOf(node.id, name)).find((size) => size !== undefined),
+    nodeIds: nodes.map((node) => node.id),
+  };
+}
+
+function untracked(view: View, name: string, mounts: readonly ServiceMount[]): NamedVolume {
+  const writtenMode = writtenModeOf(view, name, mounts[0]?.mount.source ?? name, mounts);
+  const isPerNode =
+    writtenMode === VolumeMode.UNSET ||
+    writtenMode === VolumeMode.PER_NODE ||
+    mounts.some(({ isNamedPerNode }) => isNamedPerNode);
+  return NamedVolume.create({
+    name,
+    mode: isPerNode ? VolumeMode.PER_NODE : writtenMode,
+    writtenMode,
+    status: isPerNode ? NamedVolumeStatus.UNTRACKED : NamedVolumeStatus.NEW,
+    usedBy: [...new Set(mounts.map(({ service }) => service.spec.annotations.name))].toSorted(),
+  });
+}
+
+/** Every record, then the names that are only mounted, then the policies that nothing uses yet. */
+export function listVolumes(view: View, sizeOf: SizeOf): readonly NamedVolume[] {
+  const mounts = serviceMounts(view);
+  const records = volumeRecords.all(view);
+  const recorded = new Set(records.map(({ value }) => value.name));
+  const used = new Set([
+    ...records.flatMap(({ value }) => [value.name, value.source]),
+    ...[...mounts.values()].flat().flatMap(({ name, mount }) => [name, mount.source]),
+  ]);
+  const policies = volumePolicies.all(view).map(({ value }) => value.name);
+  const others = [
+    ...[...mounts.keys()].filter((name) => !recorded.has(name)),
+    ...policies.filter((name) => !used.has(name)),
+  ];
+  return [
+    ...records.map((stored) => tracked(view, stored, mounts.get(stored.value.name) ?? [], sizeOf)),
+    ...others.map((name) => untracked(view, name, mounts.get(name) ?? [])),
+  ];
+}

@@ -1,0 +1,42 @@
+/** Corrects records by the markers that nodes report beside their volumes' data (VAPI10). */
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import { type VolumeRecord, VolumeRecordState } from '../../shared/wire/gen/volume_records.ts';
+import type { ReportedVolume } from '../../shared/wire/gen/volumes.ts';
+import type { Transaction } from '../store/transaction.ts';
+import { placeOf, rehomed, volumeRecords } from './records.ts';
+
+/** Whether the node was removed or has left the cluster. A node that is only down may come back. */
+export const isGone = (node: Node | undefined): boolean =>
+  node === undefined ||
+  (node.status.state === NodeStatusState.DOWN && node.status.message === 'node has left');
+
+/** A loose volume keeps its epoch when it moves, so a former home has the same marker on older data. */
+function isFormerHome({ home, formerHomes }: VolumeRecord, node: Node): boolean {
+  const { hostname } = placeOf(node);
+  return formerHomes.some(
+    (former) =>
+      former.nodeId === node.id || (former.hostname === hostname && hostname !== home?.hostname),
+  );
+}
+
+/** Makes this node the home of each record whose current data its markers prove it to have. */
+export function believeMarkers(
+  tx: Transaction,
+  nodeId: string,
+  volumes: Iterable<ReportedVolume>,
+  nowMs: number,
+): void {
+  const node = tx.nodes.get(nodeId);
+  if (node === undefined || isGone(node)) return;
+  for (const { name, recordId, epoch } of volumes) {
+    const record = volumeRecords.get(tx, recordId)?.value;
+    if (record?.name !== name || epoch < record.epoch) continue;
+    const { home } = record;
+    const hasRejoined =
+      home !== undefined && isGone(tx.nodes.get(home.nodeId)) && !isFormerHome(record, node);
+    if (epoch === record.epoch && !hasRejoined) continue;
+    const moved = rehomed(record, placeOf(node), nowMs);
+    volumeRecords.update(tx, recordId, { ...moved, epoch, state: VolumeRecordState.BOUND });
+  }
+}

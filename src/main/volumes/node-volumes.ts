@@ -1,0 +1,179 @@
+/**
+ * The leader's `NodeVolumes` service: the volumes that workers report, and the orders that they get
+ * (VAPI9 to VAPI11). Both are kept in memory only; workers report again to each new leader.
+ */
+import type { Env } from '../../shared/kit/env.ts';
+import type {
+  ReportedVolume,
+  ReportVolumesRequest,
+  VolumeOrder,
+} from '../../shared/wire/gen/volumes.ts';
+import { Mark } from '../kit/mark.ts';
+import type { Log } from '../log.ts';
+import { Code, RpcError } from '../rpc/errors.ts';
+import { implement, type Implementation, type Sink } from '../rpc/service.ts';
+import type { Change, Store } from '../store/transaction.ts';
+import { heldBy } from './held.ts';
+import type { VolumeHolder, VolumeInventory } from './inventory.ts';
+import { believeMarkers, isGone } from './markers.ts';
+import { REPORTED_VOLUMES_MAX } from './report-limits.ts';
+
+/** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
+const ORDER_TIMEOUT_MS = 45_000;
+
+type Report = {
+  readonly volumes: ReadonlyMap<string, ReportedVolume>;
+  readonly isComplete: boolean;
+};
+type OrderStream = { readonly mark: Mark; readonly unsent: VolumeOrder[] };
+type PendingOrder = { readonly nodeId: string; readonly complete: (error: string) => void };
+
+const notLeader = (): RpcError => new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
+
+export class NodeVolumes implements VolumeInventory {
+  readonly implementation: Implementation;
+  readonly #store: Store;
+  readonly #env: Env;
+  readonly #log: Log;
+  readonly #reports = new Map<string, Report>();
+  readonly #streams = new Map<string, OrderStream>();
+  readonly #pending = new Map<string, PendingOrder>();
+  /** Set while this manager leads. */
+  #unwatch: (() => void) | undefined;
+
+  constructor(store: Store, env: Env, log: Log) {
+    this.#store = store;
+    this.#env = env;
+    this.#log = log;
+    this.implementation = implement('NodeVolumes', {
+      Report: async (request, { nodeId }) => {
+        await this.report(nodeId, request);
+        return {};
+      },
+      WatchOrders: (_request, { nodeId }, sink) => this.#watchOrders(nodeId, sink),
+      CompleteOrder: ({ id, error }, { nodeId }) => {
+        const order = this.#pending.get(id);
+        if (order?.nodeId === nodeId) order.complete(error);
+        return {};
+      },
+      ListHeld: (_request, { nodeId }) => ({ names: store.view((view) => heldBy(view, nodeId)) }),
+    });
+  }
+
+  start(): void {
+    this.#unwatch = this.#store.watch(({ changes }) => this.#onChanges(changes));
+  }
+
+  stop(): void {
+    this.#unwatch?.();
+    this.#unwatch = undefined;
+    this.#reports.clear();
+    for (const { mark } of this.#streams.values()) mark.fail(notLeader());
+    for (const { complete } of this.#pending.values())
+      complete('the leader changed before the node responded');
+  }
+
+  readonly holders = (name: string): readonly VolumeHolder[] =>
+    [...this.#reports].flatMap(([nodeId, { volumes }]) => {
+      const volume = volumes.get(name);
+      return volume === undefined ? [] : [{ nodeId, isLocal: volume.isLocal }];
+    });
+
+  volumeOn(nodeId: string, name: string): ReportedVolume | undefined {
+    return this.#reports.get(nodeId)?.volumes.get(name);
+  }
+
+  /** Whether the node is connected, has reported all its volumes, and has none of this name. */
+  lacks(nodeId: string, name: string): boolean {
+    const report = this.#reports.get(nodeId);
+    return this.takesOrders(nodeId) && report?.isComplete === true && !report.volumes.has(name);
+  }
+
+  takesOrders(nodeId: string): boolean {
+    return this.#streams.has(nodeId);
+  }
+
+  async report(nodeId: string, { volumes, truncated }: ReportVolumesRequest): Promise<void> {
+    if (this.#unwatch === undefined) throw notLeader();
+    if (volumes.length > REPORTED_VOLUMES_MAX) {
+      throw new RpcError(
+        Code.INVALID_ARGUMENT,
+        `cannot report more than ${REPORTED_VOLUMES_MAX} volumes`,
+      );
+    }
+    const byName = new Map(volumes.map((volume) => [volume.name, volume]));
+    this.#reports.set(nodeId, { volumes: byName, isComplete: !truncated });
+    await this.#believe(nodeId);
+  }
+
+  /** Has the node delete a volume. Resolves with the reason if it did not, and otherwise with ''. */
+  async delete(nodeId: string, name: string, recordId: string): Promise<string> {
+    const stream = this.#streams.get(nodeId);
+    if (stream === undefined) return 'the node is not connected';
+    const id = this.#env.newId();
+    const { promise, resolve } = Promise.withResolvers<string>();
+    const timer = setTimeout(() => resolve('the node did not respond'), ORDER_TIMEOUT_MS);
+    this.#pending.set(id, { nodeId, complete: resolve });
+    stream.unsent.push({ id, name, recordId });
+    stream.mark.set();
+    const error = await promise;
+    clearTimeout(timer);
+    this.#pending.delete(id);
+    if (error === '') this.#forget(nodeId, name);
+    return error;
+  }
+
+  /** The node's next report comes a moment later, and a new service must not find the volume meanwhile. */
+  #forget(nodeId: string, name: string): void {
+    const report = this.#reports.get(nodeId);
+    if (report === undefined) return;
+    const volumes = new Map(report.volumes);
+    volumes.delete(name);
+    this.#reports.set(nodeId, { ...report, volumes });
+  }
+
+  async #watchOrders(nodeId: string, sink: Sink<VolumeOrder>): Promise<void> {
+    if (this.#unwatch === undefined) throw notLeader();
+    const stream: OrderStream = { mark: new Mark(), unsent: [] };
+    this.#streams
+      .get(nodeId)
+      ?.mark.fail(new RpcError(Code.ABORTED, 'the node has opened another stream'));
+    this.#streams.set(nodeId, stream);
+    try {
+      for (;;) {
+        await stream.mark.next(sink.signal);
+        for (const order of stream.unsent.splice(0)) await sink.write(order);
+      }
+    } finally {
+      if (this.#streams.get(nodeId) === stream) this.#streams.delete(nodeId);
+    }
+  }
+
+  async #believe(nodeId: string): Promise<void> {
+    const volumes = this.#reports.get(nodeId)?.volumes.values() ?? [];
+    const marked = [...volumes].filter(({ recordId }) => recordId !== '');
+    if (marked.length === 0) return;
+    await this.#store.update((tx) => believeMarkers(tx, nodeId, marked, this.#env.nowMs()));
+  }
+
+  /** A host may join again, and report its markers, before its former node is removed. */
+  #onChanges(changes: readonly Change[]): void {
+    let isAnyGone = false;
+    for (const change of changes) {
+      if (change.kind !== 'node' || (change.action !== 'remove' && !isGone(change.object)))
+        continue;
+      this.#reports.delete(change.object.id);
+      isAnyGone = true;
+    }
+    // A listener of the store must not write to it.
+    if (isAnyGone) setImmediate(() => void this.#believeAll());
+  }
+
+  async #believeAll(): Promise<void> {
+    try {
+      await Promise.all([...this.#reports.keys()].map((nodeId) => this.#believe(nodeId)));
+    } catch (error) {
+      this.#log.warn({ error }, 'cannot update volume records from the markers of nodes');
+    }
+  }
+}

@@ -1,0 +1,121 @@
+/** The leader's `Volumes` service: the calls behind `skein volume`. */
+import type { Env } from '../../shared/kit/env.ts';
+import { RUNTIME_PLUGIN } from '../../shared/lanes/placement.ts';
+import { modeName, VOLUME_MODES, volumeNameProblem } from '../../shared/model/volumes.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import {
+  type AdoptVolumeRequest,
+  type RemoveNamedVolumeRequest,
+  RemoveNamedVolumeResponse,
+  type SetVolumeModeRequest,
+  type SetVolumeModeResponse,
+} from '../../shared/wire/gen/volumes.ts';
+import { failedPrecondition, invalidArgument, required } from '../control/refusals.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
+import type { Store } from '../store/transaction.ts';
+import { listVolumes } from './listing.ts';
+import { nodesOfMachine } from './machines.ts';
+import type { NodeVolumes } from './node-volumes.ts';
+import { adopt, planMode, remove, removePolicy, reset, setMode } from './operations.ts';
+import { placeOf, volumeRecords } from './records.ts';
+
+export type VolumesContext = {
+  readonly store: Store;
+  readonly env: Env;
+  readonly nodes: NodeVolumes;
+  /** Rejects unless every manager would honour a stored mode. */
+  readonly requireSupport: () => Promise<void>;
+};
+
+export function volumesService(context: VolumesContext): Implementation {
+  const { store, env, nodes } = context;
+  return implement('Volumes', {
+    ListNamedVolumes: () => ({
+      volumes: store.view((view) =>
+        listVolumes(view, (nodeId, name) => nodes.volumeOn(nodeId, name)?.size),
+      ),
+    }),
+    SetMode: (request) => changeMode(context, request),
+    Adopt: async (request) => {
+      await adoptOnNode(context, request);
+      return {};
+    },
+    Reset: async ({ id }) => {
+      await store.update((tx) => reset(tx, required(id, 'the volume ID'), env.nowMs()));
+      return {};
+    },
+    Remove: (request) => removeWithData(context, request),
+  });
+}
+
+async function changeMode(
+  { store, env, requireSupport }: VolumesContext,
+  { name, mode, dryRun }: SetVolumeModeRequest,
+): Promise<SetVolumeModeResponse> {
+  const problem = volumeNameProblem(name);
+  if (problem !== undefined) throw invalidArgument(`cannot set the mode of a volume: ${problem}`);
+  if (modeName(mode) === '') {
+    throw invalidArgument(
+      `cannot set the mode of volume ${name}: use one of ${VOLUME_MODES.join(', ')}`,
+    );
+  }
+  const plan = store.head((view) => planMode(view, name, mode));
+  if (plan.isChange) await requireSupport();
+  const { isChange, previous } = dryRun
+    ? plan
+    : await store.update((tx) => setMode(tx, name, mode, env.newId));
+  return { changed: isChange, previous };
+}
+
+function adoptOnNode(
+  { store, env, nodes }: VolumesContext,
+  request: AdoptVolumeRequest,
+): Promise<void> {
+  const id = required(request.id, 'the volume ID');
+  const nodeId = required(request.nodeId, 'the node ID');
+  return store.update((tx) => {
+    const name = volumeRecords.get(tx, id)?.value.name;
+    const node = tx.nodes.get(nodeId);
+    if (name !== undefined && node !== undefined && nodes.lacks(nodeId, name)) {
+      throw failedPrecondition(
+        `cannot adopt volume ${name} on node ${placeOf(node).hostname}: the node has no volume of that ` +
+          'name. Create it there and copy the data into it first',
+      );
+    }
+    adopt(tx, id, nodeId, env.nowMs());
+  });
+}
+
+/** Why none of these nodes, which share one Docker Engine, can be told to delete a volume. */
+function whyUnreachable(machine: readonly Node[]): string {
+  if (machine.length === 0) return 'the node was removed from the cluster';
+  if (machine.every(({ status }) => status.state === NodeStatusState.DOWN))
+    return 'the node is down';
+  const isSkein = machine.some(({ description }) =>
+    description?.engine?.plugins.some(({ type }) => type === RUNTIME_PLUGIN),
+  );
+  return isSkein
+    ? 'the node is not connected, or runs an older version of Skein'
+    : 'the node is a Docker Engine';
+}
+
+async function removeWithData(
+  { store, nodes }: VolumesContext,
+  request: RemoveNamedVolumeRequest,
+): Promise<RemoveNamedVolumeResponse> {
+  const { id } = request;
+  if (id === '') {
+    await store.update((tx) => removePolicy(tx, required(request.name, 'the volume name')));
+    return RemoveNamedVolumeResponse.create();
+  }
+  const { name, home } = await store.update((tx) => remove(tx, id));
+  if (home === undefined) return RemoveNamedVolumeResponse.create();
+  const machine = store.view((view) => nodesOfMachine(view, home.nodeId));
+  const node = machine.find(
+    (each) => each.status.state !== NodeStatusState.DOWN && nodes.takesOrders(each.id),
+  );
+  if (node === undefined) return { keptBecause: whyUnreachable(machine), failed: false };
+  const error = await nodes.delete(node.id, name, id);
+  return { keptBecause: error, failed: error !== '' };
+}

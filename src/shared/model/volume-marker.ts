@@ -1,0 +1,25 @@
+/** The file beside a volume's `_data` directory that says which record's data this is. */
+
+export const MARKER_FILE = 'skein.json';
+
+export type VolumeMarker = { readonly record: string; readonly epoch: number };
+
+export const markerText = ({ record, epoch }: VolumeMarker): string =>
+  `${JSON.stringify({ record, epoch })}\n`;
+
+/** Undefined for a damaged marker. */
+export function parseMarker(text: string): VolumeMarker | undefined {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+  if (typeof value !== 'object' || value === null || !('record' in value && 'epoch' in value))
+    return undefined;
+  const { record, epoch } = value;
+  const isEpoch = typeof epoch === 'number' && Number.isSafeInteger(epoch) && epoch > 0;
+  return isEpoch && typeof record === 'string' && /^[\w-]{1,64}$/.test(record)
+    ? { record, epoch }
+    : undefined;
+}

@@ -1,0 +1,100 @@
+/**
+ * The marker beside a volume's data, and this worker's memory of the markers that it has written. With
+ * both it notices a volume that was deleted and then created again, empty, by something else (VAPI15).
+ */
+import { randomUUID } from 'node:crypto';
+import { mkdir, open, readFile, rename, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import {
+  MARKER_FILE,
+  markerText,
+  parseMarker,
+  type VolumeMarker,
+} from '../../../../shared/model/volume-marker.ts';
+import type { ExecutorLog } from '../executor.ts';
+
+/** The engine has another view of the file system, or this user may not enter its directory. */
+const OUT_OF_REACH: ReadonlySet<unknown> = new Set([
+  'ENOENT',
+  'ENOTDIR',
+  'EACCES',
+  'EPERM',
+  'EROFS',
+]);
+
+const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;
+
+async function read(path: string): Promise<VolumeMarker | undefined> {
+  try {
+    return parseMarker(await readFile(path, 'utf8'));
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return undefined;
+    throw error;
+  }
+}
+
+/** Several threads and workers may write the same file at once. */
+async function write(path: string, marker: VolumeMarker): Promise<void> {
+  const temporary = `${path}.${randomUUID()}`;
+  await using file = await open(temporary, 'wx', 0o644);
+  await file.writeFile(markerText(marker));
+  await file.sync();
+  await rename(temporary, path);
+  await using directory = await open(dirname(path), 'r');
+  await directory.sync();
+}
+
+/** A higher epoch means that the cluster's state was restored from an older backup. */
+const covers = (found: VolumeMarker | undefined, wanted: VolumeMarker): boolean =>
+  found?.record === wanted.record && found.epoch >= wanted.epoch;
+
+export type MarkedVolume = {
+  readonly name: string;
+  /** Its `_data` directory. */
+  readonly path: string;
+  readonly marker: VolumeMarker;
+};
+
+export class VolumeMarkers {
+  readonly #directory: string;
+  readonly #log: ExecutorLog;
+
+  /** @param directory where the worker remembers its markers, one file for each volume name */
+  constructor(directory: string, log: ExecutorLog) {
+    this.#directory = directory;
+    this.#log = log;
+  }
+
+  /** Whether this worker marked the volume before, and that marker is gone. */
+  async isReplaced({ name, path, marker }: MarkedVolume): Promise<boolean> {
+    if (!covers(await read(this.#memoryOf(name)), marker)) return false;
+    try {
+      await stat(path);
+      return !covers(await read(join(dirname(path), MARKER_FILE)), marker);
+    } catch (error) {
+      if (OUT_OF_REACH.has(codeOf(error))) return false;
+      throw error;
+    }
+  }
+
+  /** The marker is durable before it is remembered, so a crash never makes an intact volume look replaced. */
+  async mark({ name, path, marker }: MarkedVolume): Promise<void> {
+    try {
+      await stat(path);
+      const file = join(dirname(path), MARKER_FILE);
+      if (!covers(await read(file), marker)) await write(file, marker);
+      if (covers(await read(this.#memoryOf(name)), marker)) return;
+      await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+      await write(this.#memoryOf(name), marker);
+    } catch (error) {
+      if (OUT_OF_REACH.has(codeOf(error))) return;
+      // A full disk must not keep a task from starting on its own data.
+      this.#log.warn({ volume: name, error: String(error) }, 'cannot write the marker of a volume');
+    }
+  }
+
+  #memoryOf(name: string): string {
+    return join(this.#directory, encodeURIComponent(name));
+  }
+}
