@@ -109,6 +109,9 @@ export class DockerController implements Controller {
         [304],
         call(() => container.start(), cancellation),
       );
+    } else if (found.State.Running) {
+      // Started before this worker restarted: it may need DNS and tunnels to become healthy.
+      await this.#parts.networks.ensure(this.#task, cancellation);
     }
     const state = await this.#until(
       ({ Running, Health }) => !Running || Health?.Status !== 'starting',

@@ -471,6 +471,22 @@ describe('docker', { skip: skip ?? false }, () => {
     );
   }
 
+  test('[NAM6] a restarted worker serves the networks of a container that is still starting', async (t) => {
+    const task = taskOf({ command: ['sleep', '600'] }, attached('10.77.1.10'));
+    await using first = make(task);
+    await run(first);
+    const serve = t.mock.fn(() => Promise.resolve(true));
+    const tell = t.mock.fn<Names['tell']>();
+    const restarted = open(NODE.nodeId, { tell, serve });
+    t.after(() => restarted.close());
+    await restarted.controller(task, NONE).start(go());
+    assert.equal(serve.mock.callCount(), 1);
+    assert.deepEqual(
+      tell.mock.calls.map(({ arguments: [told] }) => told.isHealthy),
+      [false],
+    );
+  });
+
   test('[DOC7] the host’s network, none of it, and ingress which is left out', async () => {
     for (const [networks, mode] of [
       [[predefined('host')], 'host'],
