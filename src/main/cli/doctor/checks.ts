@@ -111,7 +111,7 @@ export async function engine(address: string | undefined): Promise<Seen> {
     ? good(`answers at ${socketPath}`)
     : weak(
         says,
-        'without an engine tasks run as processes; start it, or name it with --engine-addr',
+        'start it, or name it with --engine-addr; a node that has run containers waits for it, and a new one may run tasks as processes',
       );
 }
 
