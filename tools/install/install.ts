@@ -1,12 +1,13 @@
-/** Installs what the tests need beyond npm's packages: Debian packages and two Docker Engines. */
+/** Installs what the tests need beyond npm's packages: Debian packages, two Docker Engines and images. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   DOCKER_28_DIRECTORY,
   findDockerd,
   TEST_CACHE,
 } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import { imagesDirectory } from '../../test/support/images.ts';
 
 /** Each package, with the program that shows it is installed. Debian 12's `docker.io` is 20.10. */
 const PACKAGES = {
@@ -39,6 +40,7 @@ function build(directory: string, script: string, ...args: readonly string[]): v
   const partial = mkdtempSync(join(TEST_CACHE, 'partial-'));
   try {
     execute('bash', join(import.meta.dirname, script), partial, ...args);
+    chmodSync(partial, 0o755);
     rmSync(directory, { recursive: true, force: true });
     renameSync(partial, directory);
   } finally {
@@ -62,7 +64,9 @@ export function installTestDependencies(): void {
     .filter(([, program]) => !hasProgram(program))
     .map(([name]) => name);
   const needsEngine = isDebian() && findDockerd('28') === undefined;
-  if (packages.length > 0 || needsEngine) execute('apt-get', 'update', '-qq');
+  const images = imagesDirectory();
+  const needsImages = isDebian() && !existsSync(images);
+  if (packages.length > 0 || needsEngine || needsImages) execute('apt-get', 'update', '-qq');
   if (packages.length > 0) {
     process.stderr.write(`installing ${packages.join(' ')} ...\n`);
     execute('apt-get', 'install', '-y', '-qq', '--no-install-recommends', ...packages);
@@ -72,5 +76,9 @@ export function installTestDependencies(): void {
     // Older keyrings lack the key that signs the next release.
     execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring');
     build(DOCKER_28_DIRECTORY, 'docker-28.sh');
+  }
+  if (needsImages) {
+    process.stderr.write(`building the test images in ${images} ...\n`);
+    build(images, 'images/build.sh', process.execPath);
   }
 }
