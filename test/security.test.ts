@@ -207,6 +207,7 @@ describe('who may call what', () => {
       () => firstOf(dispatcher.Tasks({ sessionId }, CALL)),
       () => firstOf(dispatcher.Assignments({ sessionId }, CALL)),
       () => otherWorker.service('Nodes').Depart({ sessionId }, CALL),
+      () => otherWorker.service('Nodes').AnnounceStop({ sessionId }, CALL),
     ];
     const withItsTask = [
       () => dispatcher.UpdateTaskStatus({ sessionId: ownSession, updates }, CALL),

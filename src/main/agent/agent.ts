@@ -4,6 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Env } from '../../shared/kit/env.ts';
+import type { StopReason } from '../../shared/model/node-status.ts';
 import type { SessionMessage } from '../../shared/wire/gen/dispatcher.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, type NodeTLSInfo, Peer } from '../../shared/wire/gen/types.ts';
@@ -17,13 +18,13 @@ import { Backoff } from './core/backoff.ts';
 import { REMOTES, type Remotes } from './core/remotes.ts';
 import { LogPublisher } from './log-publisher.ts';
 import { Reporter } from './reporter.ts';
-import { Session, SESSION, type SessionParts } from './session.ts';
+import { type Farewell, Session, SESSION, type SessionParts } from './session.ts';
 import type { TaskStorage } from './task-database.ts';
 
 /** How often the node looks whether its description has changed. */
 const DESCRIBE_PERIOD_MS = 20_000;
 
-/** How long a node that leaves tries to tell a manager, and how often: it may have no session just then. */
+/** How long a node that leaves or stops tries to tell a manager, and how often: it may have no session just then. */
 const DEPART = { timeoutMs: 2000, pauseMs: 50 } as const;
 
 /** What the agent needs of the controller threads. */
@@ -74,7 +75,7 @@ export class Agent {
   #isReady = false;
   #sessionId = '';
   #description: Uint8Array = new Uint8Array();
-  /** The word that this node has left, while it is on its way. */
+  /** The call that says this node leaves or stops, while it is in flight. */
   #farewell: Promise<boolean> | undefined;
   #leaving: { readonly ids: Set<string>; readonly done: () => void } | undefined;
 
@@ -137,15 +138,20 @@ export class Agent {
     const timer = setTimeout(resolve, timeoutMs);
     await promise;
     clearTimeout(timer);
-    if (ids.size === 0) await this.#depart();
+    if (ids.size === 0) await this.#sayFarewell('depart');
+  }
+
+  /** Tells a manager why the node stops; once that is done the agent stops. Tasks keep running. */
+  announceStop(reason: StopReason): Promise<void> {
+    return this.#sayFarewell(reason);
   }
 
   /** Managers that are not told find out by its heartbeats. */
-  async #depart(): Promise<void> {
+  async #sayFarewell(reason: Farewell): Promise<void> {
     const deadline = AbortSignal.timeout(DEPART.timeoutMs);
     const { signal } = this.#stop;
     while (!signal.aborted && !deadline.aborted) {
-      this.#farewell = this.#session?.depart(DEPART.timeoutMs);
+      this.#farewell = this.#session?.sayFarewell(reason, DEPART.timeoutMs);
       if ((await this.#farewell) === true) this.stop();
       else await sleep(DEPART.pauseMs, undefined, { signal }).catch(() => undefined);
     }

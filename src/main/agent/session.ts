@@ -2,6 +2,7 @@
  * One session with a manager: the four conversations that run side by side. The
  * first that ends, ends the session; the agent then opens another.
  */
+import type { StopReason } from '../../shared/model/node-status.ts';
 import { durationMs } from '../../shared/model/time.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AssignmentsMessage, type SessionMessage } from '../../shared/wire/gen/dispatcher.ts';
@@ -29,6 +30,9 @@ const completeSet = (tasks: readonly Task[]): AssignmentsMessage =>
   AssignmentsMessage.create({
     changes: tasks.map((value) => ({ assignment: { item: { case: 'task', value } } })),
   });
+
+/** `depart`: none of the node's tasks is left. */
+export type Farewell = 'depart' | StopReason;
 
 export type SessionParts = {
   readonly assignments: Assignments;
@@ -92,15 +96,18 @@ export class Session {
   }
 
   /**
-   * Tells the manager that nothing of this node is left.
+   * Tells the manager why this node goes away.
    *
-   * @returns whether there is nothing more to tell; a manager of Docker's is told nothing
+   * @returns whether there is nothing more to tell; a manager that lacks the call is told nothing
    */
-  async depart(timeoutMs: number): Promise<boolean> {
+  async sayFarewell(reason: Farewell, timeoutMs: number): Promise<boolean> {
     if (!this.#isRegistered) return false;
-    const { Depart } = this.#channel.service('Nodes');
+    const { Depart, AnnounceStop } = this.#channel.service('Nodes');
     try {
-      await Depart({ sessionId: this.#id }, { timeoutMs });
+      const sessionId = this.#id;
+      if (reason === 'depart') await Depart({ sessionId }, { timeoutMs });
+      else
+        await AnnounceStop({ sessionId, hostShutdown: reason === 'hostShutdown' }, { timeoutMs });
       return true;
     } catch (error) {
       return hasCode(error, Code.UNIMPLEMENTED);

@@ -1,6 +1,7 @@
 /** Real agents with the real dispatcher and log broker, over mutual TLS. */
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
+import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { NodeStatusState, TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { Role } from '../rpc/authorise.ts';
@@ -86,6 +87,21 @@ describe('agents with a dispatcher', () => {
     await leader.createTask('c', 'n2');
     await leader.until((view) => view.tasks.get('c')?.state === RUNNING);
     assert.equal(stateOf(), NodeStatusState.DOWN);
+  });
+
+  test('[AGT30] a node announces why it stops, and its tasks keep their state', async () => {
+    const { stack, leader, nodes } = await start(['n1', 'n2']);
+    await using _ = stack;
+    nodes.forEach(runAll);
+    for (const nodeId of ['n1', 'n2']) await leader.createTask(`t-${nodeId}`, nodeId);
+    await leader.until((view) => [...view.tasks.all()].every(({ state }) => state === RUNNING));
+    await nodes[0]?.agent.announceStop('restart');
+    await nodes[1]?.agent.announceStop('hostShutdown');
+    leader.store.view((view) => {
+      const messages = ['n1', 'n2'].map((id) => view.nodes.get(id)?.status.message);
+      assert.deepEqual(messages, [NODE_MESSAGE.restarting, NODE_MESSAGE.hostShutdown]);
+      assert.ok([...view.tasks.all()].every(({ state }) => state === RUNNING));
+    });
   });
 
   test('logs go from nodes to a client; a node that goes meanwhile is named', async () => {

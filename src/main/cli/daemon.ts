@@ -7,6 +7,7 @@ import { Node, type NodeOptions } from '../node/node.ts';
 import { makeStateDir } from '../node/state-lock.ts';
 import { tuneCollector } from './collector.ts';
 import { DescriptorWatch } from './descriptors.ts';
+import { isHostShuttingDown } from './host-shutdown.ts';
 import { Systemd } from './systemd.ts';
 import { processTerminal } from './terminal.ts';
 import { welcome } from './welcome.ts';
@@ -68,7 +69,8 @@ export async function runDaemon({ log, skein, ...options }: DaemonOptions): Prom
   process.off('SIGTERM', onTerminate);
   if (why === 'forget') await node.forget();
   else if (why === 'leave') await node.leave();
-  else await node.stop();
+  else if (why === 'failed') await node.stop();
+  else await node.stopFor((await isHostShuttingDown(log)) ? 'hostShutdown' : 'restart');
   return why === 'failed' ? 1 : 0;
 }
 

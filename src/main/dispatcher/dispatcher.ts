@@ -19,7 +19,12 @@ import type {
   UpdateVolumeStatusRequest,
   UpdateVolumeStatusResponse,
 } from '../../shared/wire/gen/dispatcher.ts';
-import type { DepartRequest, DepartResponse } from '../../shared/wire/gen/nodes.ts';
+import type {
+  AnnounceStopRequest,
+  AnnounceStopResponse,
+  DepartRequest,
+  DepartResponse,
+} from '../../shared/wire/gen/nodes.ts';
 import {
   TaskState,
   TaskStatus,
@@ -120,6 +125,7 @@ export class Dispatcher {
     });
     const nodes = implement('Nodes', {
       Depart: (request, caller) => this.#depart(request, caller),
+      AnnounceStop: (request, caller) => this.#announceStop(request, caller),
     });
     this.implementations = [dispatcher, nodes];
   }
@@ -244,6 +250,12 @@ export class Dispatcher {
   async #depart({ sessionId }: DepartRequest, caller: Caller): Promise<DepartResponse> {
     const nodes = this.#check(caller, sessionId);
     await nodes.depart(caller.nodeId, this.#statuses.drain());
+    return {};
+  }
+
+  async #announceStop(request: AnnounceStopRequest, caller: Caller): Promise<AnnounceStopResponse> {
+    const nodes = this.#check(caller, request.sessionId);
+    await nodes.stopping(caller.nodeId, request.hostShutdown ? 'hostShutdown' : 'restart');
     return {};
   }
 

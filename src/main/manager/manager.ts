@@ -559,6 +559,7 @@ export class Manager {
       group: this.#managers.roleGroup(),
       signer,
       hearing: {
+        nodeId: security.identity.nodeId,
         callersWait: () => this.#listeners.some(({ isBehind }) => isBehind),
         turns: REAL_TURNS,
       },

@@ -3,9 +3,9 @@
  * have moved, this manager is the only one that those workers can find (NODE23).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
-import { NODE_MESSAGE } from '../leader/nodes/nodes.ts';
 import type { Log } from '../log.ts';
 
 /** A worker that runs has asked by then, though it pauses for up to 8 s after each address that it tries. */

@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path';
 import type { Env } from '../../shared/kit/env.ts';
+import type { StopReason } from '../../shared/model/node-status.ts';
 import type { Node as NodeObject } from '../../shared/wire/gen/objects.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { IssuanceStatusState, Peer } from '../../shared/wire/gen/types.ts';
@@ -509,6 +510,12 @@ export class Node {
     } catch (error) {
       log.warn({ error }, 'a manager sent a root that this node cannot trust');
     }
+  }
+
+  /** Tells the leader why this node stops, then stops. Its tasks keep running. */
+  async stopFor(reason: StopReason): Promise<void> {
+    await this.#agent?.announceStop(reason);
+    await this.stop();
   }
 
   /** Ends this node's tasks, then stops. */

@@ -131,7 +131,11 @@ export class SimulatedLeader {
     const partOf = (name: string): Leading => ({ ...leading, store: storeOf(name, store) });
     const allocation = this.#allocation(partOf('allocation'));
     const placement = this.#placement(partOf('placement'));
-    const nodes = new Nodes(partOf('nodes'), { callersWait: () => false, turns });
+    const nodes = new Nodes(partOf('nodes'), {
+      nodeId: this.#host.name,
+      callersWait: () => false,
+      turns,
+    });
     const loop = new LeaderLoop({ store, clock: this.#host.clock(), turns, log });
     this.#term = { loop, allocation };
     this.#served.begin();

@@ -77,7 +77,7 @@ export class Leader implements AsyncDisposable {
     const env = { ...realEnv, nowMs: () => Date.now() + clock.aheadMs };
     const turns = { ...REAL_TURNS, nowMs: () => performance.now() + clock.aheadMs };
     const term = (this.#term = new Term({ store, env, turns }));
-    const nodes = new Nodes(term.leading, { callersWait: () => false, turns });
+    const nodes = new Nodes(term.leading, { nodeId: 'm1', callersWait: () => false, turns });
     await term.start(nodes);
     this.dispatcher.start(nodes);
   }

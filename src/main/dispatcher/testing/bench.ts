@@ -79,7 +79,7 @@ export class Bench implements AsyncDisposable {
     const callersWait = (): boolean => this.callersWait;
     const turns = this.#turns;
     const term = (this.#term = new Term({ store, env, turns }));
-    const nodes = new Nodes(term.leading, { callersWait, turns });
+    const nodes = new Nodes(term.leading, { nodeId: MANAGER, callersWait, turns });
     const started = term.start(nodes);
     this.dispatcher.start(nodes); // a node may register while the others are still written as unknown
     await started;

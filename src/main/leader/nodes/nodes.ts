@@ -2,8 +2,16 @@
  * The nodes and their sessions: who is here, who has been silent for too long, and what the store says of
  * it. The dispatcher tells what it hears of them; that costs no write unless a node comes or goes.
  */
+import {
+  isGivenUp,
+  isHeld,
+  isRestarting,
+  NODE_MESSAGE,
+  type StopReason,
+} from '../../../shared/model/node-status.ts';
+import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { durationMs } from '../../../shared/model/time.ts';
-import type { Cluster } from '../../../shared/wire/gen/objects.ts';
+import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import {
   type NodeDescription,
   NodeStatusState,
@@ -12,20 +20,18 @@ import {
 import type { Turns } from '../../kit/turns.ts';
 import type { Change, Transaction } from '../../store/transaction.ts';
 import type { Controller, Leading, Look, Mark, Write } from '../controller.ts';
+import { canRunTasks } from '../placement/facts.ts';
+import { hasEnded, isWanted } from '../services/core/tasks.ts';
 import { HeardTime } from './core/heard-time.ts';
+import { Holds } from './core/holds.ts';
 import { NODES, Registry } from './core/registry.ts';
 import { Registrations } from './registrations.ts';
-
-export const NODE_MESSAGE = {
-  leaderChange: 'Node moved to "unknown" state due to leadership change in cluster',
-  missing: 'heartbeat failure for node in "unknown" state',
-  lost: 'heartbeat failure',
-  departed: 'node has left',
-  leaving: 'node is currently trying to find new manager',
-} as const;
+import { Returns } from './returns.ts';
 
 /** Not a node: the time that passes for all of them. */
 const TIME = '';
+/** Not a node either: those that wait for others to return. */
+const RETURNS = '*';
 const TICK_MS = 250;
 /** Tasks given up in one write. */
 const AT_ONCE = 100;
@@ -34,6 +40,8 @@ const { UNKNOWN, DOWN, DISCONNECTED } = NodeStatusState;
 
 /** How this manager hears its nodes. */
 export type Hearing = {
+  /** This manager's own node. */
+  readonly nodeId: string;
   /** Whether somebody calls, or called lately, whom this manager has not begun to answer. */
   readonly callersWait: () => boolean;
   /** Of these the clock too: that of `Env` leaps when a machine wakes up or is set. */
@@ -47,12 +55,19 @@ export class Nodes implements Controller {
   readonly #registry = new Registry();
   readonly #heard = new HeardTime();
   readonly #registrations: Registrations;
+  readonly #holds = new Holds();
+  readonly #returns: Returns;
+  /** The nodes that can be given tasks, as committed. */
+  readonly #usable = new Set<string>();
+  /** How many other nodes were sending heartbeats at the last tick. */
+  #heardNodes = 0;
   #tickedMs: number;
 
   constructor(leading: Leading, hearing: Hearing) {
     this.#leading = leading;
     this.#hearing = hearing;
     this.#registrations = new Registrations(leading.store, hearing.turns);
+    this.#returns = new Returns(leading.store);
     this.#tickedMs = hearing.turns.nowMs();
   }
 
@@ -61,20 +76,39 @@ export class Nodes implements Controller {
       if (change.kind === 'cluster' && change.action !== 'remove') {
         this.#registry.setPeriod(heartbeatPeriodMs(change.object));
         mark(TIME);
-      } else if (change.kind === 'node' && change.action !== 'update') {
-        if (change.action === 'remove') this.#registry.forget(change.object.id);
-        mark(change.object.id);
+      } else if (change.kind === 'node') {
+        const { id } = change.object;
+        // A new leader may be given an older version of a node after a newer one (LEAD1).
+        const node = this.#leading.store.view((view) => view.nodes.get(id));
+        this.#returns.note(id, node);
+        if (node !== undefined && canRunTasks(node)) this.#usable.add(id);
+        else this.#usable.delete(id);
+        if (change.action === 'remove') this.#forget(id);
+        if (change.action !== 'update') mark(id);
       }
     }
   }
 
   *look(key: string, mark: Mark): Look {
-    if (key !== TIME) return yield* this.#judge(key);
-    const { callersWait, turns } = this.#hearing;
+    if (key === TIME) return this.#tick(mark);
+    if (key !== RETURNS) yield* this.#judge(key);
+    else if (this.#returns.isDue(this.#heardMs())) yield this.#returns.admit();
+    return undefined;
+  }
+
+  /** Marks whatever is due, and returns the time of the next tick. */
+  #tick(mark: Mark): number {
+    const { callersWait, turns, nodeId: ownId } = this.#hearing;
     const tickMs = turns.nowMs();
     this.#heard.tick(tickMs - this.#tickedMs, callersWait());
     this.#tickedMs = tickMs;
-    for (const nodeId of this.#registry.due(this.#heardMs())) mark(nodeId);
+    const nowMs = this.#heardMs();
+    const census = this.#registry.census(ownId, nowMs);
+    this.#heardNodes = census.heard;
+    this.#holds.observe(census, nowMs);
+    for (const nodeId of this.#registry.due(nowMs)) mark(nodeId);
+    if (this.#hasUsableNode()) for (const nodeId of this.#holds.due(nowMs)) mark(nodeId);
+    if (this.#returns.isDue(nowMs)) mark(RETURNS);
     return this.#leading.env.nowMs() + TICK_MS;
   }
 
@@ -83,38 +117,88 @@ export class Nodes implements Controller {
     return this.#heard.at(this.#hearing.turns.nowMs());
   }
 
-  *#judge(nodeId: string): Generator<Write, undefined, void> {
-    const node = this.#leading.store.head((view) => view.nodes.get(nodeId));
-    if (node === undefined) this.#registry.forget(nodeId);
-    else {
-      const nowMs = this.#heardMs();
-      switch (this.#registry.judge(nodeId, nowMs)) {
-        case 'fine':
-          break;
-        case 'new':
-          if (node.status.state === DOWN) this.#registry.down(nodeId, nowMs);
-          else this.#registry.expect(nodeId, nowMs);
-          if (node.status.state === DOWN || node.status.state === UNKNOWN) break;
-          yield (tx) => setStatus(tx, nodeId, UNKNOWN, NODE_MESSAGE.leaderChange);
-          break;
-        case 'lost':
-          yield (tx) => this.#giveUp(tx, nodeId, NODE_MESSAGE.lost);
-          break;
-        case 'missing':
-          yield (tx) => this.#giveUp(tx, nodeId, NODE_MESSAGE.missing);
-          break;
-        case 'gone':
-          yield* this.#orphan(nodeId);
-          this.#registry.forget(nodeId);
-      }
-    }
-    return undefined;
+  #forget(nodeId: string): void {
+    this.#registry.forget(nodeId);
+    this.#holds.forget(nodeId);
   }
 
-  /** The node is DOWN: whoever cares for its tasks hears of it. */
-  #giveUp(tx: Transaction, nodeId: string, message: string): void {
-    setStatus(tx, nodeId, DOWN, message);
-    this.#registry.down(nodeId, this.#heardMs());
+  /** Whether replacement tasks would have any node to go to. */
+  #hasUsableNode(exceptId?: string): boolean {
+    return this.#usable.values().some((id) => id !== exceptId && !this.#holds.isInOutage(id));
+  }
+
+  *#judge(nodeId: string): Generator<Write, void, void> {
+    const node = this.#leading.store.head((view) => view.nodes.get(nodeId));
+    if (node === undefined) {
+      this.#forget(nodeId);
+      return;
+    }
+    const verdict = this.#registry.judge(nodeId, this.#heardMs());
+    switch (verdict) {
+      case 'fine':
+        yield* this.#endHold(node);
+        break;
+      case 'new':
+        yield* this.#adopt(node);
+        break;
+      case 'lost':
+      case 'missing':
+      case 'notRestarted':
+        yield (tx) => this.#giveUp(tx, node, NODE_MESSAGE[verdict]);
+        break;
+      case 'gone':
+        if (isHeld(node)) yield (tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.lost);
+        yield* this.#orphan(nodeId);
+        this.#forget(nodeId);
+    }
+  }
+
+  /** Starts to track a node that is new to this leader. A grace period or hold that it had begins again. */
+  *#adopt(node: Node): Generator<Write, void, void> {
+    const { id, status } = node;
+    const nowMs = this.#heardMs();
+    if (isRestarting(node)) this.#registry.restarting(id, nowMs);
+    else if (status.state === DOWN) this.#noteDown(id, status.message);
+    else {
+      this.#registry.expect(id, nowMs);
+      if (status.state === UNKNOWN) return;
+      yield (tx) => setStatus(tx, id, UNKNOWN, NODE_MESSAGE.leaderChange);
+    }
+  }
+
+  #noteDown(nodeId: string, message: string): void {
+    const nowMs = this.#heardMs();
+    this.#registry.down(nodeId, nowMs);
+    this.#usable.delete(nodeId); // without waiting for the commit
+    if (message === NODE_MESSAGE.heldWithMost) this.#holds.holdWithMost(nodeId, nowMs);
+    else if (message === NODE_MESSAGE.heldAlone) this.#holds.holdAlone(nodeId);
+    else this.#holds.forget(nodeId);
+  }
+
+  /** Marks a silent node DOWN. The message tells the services' controller whether to replace its tasks. */
+  #giveUp(tx: Transaction, node: Node, cause: string): void {
+    const message = this.#holdFor(tx, node) ?? cause;
+    setStatus(tx, node.id, DOWN, message);
+    this.#noteDown(node.id, message);
+  }
+
+  /** The message of the hold that a silent node gets, if any. */
+  #holdFor(tx: Transaction, node: Node): string | undefined {
+    const { id } = node;
+    // Its tasks are known to be in trouble, whatever the network does.
+    if (isGivenUp(node) || engineOutageOf(node.description) !== undefined) return undefined;
+    if (this.#holds.covers(id)) return NODE_MESSAGE.heldWithMost;
+    if (this.#hasUsableNode(id)) return undefined;
+    const hasTasks = tx.tasks.byNode(id).some((row) => isWanted(row) && !hasEnded(row));
+    return hasTasks ? NODE_MESSAGE.heldAlone : undefined;
+  }
+
+  *#endHold(node: Node): Generator<Write, void, void> {
+    const { id } = node;
+    // The READY of a node that has just registered may not be written yet.
+    if (this.isHere(id) || !this.#holds.isOver(id, this.#heardMs())) return;
+    if (!isHeld(node)) this.#holds.forget(id);
+    else if (this.#hasUsableNode()) yield (tx) => setStatus(tx, id, DOWN, NODE_MESSAGE.lost);
   }
 
   /** Gives up the tasks of a node: nobody will ever tell what became of them. */
@@ -151,8 +235,12 @@ export class Nodes implements Controller {
       description,
     }: { readonly addr: string; readonly description?: NodeDescription | undefined },
   ): Promise<void> {
-    this.#registry.register(nodeId, sessionId, this.#heardMs());
-    return this.#registrations.add(nodeId, addr, description);
+    const nowMs = this.#heardMs();
+    this.#registry.register(nodeId, sessionId, nowMs);
+    this.#holds.heard(nodeId, nowMs);
+    const mustWait = this.#returns.mustWait(nodeId, this.#heardNodes, nowMs);
+    const message = mustWait ? NODE_MESSAGE.awaitsOthers : '';
+    return this.#registrations.add(nodeId, { addr, description, message });
   }
 
   /** A node with a session described itself anew. */
@@ -172,7 +260,9 @@ export class Nodes implements Controller {
   /** Counts a heartbeat of a node with a session; gives the milliseconds until its next one. */
   beat(nodeId: string): number {
     const stretch = this.#heard.isBehind ? NODES.stretchBehind : 1;
-    return this.#registry.beat(nodeId, this.#heardMs(), this.#leading.env.randBelow, stretch);
+    const nowMs = this.#heardMs();
+    this.#holds.heard(nodeId, nowMs);
+    return this.#registry.beat(nodeId, nowMs, this.#leading.env.randBelow, stretch);
   }
 
   /** The node's end of the session is closed; it may open it again. */
@@ -186,7 +276,7 @@ export class Nodes implements Controller {
    */
   async depart(nodeId: string, reported: Promise<void>): Promise<void> {
     const { store } = this.#leading;
-    this.#registry.down(nodeId, this.#heardMs());
+    this.#noteDown(nodeId, NODE_MESSAGE.departed);
     await reported;
     if (this.isHere(nodeId)) return;
     await store.update((tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.departed));
@@ -195,6 +285,24 @@ export class Nodes implements Controller {
       if (this.isHere(nodeId)) return;
       await store.update(write);
     }
+  }
+
+  /**
+   * The node's process stops, and its session with it. Its containers may still run, so the states of its tasks
+   * stay as reported. Resolves when the node's status is committed.
+   */
+  async stopping(nodeId: string, reason: StopReason): Promise<void> {
+    const nowMs = this.#heardMs();
+    this.#holds.heard(nodeId, nowMs);
+    if (reason === 'restart') this.#registry.restarting(nodeId, nowMs);
+    else this.#registry.down(nodeId, nowMs);
+    this.flush();
+    await this.#leading.store.update((tx) => {
+      // A restart does not take back that a node was given up.
+      if (tx.nodes.get(nodeId)?.status.state === DOWN) return;
+      if (reason === 'restart') setStatus(tx, nodeId, DISCONNECTED, NODE_MESSAGE.restarting);
+      else setStatus(tx, nodeId, DOWN, NODE_MESSAGE.hostShutdown);
+    });
   }
 
   /** What nodes have said until now is written before anything that follows. */

@@ -18,21 +18,28 @@ function sameDescription(a: NodeDescription | undefined, b: NodeDescription | un
   return same(NodeDescription.encode(a), NodeDescription.encode(b));
 }
 
-/** A node registered. An old agent may give no description. */
-type Registration = {
-  readonly nodeId: string;
+/** What is stored when a node registers. An old agent may give no description. */
+type Arrival = {
   readonly addr: string;
   readonly description: NodeDescription | undefined;
+  readonly message: string;
+};
+
+type Registration = Arrival & {
+  readonly nodeId: string;
   readonly committed: PromiseWithResolvers<void>;
 };
 
 /** The node is READY at its address, with the description that it gave. */
-function writeReady(tx: Transaction, { nodeId, addr, description: given }: Registration): void {
+function writeReady(
+  tx: Transaction,
+  { nodeId, addr, message, description: given }: Registration,
+): void {
   const node = tx.nodes.get(nodeId);
   if (node === undefined) return;
-  const status: NodeStatus = { state: NodeStatusState.READY, message: '', addr };
+  const status: NodeStatus = { state: NodeStatusState.READY, message, addr };
   const description = given ?? node.description;
-  const known = node.status.state === status.state && node.status.message === '';
+  const known = node.status.state === status.state && node.status.message === message;
   if (known && node.status.addr === addr && sameDescription(node.description, description)) return;
   tx.nodes.update({ ...node, status, description });
 }
@@ -57,9 +64,9 @@ export class Registrations {
    * A node registered. Resolves when that is committed: a lone registration is written at once, and of
    * thousands that come back many together, since all who watch the store hear of each commit.
    */
-  add(nodeId: string, addr: string, description: NodeDescription | undefined): Promise<void> {
+  add(nodeId: string, arrival: Arrival): Promise<void> {
     const committed = Promise.withResolvers<void>();
-    this.#gathered.push({ nodeId, addr, description, committed });
+    this.#gathered.push({ ...arrival, nodeId, committed });
     if (this.#timer === undefined) {
       const delayMs = this.#writtenMs + PERIOD_MS - this.#turns.nowMs();
       if (delayMs <= 0) this.#write();

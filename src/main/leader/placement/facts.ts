@@ -7,8 +7,11 @@ import {
   type NodeFacts,
   type Plugin,
   type Profile,
+  RUNTIME_NONE,
+  RUNTIME_PLUGIN,
 } from '../../../shared/lanes/placement.ts';
 import { constraintSubject } from '../../../shared/model/constraints.ts';
+import { awaitsOthers } from '../../../shared/model/node-status.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import {
@@ -25,8 +28,18 @@ const RUNTIME_LABEL = 'com.skein.runtime';
 export function isAvailable(node: Node): boolean {
   return (
     node.status.state === NodeStatusState.READY &&
+    !awaitsOthers(node) &&
     node.spec.availability === NodeSpecAvailability.ACTIVE
   );
+}
+
+/** Whether a node is available and has an executor. */
+export function canRunTasks(node: Node): boolean {
+  const plugins = node.description?.engine?.plugins ?? [];
+  const runsNone = plugins.some(
+    ({ type, name }) => type === RUNTIME_PLUGIN && name === RUNTIME_NONE,
+  );
+  return isAvailable(node) && !runsNone;
 }
 
 export function nodeFacts(node: Node): NodeFacts {

@@ -5,11 +5,12 @@ export type Subject =
   | { readonly kind: 'service'; readonly serviceId: string }
   | { readonly kind: 'rollout'; readonly serviceId: string }
   | { readonly kind: 'slot'; readonly serviceId: string }
-  | { readonly kind: 'node'; readonly nodeId: string }
+  | { readonly kind: 'node'; readonly nodeId: string; readonly isBack: boolean }
   | { readonly kind: 'wait'; readonly serviceId: string };
 
 const ROLLOUT = 'rollout ';
 const NODE = 'node ';
+const BACK = 'back ';
 const WAIT = 'wait ';
 
 /** All slots of a service. */
@@ -19,13 +20,16 @@ export const rolloutKey = (serviceId: string): string => `${ROLLOUT}${serviceId}
 export const slotKey = (serviceId: string, slot: SlotKey): string => `${serviceId}.${slot}`;
 /** The slots of all services that a node concerns. */
 export const nodeKey = (nodeId: string): string => `${NODE}${nodeId}`;
+/** The same, and the slots of all its tasks: the node had timed out, and their replacements may be needless now. */
+export const backKey = (nodeId: string): string => `${BACK}${nodeId}`;
 
 /** What a service waits for. */
 export const waitKey = (serviceId: string): string => `${WAIT}${serviceId}`;
 
 export function subjectOf(key: string): Subject {
   if (key.startsWith(ROLLOUT)) return { kind: 'rollout', serviceId: key.slice(ROLLOUT.length) };
-  if (key.startsWith(NODE)) return { kind: 'node', nodeId: key.slice(NODE.length) };
+  if (key.startsWith(NODE)) return { kind: 'node', nodeId: key.slice(NODE.length), isBack: false };
+  if (key.startsWith(BACK)) return { kind: 'node', nodeId: key.slice(BACK.length), isBack: true };
   if (key.startsWith(WAIT)) return { kind: 'wait', serviceId: key.slice(WAIT.length) };
   const dot = key.indexOf('.');
   if (dot === -1) return { kind: 'service', serviceId: key };

@@ -2,6 +2,7 @@
  * Keeps services and jobs at what their specs say: as many tasks as they ask for, each as its service wants it.
  * Nothing else makes their tasks, or tells them to end.
  */
+import { isTimedOut } from '../../../shared/model/node-status.ts';
 import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
 import { type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -12,9 +13,10 @@ import { tasksPerWrite } from './batch.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { isGlobal } from './core/rules.ts';
 import { slotOf } from './core/survey.ts';
-import { endedByItself, hasEnded, isLost, isWanted } from './core/tasks.ts';
+import { endedByItself, hasEnded, isDead, isLost, isWanted } from './core/tasks.ts';
 import {
   areSlotsTogether,
+  backKey,
   nodeKey,
   rolloutKey,
   serviceKey,
@@ -52,7 +54,10 @@ export class Services implements Controller {
     let knownId = '';
     for (const change of changes) {
       if (change.kind === 'service') this.#hearService(change, mark);
-      if (change.kind === 'node' && concernsSlots(change)) mark(nodeKey(change.object.id));
+      if (change.kind === 'node' && concernsSlots(change)) {
+        const isBack = change.action === 'update' && isTimedOut(change.old);
+        mark((isBack ? backKey : nodeKey)(change.object.id));
+      }
       if (change.kind !== 'task' || change.object.serviceId === '') continue;
       if (change.action === 'update') this.#hearProgress(change.object, change.old, mark);
       else if (change.action === 'remove') this.#hearRemoval(change.object, mark);
@@ -76,6 +81,9 @@ export class Services implements Controller {
     this.#waits.hearTask(row, old, mark);
     this.#slots.canaries.hearTask(row, old, mark);
     if (this.#waits.isToTell(row)) this.#markSlot(row, mark);
+    // The task that it replaces may have been kept until now.
+    const isPlaced = old.state < TaskState.ASSIGNED && row.state >= TaskState.ASSIGNED;
+    if (isPlaced && row.desiredState === TaskState.READY) this.#markSlot(row, mark);
     const hasRun = old.state === TaskState.RUNNING;
     if (hasEnded(row) && !hasEnded(old)) this.#markSlot(row, mark, ranMsOf(row, old));
     // That a task runs, or finds no node, matters only to an update.
@@ -118,7 +126,7 @@ export class Services implements Controller {
   *look(key: string, mark: Mark, more: readonly string[]): Look {
     const subject = subjectOf(key);
     if (subject.kind === 'node') {
-      yield* this.#lookAtNode(subject.nodeId, mark);
+      yield* this.#lookAtNode(subject.nodeId, subject.isBack, mark);
       return undefined;
     }
     const { serviceId } = subject;
@@ -184,10 +192,10 @@ export class Services implements Controller {
     }
   }
 
-  /** Looks at the slots that a node is, and at those whose tasks are lost with it. */
-  *#lookAtNode(nodeId: string, mark: Mark): Part {
+  /** Looks at the slots that a node is, and at those whose tasks are lost with it or back with it. */
+  *#lookAtNode(nodeId: string, isBack: boolean, mark: Mark): Part {
     const { store } = this.#leading;
-    const slots = store.head((view) => this.#slotsOfNode(view, nodeId));
+    const slots = store.head((view) => this.#slotsOfNode(view, nodeId, isBack));
     for (const [serviceId, ofService] of slots) {
       const service = store.head((view) => view.services.get(serviceId));
       if (service === undefined || awaitsFirstRun(service)) continue;
@@ -195,10 +203,15 @@ export class Services implements Controller {
     }
   }
 
-  #slotsOfNode(view: View, nodeId: string): ReadonlyMap<string, ReadonlySet<SlotKey>> {
+  #slotsOfNode(
+    view: View,
+    nodeId: string,
+    isBack: boolean,
+  ): ReadonlyMap<string, ReadonlySet<SlotKey>> {
     const slots = new Map<string, Set<SlotKey>>();
     for (const serviceId of this.#global) slots.set(serviceId, new Set([nodeId]));
-    if (!isLost(view.nodes.get(nodeId))) return slots;
+    const node = view.nodes.get(nodeId);
+    if (!isBack && !isDead(node) && !isLost(node)) return slots;
     for (const row of view.tasks.byNode(nodeId)) {
       if (row.serviceId === '' || this.#global.has(row.serviceId)) continue;
       // What has been told to stop counts too: another task may wait for it.
@@ -221,6 +234,7 @@ function concernsSlots(change: Extract<Change, { readonly kind: 'node' }>): bool
   const { old, object: node } = change;
   return (
     old.status.state !== node.status.state ||
+    old.status.message !== node.status.message ||
     old.spec !== node.spec ||
     old.role !== node.role ||
     old.description !== node.description

@@ -6,6 +6,7 @@
  * to it. Pure.
  */
 import { engineAddress, meshAddress } from '../../../shared/model/engines.ts';
+import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { portOptionsOf } from '../../../shared/model/port-options.ts';
 import type { Cluster, Node, Service } from '../../../shared/wire/gen/objects.ts';
 import {
@@ -14,11 +15,7 @@ import {
   type RoutePort,
   type RouteService,
 } from '../../../shared/wire/gen/routes.ts';
-import {
-  NodeStatusState,
-  PortConfigPublishMode,
-  TaskState,
-} from '../../../shared/wire/gen/types.ts';
+import { PortConfigPublishMode, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 
@@ -211,9 +208,9 @@ const routeOf = (id: string, { name, ports, tasks }: Published): RouteService =>
   tasks: [...tasks].map(([nodeId, count]) => ({ nodeId, count })),
 });
 
-/** How a node is reached; one that is down is not. */
+/** How a node is reached; one that is down is not, unless it is held: other nodes may still reach that. */
 function routeNode(node: Node): RouteNode | undefined {
-  if (node.status.state === NodeStatusState.DOWN) return undefined;
+  if (isGivenUp(node)) return undefined;
   const peer = meshAddress(node) ?? '';
   const engine = engineAddress(node) ?? '';
   return { id: node.id, peer, engine };

@@ -7,6 +7,7 @@ import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
 import { tunnelAddress } from '../../../shared/model/engines.ts';
 import { namedPlaces } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
+import { isTimedOut } from '../../../shared/model/node-status.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NetworkChanges, type NeighbourTask } from '../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -14,7 +15,12 @@ import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 
 /** A node whose containers are reached from other machines. */
-type Seat = { readonly host: string; readonly address: string };
+type Seat = {
+  readonly host: string;
+  readonly address: string;
+  /** It has timed out: its tasks may be kept, but DNS does not return them. */
+  readonly isTimedOut: boolean;
+};
 
 /** The tasks of one machine on one network. */
 type Site = {
@@ -94,9 +100,10 @@ export class MachineBook {
   #node(id: string, node: Node | undefined, view: View): void {
     const before = this.#seats.get(id);
     const now = node === undefined ? undefined : seatOf(node);
-    if (before?.host === now?.host && before?.address === now?.address) return;
+    const hasMoved = before?.host !== now?.host || before?.address !== now?.address;
+    if (!hasMoved && before?.isTimedOut === now?.isTimedOut) return;
     const rows = view.tasks.byNode(id).filter(({ attached }) => attached);
-    if (before !== undefined) for (const row of rows) this.#task(before, row, true);
+    if (before !== undefined && hasMoved) for (const row of rows) this.#task(before, row, true);
     if (now === undefined) this.#seats.delete(id);
     else this.#seats.set(id, now);
     if (now !== undefined) for (const row of rows) this.#task(now, row, false);
@@ -105,7 +112,8 @@ export class MachineBook {
   #task(seat: Seat, row: TaskRow, isGone: boolean): void {
     const { id, state, desiredState } = row;
     const isThere = !isGone && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
-    const healthy = state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
+    const healthy =
+      state === TaskState.RUNNING && desiredState === TaskState.RUNNING && !seat.isTimedOut;
     const networks = this.#networks.get(seat.host) ?? new Set<string>();
     const known = [...networks].filter((network) => this.#site(network, seat).tasks.has(id));
     if (!isThere) {
@@ -156,7 +164,9 @@ function seatOf(node: Node): Seat | undefined {
   const plugins = node.description?.engine?.plugins ?? [];
   const host = plugins.find(({ type }) => type === HOST_PLUGIN)?.name;
   const address = tunnelAddress(node);
-  return host === undefined || address === undefined ? undefined : { host, address };
+  return host === undefined || address === undefined
+    ? undefined
+    : { host, address, isTimedOut: isTimedOut(node) };
 }
 
 /** Where others find the task, on networks that may cross from one machine to another. */

@@ -1457,6 +1457,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   'skein.v1.DepartRequest': [['session_id', 'sessionId', 1, 'string', 'optional']],
   'skein.v1.DepartResponse': [],
+  'skein.v1.AnnounceStopRequest': [
+    ['session_id', 'sessionId', 1, 'string', 'optional'],
+    ['host_shutdown', 'hostShutdown', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.AnnounceStopResponse': [],
   'skein.v1.StatusRequest': [['with_peers', 'withPeers', 1, 'bool', 'optional']],
   'skein.v1.StatusResponse': [
     ['manager', 'manager', 1, 'skein.v1.ManagerReport', 'optional'],

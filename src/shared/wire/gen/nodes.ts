@@ -68,3 +68,75 @@ export const DepartResponse: Codec<DepartResponse> = {
     return {};
   },
 };
+
+export type AnnounceStopRequest = {
+  readonly sessionId: string;
+  readonly hostShutdown: boolean;
+};
+
+const KNOWN_AnnounceStopRequest: ReadonlySet<number> = new Set([1, 2]);
+export const AnnounceStopRequest: Codec<AnnounceStopRequest> = {
+  name: 'skein.v1.AnnounceStopRequest',
+  create(init: Init<AnnounceStopRequest> = {}): AnnounceStopRequest {
+    return {
+      sessionId: init.sessionId ?? '',
+      hostShutdown: init.hostShutdown ?? false,
+    };
+  },
+  encode: (message) => encodeWith(AnnounceStopRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AnnounceStopRequest', AnnounceStopRequest.read, bytes),
+  write(w: Writer, m: AnnounceStopRequest): void {
+    if (m.hostShutdown !== false) {
+      w.bool(m.hostShutdown);
+      w.varint(16);
+    }
+    if (m.sessionId !== '') {
+      w.string(m.sessionId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): AnnounceStopRequest {
+    let _sessionId: string = '';
+    let _hostShutdown: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _sessionId = r.string();
+          break;
+        case 16:
+          _hostShutdown = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_AnnounceStopRequest);
+      }
+    }
+    return {
+      sessionId: _sessionId,
+      hostShutdown: _hostShutdown,
+    };
+  },
+};
+
+export type AnnounceStopResponse = {};
+
+const KNOWN_AnnounceStopResponse: ReadonlySet<number> = new Set([]);
+export const AnnounceStopResponse: Codec<AnnounceStopResponse> = {
+  name: 'skein.v1.AnnounceStopResponse',
+  create(_init: Init<AnnounceStopResponse> = {}): AnnounceStopResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(AnnounceStopResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AnnounceStopResponse', AnnounceStopResponse.read, bytes),
+  write(_w: Writer, _m: AnnounceStopResponse): void {},
+  read(r: Reader, end: number): AnnounceStopResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_AnnounceStopResponse);
+      }
+    }
+    return {};
+  },
+};

@@ -139,7 +139,12 @@ import {
   DetachNetworkResponse,
 } from './resource.ts';
 import { WatchMessage, WatchRequest } from './watch.ts';
-import { DepartRequest, DepartResponse } from './nodes.ts';
+import {
+  AnnounceStopRequest,
+  AnnounceStopResponse,
+  DepartRequest,
+  DepartResponse,
+} from './nodes.ts';
 import {
   BackupPart,
   BackupRequest,
@@ -739,6 +744,14 @@ export const SERVICES = {
       path: '/skein.v1.Nodes/Depart',
       request: DepartRequest,
       response: DepartResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-worker', 'swarm-manager'],
+    },
+    AnnounceStop: {
+      path: '/skein.v1.Nodes/AnnounceStop',
+      request: AnnounceStopRequest,
+      response: AnnounceStopResponse,
       requestStream: false,
       responseStream: false,
       roles: ['swarm-worker', 'swarm-manager'],

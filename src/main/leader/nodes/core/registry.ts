@@ -3,8 +3,8 @@
  * go out; no timer and no store write is needed for a heartbeat.
  *
  * A node is *registered* (it has a session and must beat before its deadline), *awaited* (unknown
- * after a change of leader: it has twice as long to come back) or *down* (its tasks are given up after
- * a day).
+ * after a change of leader: it has twice as long to come back), *restarting* (it announced that, and has a
+ * minute) or *down* (its tasks are given up after a day).
  */
 import assert from 'node:assert/strict';
 
@@ -17,6 +17,7 @@ export const NODES = {
   stretchBehind: 2,
   graceFactor: 3,
   graceFactorUnknown: 6,
+  restartGraceMs: 60_000,
   orphanAfterMs: 24 * 3600 * 1000,
   rateLimitCount: 3,
   rateLimitPeriodMs: 8000,
@@ -27,17 +28,24 @@ type Presence =
       readonly state: 'registered';
       readonly sessionId: string;
       deadlineMs: number;
+      /** Half way to the deadline: from then on it has missed a heartbeat. */
+      silentFromMs: number;
       /** Until when it was awaited; 0 once it has beaten, or if it was not. */
       awaitedUntilMs: number;
     }
-  | { readonly state: 'awaited'; readonly deadlineMs: number }
+  | { readonly state: 'awaited'; readonly deadlineMs: number; readonly silentFromMs: number }
+  | { readonly state: 'restarting'; readonly deadlineMs: number }
   | { readonly state: 'down'; readonly orphanAtMs: number };
 
 /**
  * What time has made of a node: *fine*, or *new* to this leader; *lost*, its heartbeats stopped; *missing*, it
- * never came back after the change of leader; *gone*, it has been down for so long that its tasks are given up.
+ * never came back after the change of leader; *notRestarted*, it stopped and did not start again; *gone*, it has been
+ * down for so long that its tasks are given up.
  */
-export type Verdict = 'new' | 'fine' | 'lost' | 'missing' | 'gone';
+export type Verdict = 'new' | 'fine' | 'lost' | 'missing' | 'notRestarted' | 'gone';
+
+/** Of the nodes that should be sending heartbeats: those that are not, and how many are. */
+export type Census = { readonly silent: readonly string[]; readonly heard: number };
 
 export type Registration =
   | { readonly ok: true }
@@ -62,8 +70,16 @@ export class Registry {
   /** A node known from the store at the start of this leadership, not down. */
   expect(nodeId: string, nowMs: number): void {
     const deadlineMs = nowMs + this.#periodMs * NODES.graceFactorUnknown;
-    this.#nodes.set(nodeId, { state: 'awaited', deadlineMs });
+    const silentFromMs = halfWay(nowMs, deadlineMs);
+    this.#nodes.set(nodeId, { state: 'awaited', deadlineMs, silentFromMs });
     this.#lookFrom(deadlineMs);
+  }
+
+  /** A node that is being restarted: its session ends. It never has less time than an awaited node. */
+  restarting(nodeId: string, nowMs: number): void {
+    const graceMs = Math.max(NODES.restartGraceMs, this.#periodMs * NODES.graceFactorUnknown);
+    this.#nodes.set(nodeId, { state: 'restarting', deadlineMs: nowMs + graceMs });
+    this.#lookFrom(nowMs + graceMs);
   }
 
   /** A node known to be down. */
@@ -97,7 +113,14 @@ export class Registry {
   register(nodeId: string, sessionId: string, nowMs: number): void {
     const awaitedUntilMs = awaitedUntil(this.#nodes.get(nodeId));
     const deadlineMs = this.#deadline(nowMs);
-    this.#nodes.set(nodeId, { state: 'registered', sessionId, deadlineMs, awaitedUntilMs });
+    const silentFromMs = halfWay(nowMs, deadlineMs);
+    this.#nodes.set(nodeId, {
+      state: 'registered',
+      sessionId,
+      deadlineMs,
+      silentFromMs,
+      awaitedUntilMs,
+    });
     this.#lookFrom(deadlineMs);
   }
 
@@ -130,6 +153,7 @@ export class Registry {
     const presence = this.#nodes.get(nodeId);
     assert(presence?.state === 'registered', 'only a registered node beats');
     presence.deadlineMs = this.#deadline(nowMs, stretch);
+    presence.silentFromMs = halfWay(nowMs, presence.deadlineMs);
     // A shorter patience than last time, or a shorter period of the cluster.
     this.#lookFrom(presence.deadlineMs);
     presence.awaitedUntilMs = 0;
@@ -158,6 +182,19 @@ export class Registry {
     return due;
   }
 
+  /** @param ownId the leader's own node, which is heard without any network and so proves nothing */
+  census(ownId: string, nowMs: number): Census {
+    const silent: string[] = [];
+    let heard = 0;
+    for (const [nodeId, presence] of this.#nodes) {
+      if (nodeId === ownId || presence.state === 'down' || presence.state === 'restarting')
+        continue;
+      if (nowMs >= presence.silentFromMs) silent.push(nodeId);
+      else heard += 1;
+    }
+    return { silent, heard };
+  }
+
   judge(nodeId: string, nowMs: number): Verdict {
     const presence = this.#nodes.get(nodeId);
     if (presence === undefined) return 'new';
@@ -182,12 +219,19 @@ export class Registry {
   }
 }
 
-const OVERDUE = { registered: 'lost', awaited: 'missing', down: 'gone' } as const;
+const OVERDUE = {
+  registered: 'lost',
+  awaited: 'missing',
+  restarting: 'notRestarted',
+  down: 'gone',
+} as const;
+
+const halfWay = (fromMs: number, toMs: number): number => (fromMs + toMs) / 2;
 
 const dueMsOf = (presence: Presence): number =>
   presence.state === 'down' ? presence.orphanAtMs : presence.deadlineMs;
 
 function awaitedUntil(presence: Presence | undefined): number {
-  if (presence?.state === 'awaited') return presence.deadlineMs;
+  if (presence?.state === 'awaited' || presence?.state === 'restarting') return presence.deadlineMs;
   return presence?.state === 'registered' ? presence.awaitedUntilMs : 0;
 }

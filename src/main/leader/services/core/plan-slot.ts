@@ -11,6 +11,7 @@ import { provenAtMs } from './proof.ts';
 import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
 import { hasEnded, isDead, isLost, isWanted, lastHeardMs, newestFirst } from './tasks.ts';
+import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
 
 /** How long a task waits for the one before it to stop, once it could start. */
 const PATIENCE_MS = 60_000;
@@ -131,6 +132,8 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const { rows, gate, over, surplus, fresh, old, rules, nowMs } = sorted;
   const [newest] = rows;
   if (gate === 'closed') return { ...STILL, steps: end(rows.filter(isWanted)) };
+  const unreachable = planUnreachable(sorted);
+  if (unreachable !== undefined) return unreachable;
   if (fresh !== undefined) return planFresh(sorted, fresh);
   const ended = end([...over, ...surplus]);
   if (gate === 'held') return { ...STILL, steps: ended };
@@ -157,6 +160,19 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   return { ...STILL, steps: tellPause(over, next), againMs: next.createAtMs, isDue };
 }
 
+/** The plan for a task on a node that timed out, while its replacement has no node; otherwise undefined. */
+function planUnreachable(sorted: Sorted): SlotPlan | undefined {
+  const { rows, over, surplus, fresh, old, rules, nodeOf } = sorted;
+  const kept = over.find((row) => isKeptUntilReplaced(row, nodeOf(row), rules));
+  if (kept === undefined || old !== undefined) return undefined;
+  if (over.length > 1 || surplus.length > 0) return undefined;
+  if (fresh !== undefined) {
+    return fresh.state < TaskState.ASSIGNED && fresh.desiredState < rules.goal ? STILL : undefined;
+  }
+  if (rows[0] !== kept || !restartOf(rows, rules).again) return undefined;
+  return { ...STILL, steps: [{ kind: 'create', desired: TaskState.READY }] };
+}
+
 /** There is a task as the service wants it: what is beside it ends, and it runs once its time has come. */
 function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const { over, surplus, old, rules, ledSinceMs, nowMs } = sorted;
@@ -169,7 +185,11 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
     old !== undefined &&
     old.state >= TaskState.STARTING &&
     ((rules.startsFirst && provenMs > nowMs) || isHeld);
-  const ended = end([...over, ...surplus, ...(old === undefined || stays ? [] : [old])]);
+  // Removed, not ended: the newest task of a slot decides about restarts, and that must be the one that runs.
+  const needless = surplus.filter((row) => isNeedlessReplacement(row, fresh));
+  const others = surplus.filter((row) => !needless.includes(row));
+  const ended = end([...over, ...others, ...(old === undefined || stays ? [] : [old])]);
+  ended.push(...desire(needless, TaskState.REMOVE));
   const { steps, againMs } = start(sorted, fresh, stays ? old : undefined);
   const nextMs = Math.min(againMs ?? Infinity, stays ? provenMs : Infinity);
   return {

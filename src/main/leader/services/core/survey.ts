@@ -2,6 +2,7 @@
  * Which slots of a service there are, and which of them need a look. All tasks are met one after the other, in
  * many turns; whatever changes in a slot meanwhile is looked at for itself.
  */
+import { isHeld } from '../../../../shared/model/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -22,6 +23,7 @@ export const slotOf = (
 export function gateOf(node: Node | undefined, { matches }: Pick<Rules, 'matches'>): Gate {
   if (node === undefined) return 'gone';
   if (isLost(node) || !matches(node)) return 'closed';
+  if (isHeld(node)) return 'held';
   return node.spec.availability === NodeSpecAvailability.ACTIVE ? 'open' : 'held';
 }
 

@@ -1,4 +1,5 @@
 /** What a stored task tells about itself. */
+import { isGivenUp } from '../../../../shared/model/node-status.ts';
 import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
@@ -51,9 +52,9 @@ export const lastHeardMs = (row: TaskRow): number =>
 export const isDead = (node: Node | undefined): boolean =>
   node === undefined || node.status.state === NodeStatusState.DOWN;
 
-/** Whether the tasks on a node must run elsewhere: it is gone, down or drained. Unknown ones are not. */
+/** Whether the tasks on a node must run elsewhere: it is gone, drained, or down and not held. Unknown ones are not. */
 export const isLost = (node: Node | undefined): boolean =>
-  isDead(node) || node?.spec.availability === NodeSpecAvailability.DRAIN;
+  node === undefined || isGivenUp(node) || node.spec.availability === NodeSpecAvailability.DRAIN;
 
 /** The newest first. Of two that were made in the same millisecond, the one that is still wanted. */
 export const newestFirst = (rows: readonly TaskRow[]): TaskRow[] =>
