@@ -5,7 +5,7 @@ import { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { Code } from '../rpc/errors.ts';
-import { NODE_MESSAGE } from '../leader/nodes/nodes.ts';
+import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { Bench } from './testing/bench.ts';
 import { status } from './testing/calls.ts';
 
@@ -202,7 +202,13 @@ test('[NODE2] a new leader knows nobody; who does not come back within six perio
   assert.equal(bench.node('n1').state, DOWN, 'registered, so three periods count');
   assert.equal(bench.node('n2').state, UNKNOWN);
   await bench.pass(3 * PERIOD_MS);
-  assert.deepEqual(bench.node('n2'), { state: DOWN, message: NODE_MESSAGE.missing });
+  assert.deepEqual(bench.node('n2'), { state: DOWN, message: NODE_MESSAGE.heldWithMost });
+});
+
+test('[NODE2] a single node that does not come back to a new leader is given up', async () => {
+  await using bench = await Bench.open();
+  await bench.pass(6 * PERIOD_MS);
+  assert.deepEqual(bench.node(), { state: DOWN, message: NODE_MESSAGE.missing });
 });
 
 test('a session of an earlier leadership must be opened anew', async () => {
