@@ -122,6 +122,7 @@ export class UpCommand extends Command {
     try {
       const up = await this.#bringUp(cluster, {
         wish,
+        engineAddress: flags['engine-addr'],
         timeoutMs,
         isQuiet: flags.quiet,
         signal: interrupt.signal,
@@ -144,7 +145,7 @@ export class UpCommand extends Command {
 
   async #bringUp(
     cluster: LocalCluster,
-    options: { wish: ClusterWish; timeoutMs: number; isQuiet: boolean; signal: AbortSignal },
+    options: Omit<Parameters<typeof bringUp>[1], 'terminal'>,
   ): Promise<Up> {
     await cluster.start();
     return withCluster(cluster.socket, async (ways) => {
@@ -246,7 +247,7 @@ function explained(error: unknown, cluster: LocalCluster, stays: boolean): unkno
   const hints: string[] = [];
   if (/no such image|pull|manifest|registry|repository does not exist/i.test(error.message)) {
     hints.push(
-      'The engine does not have the image and cannot get it: bring it with "docker pull" or "docker load", ' +
+      'The engine does not have the image and cannot get it: run "docker login" for a private image, bring it with "docker pull" or "docker load", ' +
         'or run the file without containers: skein up --executor process',
     );
   }

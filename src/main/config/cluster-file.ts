@@ -83,6 +83,8 @@ export type ClusterWish = {
   readonly configs: readonly PayloadWish[];
   /** Networks, secrets and configs are named, not yet found. */
   readonly services: readonly ServiceSpec[];
+  /** Images of Compose services that have a `build` key, as the file spells them. */
+  readonly builtImages?: readonly string[];
   /** What may have been meant otherwise, to be shown. */
   readonly notes: readonly Problem[];
 };

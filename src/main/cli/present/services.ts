@@ -3,6 +3,7 @@ import { protocolWord } from '../../../shared/model/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ListServiceStatusesResponseServiceStatus as Status } from '../../../shared/wire/gen/control.ts';
 import { PortConfig } from '../../../shared/wire/gen/types.ts';
+import { unpinned } from '../../spec/image-names.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { type PortMesh, portsOfService, servedPortText } from '../service/port-mesh.ts';
 import { type Json, messageJson, timeText } from './message-json.ts';
@@ -51,7 +52,7 @@ export const serviceColumns = (short: (id: string) => string): readonly Column<S
   { title: 'name', cell: ({ service }) => service.spec.annotations.name },
   { title: 'mode', cell: ({ service }) => modeWord(service) },
   { title: 'replicas', cell: replicasText, wraps: 'in column' },
-  { title: 'image', cell: ({ service }) => containerOf(service.spec).image },
+  { title: 'image', cell: ({ service }) => unpinned(containerOf(service.spec).image) },
   { title: 'ports', cell: portsText },
 ];
 

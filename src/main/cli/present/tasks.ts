@@ -9,6 +9,7 @@ import {
   PortConfigPublishMode,
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
+import { unpinned } from '../../spec/image-names.ts';
 import { taskError } from '../core/task-error.ts';
 import { portText } from '../../spec/syntax/ports.ts';
 import { ageText } from './age.ts';
@@ -89,7 +90,7 @@ export const taskColumns =
   (short: (id: string) => string): readonly Column<TaskRow>[] => [
     { title: 'id', cell: ({ task }) => short(task.id) },
     { title: 'name', cell: ({ task }) => slotName(task) },
-    { title: 'image', cell: ({ task }) => imageOf(task) },
+    { title: 'image', cell: ({ task }) => unpinned(imageOf(task)) },
     { title: 'node', cell: (row) => hostnameOf(row, short) },
     { title: 'desired', cell: ({ task }) => stateWord(task.desiredState) },
     { title: 'current', cell: (row) => currentText(row, nowMs) },

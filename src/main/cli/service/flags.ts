@@ -1,5 +1,6 @@
 /** The flags of `service create` and `service update`, from the tables of settings and lists. */
 import { Flags } from '@oclif/core';
+import { resolveImageFlag } from './image-digests.ts';
 import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
 import { SERVICE_MODES } from '../../spec/modes.ts';
@@ -51,6 +52,7 @@ export const waitFlags = {
 };
 
 const sharedFlags = {
+  'resolve-image': resolveImageFlag,
   'env-file': many('file of environment variables'),
   'with-registry-auth': Flags.boolean({
     description: 'give the nodes what "docker login" keeps for the image\'s registry',

@@ -1,92 +1,165 @@
-/** Tags become digests by what an engine says; a small server stands for the engine. */
+/** Tags are pinned to digests by the commands; a mock engine stands for the engine and its registry. */
 import assert from 'node:assert/strict';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { test } from 'node:test';
-import { Application } from '../../config/apply.ts';
-import type { ClusterWish } from '../../config/cluster-file.ts';
+import { after, before, beforeEach, describe, test } from 'node:test';
+import { MockEngine } from '../../../../test/support/mock-engine.ts';
+import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
+import { run, socket, specOf, useCluster } from '../../commands/testing/typed.ts';
 import { readCompose, withFiles } from '../../config/testing/compose.ts';
-import type { Control } from '../connection.ts';
-import { withCluster } from '../connection.ts';
-import { openControlSocket } from '../testing/control-socket.ts';
 import { containerOf } from '../../spec/edit.ts';
-import { type Resolving, withDigests } from './image-digests.ts';
+import { withCluster } from '../connection.ts';
+import { withImages } from '../up/images.ts';
+import { lookUp } from './registry-lookup.ts';
 
-const FILE = 'services: { web: { image: nginx }, gone: { image: "none:1" } }';
+const [FIRST, SECOND] = [`sha256:${'1'.repeat(64)}`, `sha256:${'2'.repeat(64)}`];
+const PLATFORMS = [
+  { architecture: 'arm', os: 'linux' },
+  { architecture: 'amd64', os: 'linux' },
+];
 
-test('a tag that moved is a change where digests are asked for', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'skein-engine-'));
-  const path = join(directory, 'docker.sock');
-  let digest = `sha256:${'1'.repeat(64)}`;
-  const engine = createServer(({ url = '' }, response) => {
-    response.statusCode = url.includes('none') ? 404 : 200;
-    response.setHeader('content-type', 'application/json');
-    const Platforms = [
-      { architecture: 'arm', os: 'linux' },
-      { architecture: 'amd64', os: 'linux' },
-    ];
-    response.end(
-      JSON.stringify(
-        url.includes('none') ? { message: 'denied' } : { Descriptor: { digest }, Platforms },
-      ),
-    );
-  });
-  await new Promise<void>((resolve) => void engine.listen(path, resolve));
-  await using socket = await openControlSocket();
-  const told: string[] = [];
-  const deploy = async (
-    control: Control,
-    which: Resolving | undefined,
-    text = FILE,
-  ): Promise<readonly string[]> => {
-    const read = readCompose([text], withFiles({}));
-    const environment = { DOCKER_HOST: `unix://${path}` };
-    const wish: ClusterWish =
-      which === undefined
-        ? read
-        : {
-            ...read,
-            services: await withDigests(control, read.services, {
-              which,
-              environment,
-              warn: (line) => told.push(line),
-            }),
-          };
-    const { changes } = await new Application(control, wish, true).run();
-    return changes.flatMap(({ action, name }) =>
-      action === 'unchanged' || name === 'shop_default' ? [] : `${action} ${name}`,
-    );
-  };
-  try {
-    await withCluster(socket.path, async ({ control }) => {
-      assert.deepEqual(await deploy(control, 'always'), ['created shop_web', 'created shop_gone']);
-      const [{ spec } = assert.fail()] = (
-        await control.ListServices({ filters: { names: ['shop_web'] } })
-      ).services;
-      assert.equal(containerOf(spec).image, `nginx:latest@${digest}`);
-      assert.deepEqual(
-        spec.task.placement?.platforms.map(({ architecture, os }) => [architecture, os]),
-        [
-          ['', 'linux'],
-          ['amd64', 'linux'],
-        ],
-      );
-      assert.match(told.join(), /^Warning: none:1 has no digest \(.*denied.*\); each node pulls/);
-      for (const which of ['always', 'changed', undefined] as const) {
-        assert.deepEqual(await deploy(control, which), [], String(which));
-      }
-      digest = `sha256:${'2'.repeat(64)}`;
-      assert.deepEqual(await deploy(control, undefined), []);
-      assert.deepEqual(await deploy(control, 'changed'), []);
-      assert.deepEqual(await deploy(control, 'always'), ['updated shop_web']);
-      const tagged = FILE.replace('nginx', 'nginx:2');
-      assert.deepEqual(await deploy(control, 'changed', tagged), ['updated shop_web']);
+const imageOf = (name: string): string => containerOf(specOf(name)).image;
+const create = (name: string, ...words: string[]) =>
+  run('service:create', ['-d', '--name', name, ...words]);
+const update = (...words: string[]) => run('service:update', ['-d', ...words]);
+const versions = () =>
+  socket.store.view((view) =>
+    [...view.services.all()].map(({ meta }) => meta.version.index).join(),
+  );
+
+describe('image digests', () => {
+  useCluster();
+  let engine: MockEngine;
+  /** Undefined while the registry is down. */
+  let digest: string | undefined;
+
+  before(async () => {
+    engine = await MockEngine.start(({ url = '', headers }, response) => {
+      if (url.includes('hanging')) return;
+      const isDenied = url.includes('private.test') && headers['x-registry-auth'] === undefined;
+      const found = { Descriptor: { digest }, Platforms: PLATFORMS };
+      response.statusCode = isDenied || digest === undefined ? 500 : 200;
+      response.end(JSON.stringify(response.statusCode === 200 ? found : { message: 'denied' }));
     });
-  } finally {
-    engine.closeAllConnections();
-    await new Promise((resolve) => engine.close(resolve));
-    rmSync(directory, { recursive: true });
+    const auths = { 'private.test': { auth: Buffer.from('ada:a').toString('base64') } };
+    writeFileSync(join(engine.directory, 'config.json'), JSON.stringify({ auths }));
+    process.env['DOCKER_HOST'] = `unix://${engine.socketPath}`;
+    process.env['DOCKER_CONFIG'] = engine.directory;
+  });
+  beforeEach(() => {
+    digest = FIRST;
+    engine.requests.length = 0;
+    delete process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'];
+  });
+  after(() => engine[Symbol.asyncDispose]());
+
+  const fileOf = (service: string): string => {
+    const path = join(engine.directory, 'compose.yaml');
+    writeFileSync(path, `services: { web: { ${service} } }`);
+    return path;
+  };
+
+  /** Resolves with whether the stack's service was changed. */
+  async function deploy(stack: string, service: string, ...flags: string[]): Promise<boolean> {
+    const earlier = versions();
+    await run('stack:deploy', ['-d', '-c', fileOf(service), ...flags, stack]);
+    return versions() !== earlier;
   }
+
+  test('a deploy updates a moved tag and leaves an unmoved one alone', async () => {
+    await deploy('a', 'image: nginx');
+    assert.equal(imageOf('a_web'), `nginx:latest@${FIRST}`);
+    assert.deepEqual(specOf('a_web').task.placement?.platforms ?? [], []);
+    assert.ok(engine.requests.includes('GET /v1.51/distribution/nginx:latest/json'));
+    for (const flags of [[], ['--resolve-image=always'], ['--resolve-image=changed']]) {
+      assert.equal(await deploy('a', 'image: nginx', ...flags), false, flags.join());
+    }
+    digest = undefined;
+    assert.equal(await deploy('a', 'image: nginx'), false);
+    digest = SECOND;
+    assert.equal(await deploy('a', 'image: nginx', '--resolve-image=never'), false);
+    assert.equal(await deploy('a', 'image: nginx', '--resolve-image=changed'), false);
+    const { stdout } = await run('stack:diff', ['-c', fileOf('image: nginx'), 'a']);
+    assert.match(stdout, /image: .*sha256:1.* -> .*sha256:2/);
+    assert.equal(await deploy('a', 'image: nginx'), true);
+    assert.equal(imageOf('a_web'), `nginx:latest@${SECOND}`);
+    await deploy('a', 'image: nginx:2', '--resolve-image=changed');
+    assert.equal(imageOf('a_web'), `nginx:2@${SECOND}`);
+    assert.doesNotMatch((await run('service:ls', [])).stdout, /sha256/);
+  });
+
+  test('a service that runs by its tag is pinned only on request, with its platforms', async () => {
+    await deploy('b', 'image: nginx', '--resolve-image=never');
+    assert.equal(await deploy('b', 'image: nginx'), false);
+    assert.deepEqual(engine.requests, []);
+    assert.equal(await deploy('b', 'image: nginx', '--resolve-image=always'), true);
+    const { platforms = [] } = specOf('b_web').task.placement ?? {};
+    assert.deepEqual(
+      platforms.map(({ architecture }) => architecture),
+      ['', 'amd64'],
+    );
+    assert.equal(await deploy('b', 'image: nginx'), false);
+    await update('--image=other:1', '--resolve-image=never', 'b_web');
+    assert.deepEqual(specOf('b_web').task.placement?.platforms, []);
+  });
+
+  test('pull_policy and the offline variable keep a deploy away from the registry', async () => {
+    await deploy('c', 'image: nginx, pull_policy: never');
+    assert.equal(specOf('c_web').annotations.labels[PULL_LABEL], 'missing');
+    process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
+    await deploy('d', 'image: nginx');
+    assert.deepEqual(engine.requests, []);
+    await deploy('e', 'image: nginx, pull_policy: always');
+    assert.equal(imageOf('e_web'), `nginx:latest@${FIRST}`);
+  });
+
+  test('service update --image is a change only if the tag has moved', async () => {
+    await create('app', 'app');
+    assert.equal(imageOf('app'), `app:latest@${FIRST}`);
+    await assert.rejects(update('--image=app', 'app'), /no changes detected/);
+    digest = undefined;
+    const { stderr } = await update('--image=app', '--force', 'app');
+    assert.match(stderr, /cannot resolve image app:latest: .*denied; the service keeps/);
+    digest = SECOND;
+    await update('--env-add=A=1', 'app');
+    assert.equal(imageOf('app'), `app:latest@${FIRST}`);
+    await update('--image=app:latest', 'app');
+    assert.equal(imageOf('app'), `app:latest@${SECOND}`);
+    digest = FIRST;
+    await update('--resolve-image=always', 'app');
+    assert.equal(imageOf('app'), `app:latest@${FIRST}`);
+    await update('--image=app', '--resolve-image=never', 'app');
+    assert.equal(imageOf('app'), 'app');
+  });
+
+  test('a login resolves the digest but is stored only on request; no login is no error', async () => {
+    await create('private', 'private.test/app:1');
+    const { image, pullOptions } = containerOf(specOf('private'));
+    assert.deepEqual([image, pullOptions?.registryAuth ?? ''], [`private.test/app:1@${FIRST}`, '']);
+    await update('--with-registry-auth', 'private');
+    assert.notEqual(containerOf(specOf('private')).pullOptions?.registryAuth ?? '', '');
+    await create('public', '--with-registry-auth', 'nginx:1');
+    assert.equal(imageOf('public'), `nginx:1@${FIRST}`);
+  });
+
+  test('up sends the login, pins tags and keeps local builds', async () => {
+    const text = 'services: { a: { image: private.test/a }, b: { image: built, build: . } }';
+    const wish = readCompose([text], withFiles({}));
+    const { services } = await withCluster(socket.path, ({ control }) =>
+      withImages(control, wish, { warn: (warning) => assert.fail(warning) }),
+    );
+    const facts = services.map((spec) => {
+      const { image, pullOptions } = containerOf(spec);
+      return [image, pullOptions !== undefined, spec.annotations.labels[PULL_LABEL]];
+    });
+    assert.deepEqual(facts, [
+      [`private.test/a:latest@${FIRST}`, true, undefined],
+      ['built:latest', false, 'missing'],
+    ]);
+  });
+
+  test('a registry that hangs does not block a command', async () => {
+    const lookup = { socketPath: engine.socketPath, image: 'hanging:1', auth: '', timeoutMs: 50 };
+    await assert.rejects(lookUp(lookup), /no answer within/);
+  });
 });

@@ -1,71 +1,157 @@
 /**
- * `--resolve-image`: what the tag of an image means now, as its registry tells this machine's Docker Engine. All nodes
- * then run the same image, and a tag that moved is a change.
+ * `--resolve-image`: pins tags to the digests that they have in their registries, so that all nodes run the
+ * same image and a moved tag is a change (docs/images.md).
  */
-import Docker from 'dockerode';
-import { withoutVariables } from '../../../shared/kit/without-variables.ts';
-import { Platform } from '../../../shared/wire/gen/types.ts';
+import { Flags } from '@oclif/core';
+import { hostPullPolicy, pullPolicyOf } from '../../../shared/model/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import type { Control } from '../connection.ts';
-import { findEngine } from '../engine.ts';
-import { IMAGE_LABEL } from '../stacks.ts';
-import { containerOf, withContainer, withPlacement } from '../../spec/edit.ts';
 import { whyOf } from '../../kit/why.ts';
+import { containerOf, withContainer, withPlacement } from '../../spec/edit.ts';
+import { isImmutable, unpinned, withTag } from '../../spec/image-names.ts';
+import type { Control } from '../connection.ts';
+import { type Engine, findEngine } from '../engine.ts';
+import { Logins } from './registry-auth.ts';
+import type { Manifest } from './registry-lookup.ts';
+import { hasOnlyProcesses } from './runnable.ts';
 
-/** Of which images: of all, or of those that the files name otherwise than before. */
-export type Resolving = 'always' | 'changed';
+export const resolveImageFlag = Flags.option({
+  description:
+    'pin image tags to digests: always, changed (new tags only) or never; by default, new tags and pinned ones',
+  options: ['always', 'changed', 'never'] as const,
+})();
+
+export type Resolving = 'always' | 'changed' | 'never';
 
 export type ResolveOptions = {
-  readonly which: Resolving;
+  /** Undefined for the default. */
+  readonly which: Resolving | undefined;
   readonly warn: (text: string) => void;
+  /** As `--engine-addr`; by default the engine that Docker's client would use. */
+  readonly engineAddress?: string | undefined;
   readonly environment?: Readonly<Record<string, string | undefined>>;
+  readonly timeoutMs?: number;
 };
 
-/** The specs with digests; one that can't be had is told, and its nodes pull what the tag means to them. */
+/** A spec that is about to be stored. */
+export type Candidate = {
+  readonly spec: ServiceSpec;
+  /** The spec that it replaces. */
+  readonly stored: ServiceSpec | undefined;
+  /** The user asked for this image by name, so the default may restart the service to pin it. */
+  readonly isNamed?: boolean;
+};
+
+const imageOf = (spec: ServiceSpec): string => containerOf(spec).image;
+const tagOf = (spec: ServiceSpec): string => withTag(unpinned(imageOf(spec)));
+const platformsOf = (spec: ServiceSpec | undefined) => spec?.task.placement?.platforms ?? [];
+
+/** The stored spec, if it pins the candidate's tag. */
+function pinOf({ spec, stored }: Candidate): ServiceSpec | undefined {
+  const isPin = stored !== undefined && isImmutable(imageOf(stored));
+  return isPin && tagOf(stored) === tagOf(spec) ? stored : undefined;
+}
+
+/** The services of a stack, pinned. */
 export async function withDigests(
   control: Control,
-  services: readonly ServiceSpec[],
-  { which, warn, environment = process.env }: ResolveOptions,
+  specs: readonly ServiceSpec[],
+  options: ResolveOptions,
 ): Promise<readonly ServiceSpec[]> {
-  const before = new Map(
-    (await control.ListServices({})).services.map(({ spec }) => [
-      spec.annotations.name,
-      spec.annotations.labels[IMAGE_LABEL],
-    ]),
-  );
-  const isMeant = ({ annotations: { name, labels } }: ServiceSpec): boolean =>
-    which === 'always' || labels[IMAGE_LABEL] !== before.get(name);
-  const { socketPath, isThere, says } = await findEngine(undefined, environment);
-  const engine = withoutVariables(process.env, 'DOCKER_', () => new Docker({ socketPath }));
+  if (options.which === 'never') return specs;
+  const { services } = await control.ListServices({});
+  const stored = new Map(services.map(({ spec }) => [spec.annotations.name, spec]));
+  const resolver = new Resolver(control, options);
   return Promise.all(
-    services.map(async (spec) => {
-      const { image } = containerOf(spec);
-      if (image.includes('@') || !isMeant(spec)) return spec;
-      try {
-        if (!isThere) throw new Error(says);
-        return await resolved(spec, engine);
-      } catch (error) {
-        const why = whyOf(error);
-        warn(
-          `Warning: ${image} has no digest (${why}); each node pulls what the tag means to it\n`,
-        );
-        return spec;
-      }
-    }),
+    specs.map((spec) => resolver.resolve({ spec, stored: stored.get(spec.annotations.name) })),
   );
 }
 
-async function resolved(spec: ServiceSpec, engine: Docker): Promise<ServiceSpec> {
-  const { image, pullOptions } = containerOf(spec);
-  const key = pullOptions?.registryAuth ?? '';
-  const { Descriptor, Platforms } = await engine
-    .getImage(image)
-    .distribution(key === '' ? {} : { authconfig: { key } });
-  const pinned = withContainer(spec, { image: `${image}@${Descriptor.digest}` });
-  return withPlacement(pinned, {
-    platforms: (Platforms ?? []).map(({ architecture, os }) =>
-      // A node of this kind does not say which of them it is.
-      Platform.create({ architecture: architecture === 'arm' ? '' : architecture, os }),
-    ),
-  });
+/** One service, pinned. */
+export function withDigest(
+  control: Control,
+  candidate: Candidate,
+  options: ResolveOptions,
+): Promise<ServiceSpec> {
+  return new Resolver(control, options).resolve(candidate);
+}
+
+class Resolver {
+  readonly #control: Control;
+  readonly #options: ResolveOptions;
+  readonly #logins: Logins;
+  /** By tag: services that share an image share one request and one warning. */
+  readonly #manifests = new Map<string, Promise<Manifest | undefined>>();
+  #engine: Promise<Engine | undefined> | undefined;
+
+  constructor(control: Control, options: ResolveOptions) {
+    this.#control = control;
+    this.#options = options;
+    this.#logins = new Logins(options.warn, options.environment);
+  }
+
+  async resolve(candidate: Candidate): Promise<ServiceSpec> {
+    const { spec, stored } = candidate;
+    if (isImmutable(imageOf(spec))) return spec;
+    const pin = pinOf(candidate);
+    if (!this.#isWanted(candidate)) {
+      return this.#options.which === 'changed' && pin !== undefined ? likePin(spec, pin) : spec;
+    }
+    this.#engine ??= this.#findEngine();
+    const engine = await this.#engine;
+    if (engine === undefined) return spec;
+    const tag = tagOf(spec);
+    const lookup = this.#manifests.get(tag) ?? this.#lookUp(engine, candidate);
+    this.#manifests.set(tag, lookup);
+    const manifest = await lookup;
+    if (manifest === undefined) return pin === undefined ? spec : likePin(spec, pin);
+    const image = `${tag}@${manifest.digest}`;
+    if (pin !== undefined && imageOf(pin).endsWith(manifest.digest)) return likePin(spec, pin);
+    const pinned = withContainer(spec, { image });
+    // The default adds no platforms: they would exclude nodes that emulate the image's architecture.
+    const hasPlatforms = this.#options.which !== undefined || platformsOf(stored).length > 0;
+    return hasPlatforms ? withPlacement(pinned, { platforms: manifest.platforms }) : pinned;
+  }
+
+  #isWanted(candidate: Candidate): boolean {
+    const { which, environment = process.env } = this.#options;
+    const { spec, stored, isNamed = false } = candidate;
+    const isNew = stored === undefined || tagOf(stored) !== tagOf(spec);
+    if (which !== undefined) return which === 'always' || (which === 'changed' && isNew);
+    const policy = pullPolicyOf(spec.annotations.labels) ?? hostPullPolicy(environment);
+    // Pinning a service that runs by its tag would restart it even though the tag has not moved.
+    return policy === 'always' && (isNew || isNamed || pinOf(candidate) !== undefined);
+  }
+
+  /** Undefined where the default does not apply: nodes then pull by tag. */
+  async #findEngine(): Promise<Engine | undefined> {
+    const { which, engineAddress, environment } = this.#options;
+    if (which === undefined && (await hasOnlyProcesses(this.#control))) return undefined;
+    return findEngine(engineAddress, environment);
+  }
+
+  async #lookUp(engine: Engine, candidate: Candidate): Promise<Manifest | undefined> {
+    const { which, warn, timeoutMs } = this.#options;
+    const { spec, stored = spec } = candidate;
+    const image = tagOf(spec);
+    const isPinned = pinOf(candidate) !== undefined;
+    // A host without an engine is normal, and new tasks pull the tag themselves.
+    if (!engine.isThere && which === undefined && !isPinned) return undefined;
+    try {
+      if (!engine.isThere) throw new Error(engine.says);
+      const storedAuth = tagOf(stored) === image ? containerOf(stored).pullOptions : undefined;
+      const auth = this.#logins.of(image) ?? storedAuth?.registryAuth ?? '';
+      const { lookUp } = await import('./registry-lookup.ts');
+      return await lookUp({ socketPath: engine.socketPath, image, auth, timeoutMs });
+    } catch (error) {
+      const effect = isPinned ? 'the service keeps its current digest' : 'each node pulls the tag';
+      warn(`Warning: cannot resolve image ${image}: ${whyOf(error).trim()}; ${effect}\n`);
+      return undefined;
+    }
+  }
+}
+
+function likePin(spec: ServiceSpec, pin: ServiceSpec): ServiceSpec {
+  const pinned = withContainer(spec, { image: imageOf(pin) });
+  const platforms = platformsOf(pin);
+  return platforms.length === 0 ? pinned : withPlacement(pinned, { platforms });
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { readCompose, withFiles } from '../../config/testing/compose.ts';
 import { containerOf } from '../../spec/edit.ts';
-import { registryAuth, registryOf, withKnownAuth } from './registry-auth.ts';
+import { Logins, registryOf, withLogins } from './registry-auth.ts';
 
 const HUB = 'https://index.docker.io/v1/';
 
@@ -32,11 +32,16 @@ test('credentials come from the file or from the program that keeps them, as eng
     );
     chmodSync(helper, 0o755);
     const auth = Buffer.from('ada:a:ÿ?>').toString('base64');
-    const config = { auths: { [HUB]: { auth } }, credHelpers: { 'ghcr.io': 'test' } };
+    const config = {
+      auths: { [HUB]: { auth } },
+      credHelpers: { 'ghcr.io': 'test', 'gcr.io': 'absent' },
+    };
     writeFileSync(join(folder, 'config.json'), JSON.stringify(config));
     const env = { DOCKER_CONFIG: folder, PATH: `${folder}:/bin:/usr/bin` };
+    const warnings: string[] = [];
+    const logins = new Logins((text) => warnings.push(text), env);
     const read = (image: string): unknown => {
-      const text = registryAuth(image, env);
+      const text = logins.of(image) ?? '';
       assert.match(text, /^[\w-]+=*$/);
       assert.equal(text.length % 4, 0);
       return JSON.parse(Buffer.from(text, 'base64url').toString());
@@ -46,7 +51,10 @@ test('credentials come from the file or from the program that keeps them, as eng
       identitytoken: 'ghcr.io',
       serveraddress: 'ghcr.io',
     });
-    assert.throws(() => registryAuth('quay.io/ada/web', env), /run "docker login quay.io" first/);
+    assert.equal(logins.of('quay.io/ada/web'), undefined);
+    assert.equal(warnings.length, 0);
+    assert.deepEqual([logins.of('gcr.io/a'), logins.of('gcr.io/b')], [undefined, undefined]);
+    assert.match(warnings.join(''), /^Warning: cannot read the login for gcr.io: [^\n]*\n$/);
   } finally {
     rmSync(folder, { recursive: true });
   }
@@ -59,10 +67,10 @@ test('of many services each gets what is known of its registry, and others go wi
     writeFileSync(join(folder, 'config.json'), JSON.stringify({ auths }));
     const text = 'services: { a: { image: ghcr.io/ada/web }, b: { image: nginx } }';
     const { services } = readCompose([text], withFiles({}));
-    const logins = services.map((spec) => {
-      const { pullOptions } = containerOf(withKnownAuth(spec, { DOCKER_CONFIG: folder }));
-      return pullOptions !== undefined;
+    const specs = withLogins(services, (warning) => assert.fail(warning), {
+      DOCKER_CONFIG: folder,
     });
+    const logins = specs.map((spec) => containerOf(spec).pullOptions !== undefined);
     assert.deepEqual(logins, [true, false]);
   } finally {
     rmSync(folder, { recursive: true });

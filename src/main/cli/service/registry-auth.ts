@@ -1,7 +1,7 @@
-/** `--with-registry-auth`: what `docker login` keeps, in the form in which Docker's API takes it. */
+/** The credentials that `docker login` stored, encoded as Docker's API expects them. */
 import { spawnSync } from 'node:child_process';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { CommandError } from '../command-error.ts';
+import { whyOf } from '../../kit/why.ts';
 import { dockerFile, field } from '../docker-config.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 
@@ -35,7 +35,7 @@ function fromHelper(helper: string, server: string, env: Environment): object | 
     encoding: 'utf8',
     env: { ...env },
   });
-  if (error !== undefined) throw new CommandError(`--with-registry-auth: ${error.message}`);
+  if (error !== undefined) throw error;
   if (status !== 0) return undefined;
   const found: unknown = JSON.parse(stdout);
   return credentials(textOf(field(found, 'Username')), textOf(field(found, 'Secret')), server);
@@ -53,18 +53,8 @@ function fromFile(config: unknown, server: string): object | undefined {
     : credentials(pair.slice(0, colon), pair.slice(colon + 1).replace(/\0+$/, ''), server);
 }
 
-/** @throws CommandError when this user is not logged in to the image's registry */
-export function registryAuth(image: string, env: Environment = process.env): string {
-  const known = knownAuth(image, env);
-  if (known !== undefined) return known;
-  const server = registryOf(image);
-  const name = server === HUB ? '' : ` ${server}`;
-  throw new CommandError(`--with-registry-auth: not logged in; run "docker login${name}" first`);
-}
-
 /** Undefined where this user is not logged in: most registries give images to everybody. */
-function knownAuth(image: string, env: Environment): string | undefined {
-  const server = registryOf(image);
+function knownAuth(server: string, env: Environment): string | undefined {
   let config: unknown;
   try {
     config = dockerFile(env, 'config.json');
@@ -81,14 +71,51 @@ function knownAuth(image: string, env: Environment): string | undefined {
   return base64.replaceAll('+', '-').replaceAll('/', '_');
 }
 
-export function withRegistryAuth(spec: ServiceSpec): ServiceSpec {
-  return withContainer(spec, {
-    pullOptions: { registryAuth: registryAuth(containerOf(spec).image) },
+/** The user's logins. Each registry's is read once, because a credential helper is a process. */
+export class Logins {
+  readonly #warn: (text: string) => void;
+  readonly #env: Environment;
+  readonly #byRegistry = new Map<string, string | undefined>();
+
+  constructor(warn: (text: string) => void, env: Environment = process.env) {
+    this.#warn = warn;
+    this.#env = env;
+  }
+
+  /** The credentials for the image's registry; undefined without a login. */
+  of(image: string): string | undefined {
+    const server = registryOf(image);
+    if (!this.#byRegistry.has(server)) this.#byRegistry.set(server, this.#read(server));
+    return this.#byRegistry.get(server);
+  }
+
+  #read(server: string): string | undefined {
+    try {
+      return knownAuth(server, this.#env);
+    } catch (error) {
+      // The message of a syntax error quotes the helper's output, which may hold the secret.
+      const why = error instanceof SyntaxError ? 'its helper printed no JSON' : whyOf(error);
+      this.#warn(`Warning: cannot read the login for ${server}: ${why}; continuing without it\n`);
+      return undefined;
+    }
+  }
+}
+
+/** Gives each spec the login for its image's registry. A spec without a login is unchanged. */
+export function withLogins(
+  specs: readonly ServiceSpec[],
+  warn: (text: string) => void,
+  env?: Environment,
+): readonly ServiceSpec[] {
+  const logins = new Logins(warn, env);
+  return specs.map((spec) => {
+    const registryAuth = logins.of(containerOf(spec).image);
+    return registryAuth === undefined
+      ? spec
+      : withContainer(spec, { pullOptions: { registryAuth } });
   });
 }
 
-/** With what is known of the registry, for one of many services. */
-export function withKnownAuth(spec: ServiceSpec, env: Environment = process.env): ServiceSpec {
-  const auth = knownAuth(containerOf(spec).image, env);
-  return auth === undefined ? spec : withContainer(spec, { pullOptions: { registryAuth: auth } });
-}
+/** The same for one spec. */
+export const withLogin = (spec: ServiceSpec, warn: (text: string) => void): ServiceSpec =>
+  withLogins([spec], warn)[0] ?? spec;

@@ -10,11 +10,13 @@ import { unservedPorts } from '../service/port-mesh.ts';
 import { hasOnlyProcesses, refuseCommandless } from '../service/runnable.ts';
 import type { Terminal } from '../terminal.ts';
 import { NotConverged, waitForServices } from '../wait.ts';
+import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
 
 type Options = {
   readonly wish: ClusterWish;
   readonly terminal: Terminal;
+  readonly engineAddress?: string | undefined;
   readonly timeoutMs: number;
   readonly isQuiet: boolean;
   readonly signal: AbortSignal;
@@ -32,7 +34,10 @@ export type BroughtUp = Applied & {
 export async function bringUp(ways: Cluster, options: Options): Promise<BroughtUp> {
   const { control } = ways;
   const { terminal, timeoutMs, isQuiet, signal } = options;
-  const { wish, needs } = await fittingOf(control, options);
+  const { wish: fitted, needs } = await fittingOf(control, options);
+  const { engineAddress } = options;
+  const warn = (text: string): void => terminal.err(text);
+  const wish = await withImages(control, fitted, { engineAddress, warn });
   await refuseCommandless(control, wish.services);
   const application = new Application(control, wish, true);
   const applied = await application.run();

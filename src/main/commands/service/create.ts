@@ -6,9 +6,10 @@ import { withCluster } from '../../cli/connection.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { createFlags, waitFlags } from '../../cli/service/flags.ts';
+import { withDigest } from '../../cli/service/image-digests.ts';
 import { meshWarnings } from '../../cli/service/port-mesh.ts';
 import { withReferences } from '../../cli/service/references.ts';
-import { withRegistryAuth } from '../../cli/service/registry-auth.ts';
+import { withLogin } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../cli/service/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
@@ -49,13 +50,16 @@ export class ServiceCreateCommand extends ClientCommand {
       args,
       environmentFiles: await environmentFilesOf(flags['env-file']),
     });
-    const spec = flags['with-registry-auth'] ? withRegistryAuth(described) : described;
+    const warn = (text: string): void => this.terminal.err(text);
+    const spec = flags['with-registry-auth'] ? withLogin(described, warn) : described;
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       const { control } = cluster;
       await refuseCommandless(control, [spec]);
+      const options = { which: flags['resolve-image'], warn };
+      const pinned = await withDigest(control, { spec, stored: undefined }, options);
       const { service } = await control.CreateService({
-        spec: await withReferences(control, spec),
+        spec: await withReferences(control, pinned),
       });
       const id = service?.id ?? '';
       this.print(id);

@@ -8,12 +8,14 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../cli/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
-import { withContainer, withTask } from '../../spec/edit.ts';
+import { containerOf, withContainer, withPlacement, withTask } from '../../spec/edit.ts';
+import { unpinned } from '../../spec/image-names.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { updateFlags, waitFlags } from '../../cli/service/flags.ts';
+import { withDigest } from '../../cli/service/image-digests.ts';
 import { meshWarnings } from '../../cli/service/port-mesh.ts';
 import { networksByName, withNetworkNames, withReferences } from '../../cli/service/references.ts';
-import { withRegistryAuth } from '../../cli/service/registry-auth.ts';
+import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../spec/syntax/words.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
@@ -47,8 +49,15 @@ export class ServiceUpdateCommand extends ClientCommand {
         await networksByName(control, flags),
         environmentFiles,
       );
-      spec = withImageAndArgs(spec, flags);
-      if (flags['with-registry-auth']) spec = withRegistryAuth(spec);
+      if (flags.args !== undefined) spec = withContainer(spec, { args: shellWords(flags.args) });
+      const warn = (text: string): void => this.terminal.err(text);
+      const which = flags['resolve-image'];
+      const image = flags.image ?? (which === 'always' ? tagOf(spec) : undefined);
+      if (image !== undefined) {
+        const candidate = { spec: withImage(spec, image), stored: service.spec, isNamed: true };
+        spec = await withDigest(control, candidate, { which, warn });
+      }
+      if (flags['with-registry-auth']) spec = withLogin(spec, warn);
       if (flags.force) spec = withTask(spec, { forceUpdate: spec.task.forceUpdate + 1 });
       spec = await withReferences(control, spec);
       if (!flags.rollback && deepEqual(spec, service.spec))
@@ -86,10 +95,13 @@ function refuseChanges(flags: Readonly<Record<string, unknown>>): void {
   throw new CommandError(`--rollback changes nothing else: leave out ${names}`, ExitCode.USAGE);
 }
 
-function withImageAndArgs(
-  spec: ServiceSpec,
-  { image, args }: { readonly image?: string | undefined; readonly args?: string | undefined },
-): ServiceSpec {
-  const withImage = image === undefined ? spec : withContainer(spec, { image });
-  return args === undefined ? withImage : withContainer(withImage, { args: shellWords(args) });
+const tagOf = (spec: ServiceSpec): string => unpinned(containerOf(spec).image);
+
+/** The platforms that were stored with a digest do not apply to another image. */
+function withImage(spec: ServiceSpec, image: string): ServiceSpec {
+  const old = containerOf(spec).image;
+  if (image === old) return spec;
+  const changed = withContainer(spec, { image });
+  const hasPlatforms = old.includes('@') && (spec.task.placement?.platforms.length ?? 0) > 0;
+  return hasPlatforms ? withPlacement(changed, { platforms: [] }) : changed;
 }

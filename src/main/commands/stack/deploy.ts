@@ -2,18 +2,18 @@
 import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
-import { type Cluster, type Control, withCluster } from '../../cli/connection.ts';
+import { type Cluster, withCluster } from '../../cli/connection.ts';
 import { lastLinesOf } from '../../cli/last-lines.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
+import { resolveImageFlag, withDigests } from '../../cli/service/image-digests.ts';
 import { meshWarnings } from '../../cli/service/port-mesh.ts';
-import { withKnownAuth } from '../../cli/service/registry-auth.ts';
+import { withLogins } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../cli/service/runnable.ts';
 import { openPorts, socketNotes } from '../../cli/stack-cautions.ts';
 import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
 import { NotConverged, timeoutMsOf, waitForServices, type WaitOptions } from '../../cli/wait.ts';
 import { Application } from '../../config/apply.ts';
-import type { ClusterWish } from '../../config/cluster-file.ts';
 import { type Applied, planOf, summaryOf } from '../../config/changes.ts';
 import { rehearsalOf } from '../../config/rehearsal.ts';
 
@@ -35,11 +35,7 @@ export class StackDeployCommand extends ClientCommand {
     'with-registry-auth': Flags.boolean({
       description: 'give the nodes what "docker login" keeps for the registries of the images',
     }),
-    'resolve-image': Flags.string({
-      description:
-        'ask the registries what the tags mean now, of all images or of those that changed; else each node pulls what they mean to it',
-      options: ['always', 'changed', 'never'],
-    }),
+    'resolve-image': resolveImageFlag,
     'dry-run': Flags.boolean({ description: 'only say what would change' }),
     ...waitFlags,
   };
@@ -48,12 +44,14 @@ export class StackDeployCommand extends ClientCommand {
     const { args, flags } = await this.parse(StackDeployCommand);
     const timeoutMs = timeoutMsOf(flags.timeout);
     const written = await stackWish(args.name, flags, this.terminal);
-    const withAuth = flags['with-registry-auth']
-      ? { ...written, services: written.services.map((spec) => withKnownAuth(spec)) }
-      : written;
+    const warn = (text: string): void => this.terminal.err(text);
+    const specs = flags['with-registry-auth']
+      ? withLogins(written.services, warn)
+      : written.services;
     await withCluster(flags.socket, async (cluster) => {
       const { control } = cluster;
-      const wish = await this.#withDigests(control, withAuth, flags['resolve-image']);
+      const services = await withDigests(control, specs, { which: flags['resolve-image'], warn });
+      const wish = { ...written, services };
       await refuseCommandless(control, wish.services);
       this.terminal.err(await openPorts(cluster, wish.services));
       for (const line of socketNotes(wish.services)) this.terminal.err(`${line}\n`);
@@ -76,17 +74,6 @@ export class StackDeployCommand extends ClientCommand {
       const count = ids.length === 1 ? '1 service runs' : `${ids.length} services run`;
       if (!flags.quiet) this.terminal.err(`${args.name}: ${count} as the files say\n`);
     });
-  }
-
-  async #withDigests(
-    control: Control,
-    wish: ClusterWish,
-    which: string | undefined,
-  ): Promise<ClusterWish> {
-    if (which !== 'always' && which !== 'changed') return wish;
-    const { withDigests } = await import('../../cli/service/image-digests.ts');
-    const warn = (text: string): void => this.terminal.err(text);
-    return { ...wish, services: await withDigests(control, wish.services, { which, warn }) };
   }
 
   async #converge(cluster: Cluster, { services }: Applied, options: WaitOptions): Promise<void> {

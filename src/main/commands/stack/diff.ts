@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
+import { resolveImageFlag, withDigests } from '../../cli/service/image-digests.ts';
 import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
 import { Application } from '../../config/apply.ts';
 import { planOf } from '../../config/changes.ts';
@@ -21,6 +22,7 @@ export class StackDiffCommand extends ClientCommand {
   static override args = { name: argument('name of the stack') };
   static override flags = {
     ...stackWishFlags,
+    'resolve-image': resolveImageFlag,
     format: Flags.string({
       description: 'text for people, or json for programs (one change a line)',
       options: ['text', 'json'],
@@ -30,8 +32,11 @@ export class StackDiffCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackDiffCommand);
-    const wish = await stackWish(args.name, flags, this.terminal);
+    const written = await stackWish(args.name, flags, this.terminal);
+    const warn = (text: string): void => this.terminal.err(text);
     await withCluster(flags.socket, async ({ control }) => {
+      const options = { which: flags['resolve-image'], warn };
+      const wish = { ...written, services: await withDigests(control, written.services, options) };
       const rehearsal = new Application(await rehearsalOf(control), wish, flags.prune);
       const applied = await rehearsal.run();
       if (flags.format === 'text') this.terminal.out(planOf(applied));

@@ -65,6 +65,8 @@ export let directory: string;
 /** For the tests of the suite that calls it. */
 export function useCluster(): void {
   before(async () => {
+    // Commands must not ask this host's engine, and so a public registry, about the tests' images.
+    process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
     directory = await mkdtemp(join(tmpdir(), 'skein-commands-'));
     config = await Config.load(join(import.meta.dirname, '../../../..'));
     socket = await openControlSocket({

@@ -10,7 +10,7 @@ import { STACK_LABEL } from './objects.ts';
 import { Project, type ProjectOptions, type Source } from './project.ts';
 import { COMPOSE_VARIABLES, projectName } from './project-name.ts';
 import { Said } from './said.ts';
-import { entriesOf } from './trees.ts';
+import { entriesOf, textOf } from './trees.ts';
 
 export type ComposeOptions = ProjectOptions & {
   /** The stack's name; the file's own, or that of its folder, when it is not given. */
@@ -65,8 +65,13 @@ export function readComposeFiles(
     asDockerWrites(spec, treeAt(cluster, ['services', spec.annotations.name])),
   );
   const owner = { label: STACK_LABEL, value: stack };
-  return { ...wish, services, name: stack, owner, notes };
+  return { ...wish, services, name: stack, owner, notes, builtImages: builtImagesIn(tree) };
 }
+
+const builtImagesIn = (file: Tree): readonly string[] =>
+  [...entriesOf(entriesOf(file).get('services')?.value).values()]
+    .filter(({ value }) => entriesOf(value).has('build'))
+    .flatMap(({ value }) => textOf(value, 'image') ?? []);
 
 /** A note may well tell why something is wrong: a variable that is not set leaves a gap. */
 function wishOrNotes<T>(wish: () => T, notes: readonly Problem[]): T {

@@ -20,11 +20,9 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { containerOf, withContainer, withTask } from '../../spec/edit.ts';
 import { type Path, type Tree, treeAt } from '../source/tree.ts';
+import { withTag } from '../../spec/image-names.ts';
 
 const byText = (a: string, b: string): number => (a < b ? -1 : Number(a > b));
-
-/** `nginx` is `nginx:latest`. */
-const withTag = (image: string): string => (/[:@][^/]*$/.test(image) ? image : `${image}:latest`);
 
 /** @param written the service in the words of the cluster file: what it leaves out, Docker leaves to the manager */
 export function asDockerWrites(spec: ServiceSpec, written: Tree | undefined): ServiceSpec {

@@ -86,7 +86,7 @@ const LOST: Readonly<Record<string, string>> = {
   pre_stop: 'do it when the stop signal comes',
   privileged: 'name what it needs under cap_add',
   provider: 'run it as a service',
-  pull_refresh_after: 'deploy with --resolve-image always, and nodes pull what is new',
+  pull_refresh_after: 'each deploy checks whether the tag has moved',
   runtime: "make it the engine's default runtime on some nodes, and constrain the service to them",
   storage_opt: 'set it for the whole engine',
   use_api_socket: 'bind the socket under volumes',
@@ -110,7 +110,7 @@ export const SERVICE_KEYS: Readonly<Record<string, Fate>> = {
   links: rule,
   pull_policy: {
     kind: 'rule',
-    how: 'an engine pulls what it does not have; for `always` and the like deploy with `--resolve-image always`',
+    how: '`always`, or `missing` (also for `never`, `build` and `if_not_present`): the service label `com.skein.pull`',
   },
   labels: rule,
   ports: rule,

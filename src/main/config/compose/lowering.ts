@@ -2,6 +2,7 @@
  * A Compose file in the words of the cluster file, whose reader then checks and reads it. Every part keeps its
  * place, so problems stand where their author wrote them.
  */
+import { PULL_LABEL, type PullPolicy } from '../../../shared/model/pull-policy.ts';
 import { IMAGE_LABEL } from '../../cli/stacks.ts';
 import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
@@ -24,8 +25,14 @@ import {
   wordOf,
 } from './trees.ts';
 
-/** What engines do by themselves, or what is asked of whoever builds. */
-const IDLE_PULLS = ['missing', 'if_not_present', 'never', 'build'];
+/** Compose's values of `pull_policy`. An engine cannot be kept from pulling an image that it lacks. */
+const PULL_POLICIES: ReadonlyMap<string, PullPolicy> = new Map([
+  ['always', 'always'],
+  ['missing', 'missing'],
+  ['if_not_present', 'missing'],
+  ['never', 'missing'],
+  ['build', 'missing'],
+]);
 
 export function lowered(file: Tree, stack: string, said: Said): Tree {
   return new Lowering(file, stack, said).file();
@@ -155,6 +162,7 @@ class Lowering {
     const ofService = [
       ...stackLabels,
       ...(image === undefined ? [] : [[IMAGE_LABEL, image] as const]),
+      ...this.#pullLabel(at('pull_policy')),
     ];
     const deployLabels = entriesOf(deploy).get('labels')?.value;
     put('labels', withEntries(longLabels(deployLabels, place), ofService));
@@ -219,10 +227,15 @@ class Lowering {
       if (services.has(linked)) continue;
       this.#said.lost(item.place, 'links', `there is no "${linked}" under services at the top`);
     }
-    const pull = entriesOf(service).get('pull_policy');
-    if (pull === undefined || IDLE_PULLS.includes(wordOf(pull.value) ?? '')) return;
-    const instead = 'deploy with --resolve-image always, and nodes pull what is new';
-    this.#said.lost(pull.place, 'pull_policy', instead);
+  }
+
+  #pullLabel(entry: Entry | undefined): readonly (readonly [string, Entry])[] {
+    if (entry === undefined) return [];
+    const { place } = entry;
+    const policy = PULL_POLICIES.get(wordOf(entry.value) ?? '');
+    if (policy !== undefined) return [[PULL_LABEL, { place, value: textAt(place, policy) }]];
+    this.#said.lost(place, 'pull_policy', 'write always or missing; each deploy checks the tag');
+    return [];
   }
 
   #credentials(tree: Tree): Tree {

@@ -1,0 +1,29 @@
+/** The images of `skein up`: the user's logins, local builds and digests. */
+import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import type { ClusterWish } from '../../config/cluster-file.ts';
+import type { Control } from '../connection.ts';
+import { type ResolveOptions, withDigests } from '../service/image-digests.ts';
+import { withLogins } from '../service/registry-auth.ts';
+import { hasOnlyProcesses } from '../service/runnable.ts';
+import { IMAGE_LABEL } from '../stacks.ts';
+
+/** The cluster runs on the user's own host, so its nodes get the logins without a flag. */
+export async function withImages(
+  control: Control,
+  wish: ClusterWish,
+  options: Omit<ResolveOptions, 'which'>,
+): Promise<ClusterWish> {
+  if (await hasOnlyProcesses(control)) return wish;
+  const local = wish.services.map((spec) => preferringBuild(spec, wish.builtImages ?? []));
+  const specs = withLogins(local, options.warn, options.environment);
+  return { ...wish, services: await withDigests(control, specs, { ...options, which: undefined }) };
+}
+
+/** A pull would replace what `docker compose build` has just built on this host. */
+function preferringBuild(spec: ServiceSpec, builtImages: readonly string[]): ServiceSpec {
+  const { annotations } = spec;
+  if (!builtImages.includes(annotations.labels[IMAGE_LABEL] ?? '')) return spec;
+  const labels = { [PULL_LABEL]: 'missing', ...annotations.labels };
+  return { ...spec, annotations: { ...annotations, labels } };
+}
