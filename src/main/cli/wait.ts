@@ -238,6 +238,10 @@ function failureOf({ name }: Waited, judgement: Judgement): CommandError | undef
   if (outcome === 'paused') {
     return new CommandError(`the update of service ${name} is paused${because}`, ExitCode.PAUSED);
   }
+  if (outcome === 'stalled') {
+    const text = `the update of service ${name} is stalled, ${count}${because}`;
+    return new CommandError(text, ExitCode.TIMEOUT);
+  }
   if (outcome === 'rolled-back') {
     return new CommandError(`service ${name} was rolled back${because}`, ExitCode.ROLLED_BACK);
   }

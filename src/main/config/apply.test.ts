@@ -90,9 +90,10 @@ test('a secret or config with other content becomes a new version, and its servi
     await apply(control, FILE);
     const changed = FILE.replace('content: one', 'content: two');
     const steps = summary(await apply(control, changed));
-    assert.deepEqual(steps, ['created secret key', 'updated service web', 'removed secret key']);
+    assert.deepEqual(steps, ['created secret key', 'updated service web']);
     const { secrets } = await control.ListSecrets({});
-    assert.match(secrets[0]?.spec.annotations.name ?? '', /^key-[0-9a-f]{8}$/);
+    const names = secrets.map(({ spec }) => spec.annotations.name).toSorted();
+    assert.match(names.join(' '), /^key key-[0-9a-f]{8}$/);
     assert.deepEqual(summary(await apply(control, changed)), []);
   });
 });
@@ -157,7 +158,6 @@ test('a rehearsal says what would change, and changes nothing', async () => {
       '    replicas: 2 -> 3',
       '    ports: with {"protocol":"tcp","targetPort":81,"publishedPort":8081,"publishMode":"ingress"}',
       'remove service worker',
-      'remove secret key',
       '',
     ];
     assert.deepEqual(

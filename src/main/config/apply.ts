@@ -29,6 +29,7 @@ import {
 } from './versions.ts';
 import { differencesOf } from './differences.ts';
 import { tasksHaveToEnd } from './ending.ts';
+import { referencesInUse } from './references-in-use.ts';
 
 type Labels = Readonly<Record<string, string>>;
 type Spec = { readonly annotations: { readonly name: string; readonly labels: Labels } };
@@ -273,7 +274,10 @@ export class Application {
     );
   }
 
-  /** Removes what this file once brought and no longer has; otherwise only versions that no service uses. */
+  /**
+   * Removes old versions of secrets and configs and, when pruning, what the file no longer has. An object stays
+   * while a spec, a previous spec or a live task refers to it.
+   */
   async #prune(
     secrets: ReadonlyMap<string, Secret>,
     configs: ReadonlyMap<string, Config>,
@@ -285,22 +289,43 @@ export class Application {
       const why = 'it is not in the files; --prune removes it';
       for (const { spec } of surplus) this.#keep('service', spec.annotations.name, why);
     }
-    const staying = this.#isWhole ? [] : surplus.map(({ spec }) => containerOf(spec));
     const isOver = (object: Secret | Config, now: ReadonlyMap<string, Secret | Config>): boolean =>
       now.get(fileName(object))?.id !== object.id && (this.#isWhole || now.has(fileName(object)));
-    const usedSecrets = new Set(staying.flatMap((each) => each.secrets.map((s) => s.secretId)));
-    for (const secret of this.#owned((await control.ListSecrets({})).secrets)) {
-      if (!isOver(secret, secrets) || usedSecrets.has(secret.id)) continue;
-      await control.RemoveSecret({ secretId: secret.id });
-      this.#did('removed', 'secret', secret.spec.annotations.name);
+    const oldSecrets = this.#owned((await control.ListSecrets({})).secrets).filter((secret) =>
+      isOver(secret, secrets),
+    );
+    const oldConfigs = this.#owned((await control.ListConfigs({})).configs).filter((config) =>
+      isOver(config, configs),
+    );
+    const inUse = await this.#inUse([...oldSecrets, ...oldConfigs]);
+    const prune = async (
+      kind: 'secret' | 'config',
+      object: Secret | Config,
+      remove: () => Promise<unknown>,
+    ): Promise<void> => {
+      const { name } = object.spec.annotations;
+      const why = inUse.get(object.id);
+      if (why === undefined) {
+        await remove();
+        this.#did('removed', kind, name);
+      } else if (!(kind === 'secret' ? secrets : configs).has(fileName(object))) {
+        // Only what the file no longer has is reported: keeping an old version is no difference from the file.
+        this.#keep(kind, name, why);
+      }
+    };
+    for (const secret of oldSecrets) {
+      await prune('secret', secret, () => control.RemoveSecret({ secretId: secret.id }));
     }
-    const usedConfigs = new Set(staying.flatMap((each) => each.configs.map((c) => c.configId)));
-    for (const config of this.#owned((await control.ListConfigs({})).configs)) {
-      if (!isOver(config, configs) || usedConfigs.has(config.id)) continue;
-      await control.RemoveConfig({ configId: config.id });
-      this.#did('removed', 'config', config.spec.annotations.name);
+    for (const config of oldConfigs) {
+      await prune('config', config, () => control.RemoveConfig({ configId: config.id }));
     }
     if (this.#isWhole) await this.#pruneNetworks();
+  }
+
+  /** Why objects must stay, by id. Asks the manager only if there are candidates for removal. */
+  async #inUse(candidates: readonly unknown[]): Promise<ReadonlyMap<string, string>> {
+    if (candidates.length === 0) return new Map();
+    return referencesInUse(this.#control, (service) => this.#isOwn(service));
   }
 
   async #pruneNetworks(): Promise<void> {
@@ -309,8 +334,14 @@ export class Application {
     const surplus = networks.filter(({ spec }) => !names.has(spec.annotations.name));
     if (surplus.length === 0) return;
     await tasksHaveToEnd(this.#control, this.#removed);
+    const inUse = await this.#inUse(surplus);
     for (const { id, spec } of surplus) {
       const { name } = spec.annotations;
+      const why = inUse.get(id);
+      if (why !== undefined) {
+        this.#keep('network', name, why);
+        continue;
+      }
       try {
         await this.#control.RemoveNetwork({ networkId: id });
         this.#did('removed', 'network', name);
@@ -324,10 +355,12 @@ export class Application {
 
   /** Removes networks that were still in use, once all services run as the file says. */
   async finish(): Promise<Applied> {
-    const isLeft = this.#changes.some(({ action }) => action === 'kept');
+    const isLeft = this.#changes.some(
+      ({ action, kind }) => action === 'kept' && kind === 'network',
+    );
     this.#changes.length = 0;
     if (isLeft) await this.#pruneNetworks();
-    return { changes: [...this.#changes], services: [] };
+    return { changes: this.#changes.filter(({ action }) => action !== 'kept'), services: [] };
   }
 }
 

@@ -2,6 +2,7 @@
  * A manager to try changes on: they change a copy of what the cluster has, and only questions reach the real
  * one. What an application does to it is what it would do.
  */
+import { updatedService } from '../../shared/model/updated-service.ts';
 import {
   CreateConfigRequest,
   CreateNetworkRequest,
@@ -11,10 +12,12 @@ import {
   ListNetworksRequest,
   ListSecretsRequest,
   ListServicesRequest,
+  ListTasksRequest,
   RemoveConfigRequest,
   RemoveNetworkRequest,
   RemoveSecretRequest,
   RemoveServiceRequest,
+  UpdateServiceRequest,
 } from '../../shared/wire/gen/control.ts';
 import { Config, Network, Secret, Service } from '../../shared/wire/gen/objects.ts';
 import type { Codec, Init } from '../../shared/wire/runtime.ts';
@@ -43,6 +46,10 @@ class Copies<T extends Named> {
     );
   }
 
+  get(id: string): T | undefined {
+    return this.#objects.get(id);
+  }
+
   add(object: T): T {
     this.#objects.set(object.id, object);
     return object;
@@ -67,14 +74,18 @@ export async function rehearsalOf(control: Control): Promise<Control> {
     control.ListConfigs({}),
     control.ListServices({}),
   ]);
+  const serviceCopies = new Copies(services);
   return {
     ...control,
     ...withNetworks(new Copies(networks)),
     ...withSecrets(new Copies(secrets)),
     ...withConfigs(new Copies(configs)),
-    ...withServices(new Copies(services)),
+    ...withServices(serviceCopies),
     // Those of a service that was removed end some time later; here they are gone.
-    ListTasks: () => Promise.resolve({ tasks: [] }),
+    ListTasks: async (request, options) => {
+      const { tasks } = await control.ListTasks(messageOf(ListTasksRequest, request), options);
+      return { tasks: tasks.filter(({ serviceId }) => serviceCopies.get(serviceId) !== undefined) };
+    },
   };
 }
 
@@ -145,7 +156,12 @@ const withServices = (
     const { spec } = messageOf(CreateServiceRequest, request);
     return { service: copies.add(Service.create({ id: idFor(spec), spec })), warnings: [] };
   },
-  UpdateService: () => Promise.resolve({ service: undefined, warnings: [] }),
+  UpdateService: async (request) => {
+    const { serviceId, spec } = messageOf(UpdateServiceRequest, request);
+    const stored = copies.get(serviceId);
+    const service = stored && spec && copies.add(updatedService(stored, spec, stored.meta.version));
+    return { service, warnings: [] };
+  },
   RemoveService: async (request) => {
     copies.remove(messageOf(RemoveServiceRequest, request).serviceId);
     return {};

@@ -620,3 +620,66 @@ test('[CTL9] scaling in the midst of an update keeps the way back to what ran', 
     assert.deepEqual((await updatedTo(bench, id)).spec, ServiceSpec.create(back));
   }
 });
+
+test('[CTL9] any number of changes that replace no task keep the rollback target of an unfinished update', async () => {
+  const { UPDATING, PAUSED } = UpdateStatusUpdateState;
+  const bad = container({ image: 'bad' });
+  const changes: readonly Spec[] = [
+    { ...bad, annotations: { name: 'web', labels: { a: 'b' } } },
+    { ...bad, annotations: { name: 'web', labels: { c: 'd' } } },
+    { ...bad, update: { parallelism: 3 } },
+    { task: { ...bad.task, placement: { constraints: ['node.role == worker'] } } },
+    container({ image: 'bad', pullOptions: { registryAuth: 'login' } }),
+    bad,
+  ];
+  for (const state of [undefined, UPDATING, PAUSED]) {
+    for (const first of changes) {
+      const bench = new Bench();
+      const { id } = await created(bench, web());
+      const tried = await updatedTo(bench, id, web(bad));
+      const updateStatus = state && UpdateStatus.create({ state });
+      await bench.write((tx) => tx.services.update({ ...tried, updateStatus }));
+      for (const change of [first, ...changes]) await updatedTo(bench, id, web(change));
+      assert.deepEqual((await updatedTo(bench, id)).spec, ServiceSpec.create(web()));
+    }
+  }
+});
+
+test('[CTL9] a change to a stalled update withdraws the report', async () => {
+  const bench = new Bench();
+  const { id } = await created(bench, web());
+  const bad = container({ image: 'bad' });
+  const tried = await updatedTo(bench, id, web(bad));
+  const message = 'update in progress; stalled: no room';
+  const updateStatus = UpdateStatus.create({ state: UpdateStatusUpdateState.UPDATING, message });
+  await bench.write((tx) => tx.services.update({ ...tried, updateStatus }));
+  const changed = await updatedTo(bench, id, web({ ...bad, update: { parallelism: 2 } }));
+  assert.deepEqual(changed.updateStatus, { ...updateStatus, message: 'update in progress' });
+});
+
+const negatives = (seconds: number): readonly (readonly [string, Spec])[] => [
+  ['rollback-delay', { rollback: { delay: { seconds } } }],
+  ['rollback-monitor', { rollback: { monitor: { seconds } } }],
+  ['stop-grace-period', container({ stopGracePeriod: { seconds } })],
+];
+
+test('[CHK20] negative durations are refused, but a service that has one can be scaled, updated and rolled back', async () => {
+  for (const [at, [name, negative]] of negatives(-5).entries()) {
+    const bench = new Bench();
+    const refusal = {
+      code: Code.INVALID_ARGUMENT,
+      message: `TaskSpec: ${name} cannot be negative`,
+    };
+    await assert.rejects(created(bench, web(negative)), refusal);
+    const service = await created(bench, web());
+    const { id } = service;
+    await assert.rejects(updatedTo(bench, id, web(negative)), refusal);
+    const spec = ServiceSpec.create(web(negative));
+    await bench.write((tx) => tx.services.update({ ...service, spec }));
+    await assert.rejects(updatedTo(bench, id, web(negatives(-6)[at]?.[1])), refusal);
+    const scaled = web({ ...negative, mode: { case: 'replicated', value: { replicas: 9n } } });
+    await updatedTo(bench, id, scaled);
+    await updatedTo(bench, id, web());
+    assert.deepEqual((await updatedTo(bench, id)).spec, ServiceSpec.create(scaled));
+  }
+});

@@ -4,7 +4,9 @@ import { isJob, serviceProblems } from '../../shared/model/checks/service-checks
 import { runtimeName } from '../../shared/model/names.ts';
 import { awaitsFirstRun, scheduleOf } from '../../shared/model/schedule.ts';
 import { withDefaults } from '../../shared/model/service-defaults.ts';
+import { missingReferences } from '../../shared/model/spec-references.ts';
 import { timestampOf } from '../../shared/model/time.ts';
+import { updatedService } from '../../shared/model/updated-service.ts';
 import {
   RemoveServiceResponse,
   type CreateServiceRequest,
@@ -21,7 +23,6 @@ import {
   TaskState,
   UpdateStatus,
   UpdateStatusUpdateState,
-  type Version,
 } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { isWanted } from '../leader/services/core/tasks.ts';
@@ -35,13 +36,14 @@ import { refuseCircles, refuseMissingReferences, refuseWrongSchedule } from './r
 import {
   failedPrecondition,
   found,
+  invalidArgument,
   inWords,
   refuseProblems,
   required,
   unimplemented,
 } from './refusals.ts';
 
-const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
 type ServiceHandlers = Pick<
   Handlers<'Control'>,
@@ -116,15 +118,16 @@ function update(context: ControlContext, request: UpdateServiceRequest): Promise
   const id = required(request.serviceId, 'the service ID');
   const version = required(request.serviceVersion, 'the service version');
   const spec = required(request.spec, 'the service spec');
-  refuseProblems(serviceProblems(spec));
+  const before = context.store.head((view) => view.services.get(id));
+  refuseProblems(serviceProblems(spec, before));
   refuseWrongSchedule(spec);
   return context.store.update((tx) => {
     const stored = found(tx.services.get(id), 'service', id);
     refuseFixedChanges(stored.spec, spec);
     const changed =
       request.rollback === UpdateServiceRequestRollback.PREVIOUS
-        ? rolledBack(context, stored)
-        : updated(stored, spec, version);
+        ? rolledBack(context, tx, stored)
+        : updatedService(stored, spec, version);
     refuseInCluster(tx, stored, changed.spec);
     tx.services.update({
       ...changed,
@@ -159,31 +162,17 @@ function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
   refuseCircles(view, spec);
 }
 
-function updated(stored: Service, spec: ServiceSpec, version: Version): Service {
-  const { previousSpec, updateStatus } = stored;
-  const changed = { ...stored, spec, specVersion: version };
-  const isTried = updateStatus?.state === UPDATING || updateStatus?.state === PAUSED;
-  if (!isTried || previousSpec === undefined || changesTasks(stored.spec, spec)) {
-    const previous = { previousSpec: stored.spec, previousSpecVersion: stored.specVersion };
-    return { ...changed, ...previous, updateStatus: undefined };
-  }
-  // It is the same update still: it stays watched, and a rollback leads to what ran before it.
-  const isScaled = !deepEqual(stored.spec.mode, spec.mode);
-  const isOnlyScaled = isScaled && deepEqual({ ...stored.spec, mode: spec.mode }, spec);
-  return {
-    ...changed,
-    previousSpec: isScaled ? { ...previousSpec, mode: spec.mode } : previousSpec,
-    updateStatus: updateStatus.state === UPDATING || isOnlyScaled ? updateStatus : undefined,
-  };
-}
-
-const changesTasks = (from: ServiceSpec, to: ServiceSpec): boolean =>
-  !deepEqual(from.task, to.task) || !deepEqual(from.endpoint, to.endpoint);
-
 /** Spec and previous spec change places, so that a second rollback undoes the first. */
-function rolledBack({ env }: ControlContext, stored: Service): Service {
+function rolledBack({ env }: ControlContext, view: View, stored: Service): Service {
   if (stored.previousSpec === undefined) {
     throw failedPrecondition(`service ${stored.id} does not have a previous spec`);
+  }
+  const missing = missingReferences(stored.previousSpec, view);
+  if (missing !== '') {
+    throw invalidArgument(
+      `cannot roll back service ${stored.spec.annotations.name}: ${missing}. ` +
+        'Create what was removed, then apply the previous settings with "service update" or a deploy',
+    );
   }
   const now = timestampOf(env.nowMs());
   // A job has no rollout that could end it.

@@ -4,7 +4,7 @@
  */
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { Endpoint, Node, Service, Task } from '../wire/gen/objects.ts';
-import type { TaskSpec } from '../wire/gen/specs.ts';
+import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import { constraintTest } from './constraints.ts';
 
@@ -52,6 +52,10 @@ export const isDirty = (
   task: ComparedTask,
   node: Node | undefined,
 ): boolean => dirtyTest(service)(task, node);
+
+/** Whether the change replaces every running task. A change of placement or registry credentials does not. */
+export const replacesRunningTasks = (from: ServiceSpec, to: ServiceSpec): boolean =>
+  !compare(from.task, to.task).pulled || !deepEqual(from.endpoint, to.endpoint);
 
 /** Which parts of two specs are the same. */
 type Comparison = {

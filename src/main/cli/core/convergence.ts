@@ -10,6 +10,7 @@ import { HAS_FAILED } from '../../../shared/model/depends-on.ts';
 import { taskName } from '../../../shared/model/names.ts';
 import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { stallOf } from '../../../shared/model/update-stall.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
@@ -38,7 +39,7 @@ export type Transition = {
   readonly error: string;
 };
 
-export type Outcome = 'waiting' | 'converged' | 'failed' | 'paused' | 'rolled-back';
+export type Outcome = 'waiting' | 'converged' | 'failed' | 'paused' | 'rolled-back' | 'stalled';
 
 export type Judgement = {
   readonly outcome: Outcome;
@@ -317,6 +318,8 @@ function endOfUpdate(
 ): { readonly outcome: Outcome; readonly problem: string } | undefined {
   const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
   const state = seen.service.updateStatus?.state;
+  const stall = stallOf(seen.service.updateStatus);
+  if (stall !== undefined) return { outcome: 'stalled', problem: stall };
   if (state === PAUSED || state === ROLLBACK_PAUSED)
     return { outcome: 'paused', problem: whyEnded(seen) };
   if (state !== ROLLBACK_COMPLETED || acceptsRollback) return undefined;

@@ -1,6 +1,7 @@
 /** `skein config rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findConfig } from '../../cli/lookup.ts';
+import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
 import type { Control } from '../../cli/connection.ts';
 
 export class ConfigRmCommand extends RemovalCommand {
@@ -9,7 +10,8 @@ export class ConfigRmCommand extends RemovalCommand {
   protected override readonly kind = 'config';
 
   protected override async remove(control: Control, reference: string): Promise<void> {
-    const { id } = await findConfig(control, reference);
-    await control.RemoveConfig({ configId: id });
+    const config = await findConfig(control, reference);
+    await control.RemoveConfig({ configId: config.id });
+    this.terminal.err(await rollbackWarning(control, 'config', config));
   }
 }

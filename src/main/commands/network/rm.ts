@@ -1,6 +1,7 @@
 /** `skein network rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findNetwork } from '../../cli/lookup.ts';
+import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
 import type { Control } from '../../cli/connection.ts';
 
 export class NetworkRmCommand extends RemovalCommand {
@@ -9,7 +10,8 @@ export class NetworkRmCommand extends RemovalCommand {
   protected override readonly kind = 'network';
 
   protected override async remove(control: Control, reference: string): Promise<void> {
-    const { id } = await findNetwork(control, reference);
-    await control.RemoveNetwork({ networkId: id });
+    const network = await findNetwork(control, reference);
+    await control.RemoveNetwork({ networkId: network.id });
+    this.terminal.err(await rollbackWarning(control, 'network', network));
   }
 }

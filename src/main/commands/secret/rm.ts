@@ -1,6 +1,7 @@
 /** `skein secret rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findSecret } from '../../cli/lookup.ts';
+import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
 import type { Control } from '../../cli/connection.ts';
 
 export class SecretRmCommand extends RemovalCommand {
@@ -9,7 +10,8 @@ export class SecretRmCommand extends RemovalCommand {
   protected override readonly kind = 'secret';
 
   protected override async remove(control: Control, reference: string): Promise<void> {
-    const { id } = await findSecret(control, reference);
-    await control.RemoveSecret({ secretId: id });
+    const secret = await findSecret(control, reference);
+    await control.RemoveSecret({ secretId: secret.id });
+    this.terminal.err(await rollbackWarning(control, 'secret', secret));
   }
 }

@@ -9,6 +9,7 @@ import { findService } from '../../cli/lookup.ts';
 import { TASK_FILTERS } from '../../cli/task-list.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 import { scheduleText } from '../../cli/present/schedule.ts';
+import { stallText } from '../../cli/present/update-stall.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { realEnv } from '../../env.ts';
 
@@ -39,6 +40,7 @@ export class ServicePsCommand extends TasksCommand {
       const mesh = await PortMesh.of(cluster);
       for (const service of services) {
         this.terminal.err(reachNotes(service, rows, mesh));
+        this.terminal.err(stallText(service));
         this.terminal.err(scheduleText(service, realEnv.nowMs()));
       }
     });

@@ -3,6 +3,7 @@ import { argument } from '../../cli/arguments.ts';
 import { listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
+import { stallText } from '../../cli/present/update-stall.ts';
 import { stackServices } from '../../cli/stacks.ts';
 import { TASK_FILTERS } from '../../cli/task-list.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
@@ -17,8 +18,10 @@ export class StackPsCommand extends TasksCommand {
     const { args, flags } = await this.parse(StackPsCommand);
     const filters = filtersOf(flags.filter, TASK_FILTERS);
     await withCluster(flags.socket, async ({ control }) => {
-      const serviceIds = (await stackServices(control, args.stack)).map(({ id }) => id);
+      const services = await stackServices(control, args.stack);
+      const serviceIds = services.map(({ id }) => id);
       await this.showTasks(control, flags, { filters, serviceIds, all: true });
+      for (const service of services) this.terminal.err(stallText(service));
     });
   }
 }

@@ -50,6 +50,30 @@ test('[SVC2] what can’t be prepared is tried once a delay, and less often with
   assert.ok(fleet.created >= 6 && fleet.created <= 9, `${fleet.created} tasks in five minutes`);
 });
 
+test('[SVC2] a task that crashes at once is restarted at most twice a second, even without a delay', async () => {
+  for (const delayMs of [0, 1, 400]) {
+    const fleet = await running('crash 0', { ...replicas(1), ...restart(ANY, delayMs) });
+    assert.ok(fleet.created >= 15 && fleet.created <= 21, `${fleet.created} tasks in 10 s`);
+  }
+});
+
+test('[SVC41] an update pauses instead of rolling back to a spec whose secret was removed', async () => {
+  const value = { image: 'a', secrets: [{ secretId: 'gone', secretName: 'key' }] };
+  const task = { runtime: { case: 'container', value } } as const;
+  const fleet = await running('a', { ...replicas(3), task });
+  void fleet.apply('reject', {
+    ...replicas(3),
+    update: { parallelism: 1, failureAction: ROLLBACK },
+  });
+  await fleet.pass(20_000);
+  assert.equal(stateOf(fleet), PAUSED, fleet.print());
+  assert.match(
+    fleet.service?.updateStatus?.message ?? '',
+    /; cannot roll back: secret not found: key$/,
+  );
+  assert.equal(fleet.running('a'), 2);
+});
+
 test('[SVC7] start-first updates complete, whatever the mode and the number of tasks', async () => {
   for (const mode of [replicas(1), replicas(2), replicas(4), everywhere]) {
     const spec = { ...mode, update: { parallelism: 1, order: START_FIRST } };

@@ -103,7 +103,7 @@ test('[SVC3] two attempts give two replacements and none after, for a new leader
   for (let i = 0; i < 2; i += 1) {
     await w.run();
     await w.end(w.running()[0]?.id ?? '');
-    await w.pass(250);
+    await w.pass(750);
   }
   w.stop();
   w.lead();
@@ -130,7 +130,7 @@ test('[SVC3] within a window old attempts are forgotten', async () => {
     await w.run();
     await w.pass(11_000);
     await w.end(w.running()[0]?.id ?? '');
-    await w.pass(250);
+    await w.pass(750);
     await w.run();
     assert.equal(w.running().length, 1, `restart ${i}`);
   }

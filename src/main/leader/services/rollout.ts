@@ -1,6 +1,8 @@
 /** Leads an update through the slots of a service, and a job through its runs. */
 import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
+import { missingReferences } from '../../../shared/model/spec-references.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
+import { stallOf } from '../../../shared/model/update-stall.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ReplicatedJob } from '../../../shared/wire/gen/specs.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
@@ -11,6 +13,7 @@ import { isLost, isWanted } from './core/tasks.ts';
 import type { Record } from './records.ts';
 import { eachTask, type Part } from './rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
+import { checkStall, reportStall } from './stall.ts';
 
 const { UPDATING, COMPLETED, ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
@@ -34,9 +37,18 @@ export function* leadRollout(
       return undefined;
     }
     const nowMs = leading.env.nowMs();
-    const known = { running, toldAtMs: allToldAtMs(slots, record, nowMs) };
+    const missing = leading.store.head((view) => missingReferences(service.previousSpec, view));
+    const known = { running, toldAtMs: allToldAtMs(slots, record, nowMs), missing };
     const { begin, status, againMs } = planRollout(service, record.ledger, nowMs, known);
+    const waitsForTasks =
+      isUpdating(service) &&
+      begin.length === 0 &&
+      againMs === undefined &&
+      record.ledger.busy.size > 0;
     if (status !== undefined) yield tell(service, status, nowMs);
+    else if (waitsForTasks) return yield* checkStall(slots, service, record.ledger);
+    else if (stallOf(service.updateStatus) !== undefined)
+      yield* reportStall(slots, service, undefined);
     else if (begin.length > 0) yield* slots.lookAtAll(service, begin, mark, { mayBegin: true });
     else {
       if (record.ledger.isQuiet && !isUpdating(service)) records.close(serviceId);

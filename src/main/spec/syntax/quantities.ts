@@ -1,6 +1,6 @@
 /** Durations, sizes and shares of a processor, as Docker's commands and files write them. */
 import { Duration } from '../../../shared/wire/gen/well-known.ts';
-import { notA } from './problem.ts';
+import { notA, SyntaxProblem } from './problem.ts';
 
 const NANOS: Readonly<Record<string, bigint>> = {
   ns: 1n,
@@ -16,7 +16,7 @@ const SECOND = 1_000_000_000n;
 /** What a signed 64-bit count of nanoseconds holds: about 292 years. */
 const NANOS_MAX = (1n << 63n) - 1n;
 
-/** `1h2m3.5s`, as Go writes durations, with an optional sign; `0` needs no unit. */
+/** `1h2m3.5s`, as Go writes durations, but never negative; `0` needs no unit. */
 export function durationOf(text: string): Duration {
   const problem = (): Error => notA(text, 'a duration', '10s, 1m30s or 500ms');
   const match = /^([+-]?)((?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|μs|ms|s|m|h))+$/.exec(text);
@@ -34,9 +34,10 @@ export function durationOf(text: string): Duration {
     if (digits !== '') nanos += (BigInt(digits) * factor) / 10n ** BigInt(digits.length);
   }
   if (nanos > NANOS_MAX) throw problem();
-  const sign = match[1] === '-' ? -1 : 1;
-  const seconds = sign * Number(nanos / SECOND);
-  return { seconds: seconds || 0, nanos: sign * Number(nanos % SECOND) || 0 };
+  if (match[1] === '-' && nanos > 0n) {
+    throw new SyntaxProblem(`"${text}" is negative; write a duration of 0s or more`);
+  }
+  return { seconds: Number(nanos / SECOND), nanos: Number(nanos % SECOND) };
 }
 
 const BYTE_UNITS = ['', 'k', 'm', 'g', 't', 'p'] as const;

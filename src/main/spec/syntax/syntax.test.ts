@@ -32,12 +32,18 @@ test('durations read as Go reads them', () => {
     ['.5m', 30, 0],
     ['3us', 0, 3000],
     ['7ns', 0, 7],
-    ['-2s', -2, 0],
+    ['-0s', 0, 0],
   ] as const) {
     assert.deepEqual(durationOf(text), { seconds, nanos }, text);
   }
   for (const bad of ['', '10', 's', '1 s', '1d', '1s2', '9999999999999h', '1..5s']) {
     assert.throws(() => durationOf(bad), /is not a duration; write e\.g\. 10s/, bad);
+  }
+});
+
+test('a negative duration is refused', () => {
+  for (const text of ['-2s', '-1ns', '-1h30m']) {
+    assert.throws(() => durationOf(text), /is negative; write a duration of 0s or more/, text);
   }
 });
 

@@ -232,7 +232,7 @@ test('[CHK2] what is not wrong passes', () => {
     generic('plugin', { typeUrl: 'x', value: bytes }),
     { mode: { case: 'global', value: {} }, update: { maxFailureRatio: 1, delay: { seconds: 1 } } },
     { mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 5n } } },
-    { rollback: { delay: NEGATIVE } },
+    { rollback: { delay: {} } },
     { endpoint: { mode: 1, ports: [{ publishedPort: 80, publishMode: 1 }] } },
     {
       endpoint: {

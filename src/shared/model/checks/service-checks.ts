@@ -1,6 +1,9 @@
 /** All checks of a service spec that need nothing but the spec itself. */
+import { deepEqual } from '../../kit/deep-equal.ts';
+import type { Service } from '../../wire/gen/objects.ts';
 import { EndpointSpecResolutionMode, EndpointSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode, type UpdateConfig } from '../../wire/gen/types.ts';
+import type { Duration } from '../../wire/gen/well-known.ts';
 import { needProblems } from '../depends-on.ts';
 import { REPLICAS_MAX, SERVICE_SPEC_BYTES_MAX } from '../limits.ts';
 import { labelNameProblems } from './name-checks.ts';
@@ -11,8 +14,14 @@ import { taskProblems } from './task-checks.ts';
 const COUNT_LIMIT = 1n << 63n;
 const PORT_MAX = 65_535;
 
-/** All that is wrong with the spec, in SwarmKit's order. */
-export function* serviceProblems(spec: ServiceSpec): Problems {
+type Stored = Pick<Service, 'spec' | 'previousSpec'>;
+
+/**
+ * All that is wrong with the spec, in SwarmKit's order.
+ *
+ * @param stored the service that the spec updates, if any
+ */
+export function* serviceProblems(spec: ServiceSpec, stored?: Stored): Problems {
   yield* labelNameProblems(['annotations', 'name'], spec.annotations.name);
   yield* taskProblems(['task'], spec.task, spec.annotations);
   const { name, labels } = spec.annotations;
@@ -20,7 +29,33 @@ export function* serviceProblems(spec: ServiceSpec): Problems {
   yield* modeProblems(['mode'], spec);
   yield* updateProblems(['update'], spec.update);
   yield* endpointProblems(['endpoint'], spec.endpoint);
+  yield* durationProblems(spec, stored);
   yield* sizeProblems(spec);
+}
+
+/** Durations that SwarmKit does not check, so a stored service may have a negative one. */
+const UNCHECKED_DURATIONS: readonly {
+  readonly name: string;
+  readonly path: Path;
+  readonly of: (spec: ServiceSpec) => Duration | undefined;
+}[] = [
+  { name: 'rollback-delay', path: ['rollback', 'delay'], of: (spec) => spec.rollback?.delay },
+  { name: 'rollback-monitor', path: ['rollback', 'monitor'], of: (spec) => spec.rollback?.monitor },
+  {
+    name: 'stop-grace-period',
+    path: ['task', 'runtime', 'container', 'stopGracePeriod'],
+    of: ({ task: { runtime } }) =>
+      runtime?.case === 'container' ? runtime.value.stopGracePeriod : undefined,
+  },
+];
+
+/** A value that the service already has is accepted, or it could not even be scaled. */
+function* durationProblems(spec: ServiceSpec, stored: Stored | undefined): Problems {
+  const known = [stored?.spec, stored?.previousSpec].filter((each) => each !== undefined);
+  for (const { name, path, of } of UNCHECKED_DURATIONS) {
+    if (known.some((each) => deepEqual(of(each), of(spec)))) continue;
+    yield* notNegative(path, of(spec), `TaskSpec: ${name} cannot be negative`);
+  }
 }
 
 function* sizeProblems(spec: ServiceSpec): Problems {

@@ -8,9 +8,9 @@ import { couldNotPrepare, endedByItself, lastHeardMs } from './tasks.ts';
 export const RESTART = {
   /** Between the end of a task and the start of the next, where the policy says nothing. */
   delayMs: 5000,
-  /** Between two tries of what can't be prepared: the delay but at least this, twice as long each time ... */
-  retryMinMs: 500,
-  /** ... up to this, or the delay if that is longer. */
+  /** A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log. */
+  delayMinMs: 500,
+  /** The delay doubles each time a task cannot be prepared, up to this or the configured delay if that is longer. */
   retryMaxMs: 60_000,
   /** While none of the first slots, so many, can be prepared, the others wait that long from their first failure on ... */
   canaries: 10,
@@ -67,7 +67,7 @@ export function restartOf(
   // The times hold all the same for one that was made before a node that was away told of a further attempt.
   const again = maxAttempts === 0 || attempts(rows, windowMs) <= maxAttempts;
   const endMs = lastHeardMs(newest);
-  const delayMs = durationMs(policy?.delay, RESTART.delayMs);
+  const delayMs = Math.max(durationMs(policy?.delay, RESTART.delayMs), RESTART.delayMinMs);
   if (newest.state === TaskState.REJECTED) {
     const ownMs = pauseMs(rows, delayMs);
     // Canaries whose attempts are counted would give up, and leave the others waiting for nothing.
@@ -101,12 +101,11 @@ function attempts(rows: readonly TaskRow[], windowMs: number): number {
  * prepare at once, and fail as fast.
  */
 function pauseMs(rows: readonly TaskRow[], delayMs: number): number {
-  const leastMs = Math.max(delayMs, RESTART.retryMinMs);
   const [newest, before] = sameVersion(rows);
   // The last pause tells how far they have grown: the history need not keep every try.
   const isAgain = newest !== undefined && before !== undefined && couldNotPrepare(before);
   const lastMs = isAgain ? newest.createdAtMs - lastHeardMs(before) : 0;
   const growingMs =
-    lastMs < leastMs ? leastMs : 2 * leastMs * 2 ** Math.floor(Math.log2(lastMs / leastMs));
+    lastMs < delayMs ? delayMs : 2 * delayMs * 2 ** Math.floor(Math.log2(lastMs / delayMs));
   return Math.max(delayMs, Math.min(growingMs, RESTART.retryMaxMs));
 }

@@ -32,13 +32,15 @@ export type Known = {
   readonly running: number;
   /** By when the nodes that the ledger has as unheard will have told of their tasks. */
   readonly toldAtMs: number;
+  /** Describes what the previous spec refers to that no longer exists; empty if nothing is missing. */
+  readonly missing: string;
 };
 
 export function planRollout(
   service: Service,
   ledger: Ledger,
   nowMs: number,
-  { running, toldAtMs }: Known,
+  { running, toldAtMs, missing }: Known,
 ): RolloutPlan {
   const state = service.updateStatus?.state ?? UNKNOWN;
   if (state === PAUSED || state === ROLLBACK_PAUSED) return NOTHING;
@@ -47,7 +49,7 @@ export function planRollout(
     return ledger.due.size === 0 ? NOTHING : { ...NOTHING, status: begins };
   }
   const isUnderWay = state === UPDATING || state === ROLLBACK_STARTED;
-  const failure = isUnderWay ? failureStatus(service, ledger) : undefined;
+  const failure = isUnderWay ? failureStatus(service, ledger, missing) : undefined;
   if (failure !== undefined) return { ...NOTHING, status: failure };
   const busy = ledger.busy.size - ledger.harmless(running);
   if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
@@ -77,7 +79,11 @@ function nextSlots(
 }
 
 /** What too many failures make of the update; undefined when it goes on. */
-function failureStatus(service: Service, ledger: Ledger): RolloutStatus | undefined {
+function failureStatus(
+  service: Service,
+  ledger: Ledger,
+  missing: string,
+): RolloutStatus | undefined {
   const config = configOf(service);
   const action = config?.failureAction ?? UpdateConfigFailureAction.PAUSE;
   if (ledger.failed.size === 0 || action === UpdateConfigFailureAction.CONTINUE) return undefined;
@@ -87,9 +93,12 @@ function failureStatus(service: Service, ledger: Ledger): RolloutStatus | undefi
   if (service.updateStatus?.state === ROLLBACK_STARTED) {
     return { state: ROLLBACK_PAUSED, message: `rollback paused ${cause}` };
   }
-  return action === UpdateConfigFailureAction.ROLLBACK && service.previousSpec !== undefined
+  if (action !== UpdateConfigFailureAction.ROLLBACK || service.previousSpec === undefined) {
+    return { state: PAUSED, message: `update paused ${cause}` };
+  }
+  return missing === ''
     ? { state: ROLLBACK_STARTED, message: `update rolled back ${cause}` }
-    : { state: PAUSED, message: `update paused ${cause}` };
+    : { state: PAUSED, message: `update paused ${cause}; cannot roll back: ${missing}` };
 }
 
 function completion(service: Service, { failed, size }: Ledger): RolloutStatus {

@@ -65,9 +65,9 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefi
   return isRollback ? spec.rollback : spec.update;
 }
 
-/** How long a new task has to run until it is proven. */
+/** How long a new task has to run until it is proven. A stored rollback config may have a negative period. */
 export const monitorMsOf = (service: Service): number =>
-  durationMs(configOf(service)?.monitor, MONITOR_MS);
+  Math.max(0, durationMs(configOf(service)?.monitor, MONITOR_MS));
 
 function asSpecified(service: Service): Rules['isFresh'] {
   const isDirty = dirtyTest(service);

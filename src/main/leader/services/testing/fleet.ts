@@ -34,6 +34,8 @@ export class Fleet extends LeaderLab {
   readonly fullNodes = new Set<string>();
   /** Which tasks can't be prepared, beside those whose image says so. */
   rejects: (row: TaskRow) => boolean = () => false;
+  /** Whether tasks stop when they are told to. */
+  stops = true;
   /** Tasks that were made. */
   created = 0;
   readonly #waiting = new Set<string>();
@@ -246,7 +248,7 @@ export class Fleet extends LeaderLab {
 
   #nextState(row: TaskRow): TaskState | undefined {
     if (row.state > TaskState.RUNNING) return undefined;
-    if (row.desiredState >= TaskState.SHUTDOWN) return TaskState.SHUTDOWN;
+    if (row.desiredState >= TaskState.SHUTDOWN) return this.stops ? TaskState.SHUTDOWN : undefined;
     const isBad = behaviourOf(imageOf(row)).kind === 'reject' || this.rejects(row);
     if (row.state < TaskState.READY) return isBad ? TaskState.REJECTED : TaskState.READY;
     const starts = row.state === TaskState.READY && row.desiredState !== TaskState.READY;

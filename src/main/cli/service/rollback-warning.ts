@@ -1,0 +1,25 @@
+/** The warning for removing a secret, config or network that only a previous spec refers to. */
+import { type ReferenceKind, specReferences } from '../../../shared/model/spec-references.ts';
+import type { Control } from '../connection.ts';
+
+type Removed = {
+  readonly id: string;
+  readonly spec: { readonly annotations: { readonly name: string } };
+};
+
+/** One line for each service that cannot be rolled back without the object; empty if there is none. */
+export async function rollbackWarning(
+  control: Control,
+  kind: ReferenceKind,
+  { id, spec: { annotations } }: Removed,
+): Promise<string> {
+  const { services } = await control.ListServices({});
+  return services
+    .filter(({ previousSpec }) => specReferences(previousSpec).some((each) => each.id === id))
+    .map(
+      ({ spec }) =>
+        `warning: service ${spec.annotations.name} can no longer be rolled back: ` +
+        `its previous spec uses ${kind} ${annotations.name}\n`,
+    )
+    .join('');
+}
