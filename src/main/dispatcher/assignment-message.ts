@@ -2,7 +2,7 @@
  * Writes an `AssignmentsMessage` around bytes that exist already: a task's own encoding is copied in
  * as it stands, never built from an object again (architecture: encode once, forward bytes).
  */
-import { Config, Secret } from '../../shared/wire/gen/objects.ts';
+import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import {
   AssignmentChangeAssignmentAction,
   AssignmentsMessageType,
@@ -11,6 +11,7 @@ import { Writer } from '../../shared/wire/runtime.ts';
 import type { Delta, Dependency } from './core/assignments.ts';
 import { type Given, NOTHING_GIVEN } from './driven-secrets.ts';
 import type { View } from '../store/view.ts';
+import { guardedTask } from '../volumes/guard.ts';
 
 /** Field numbers, as tags of length-delimited fields. */
 const TAG = {
@@ -95,7 +96,10 @@ export function assignmentsMessage(
   for (const id of delta.removedTasks.toReversed()) writeRemoval(TAG.task, id);
   for (const id of delta.tasks.toReversed()) {
     const row = view.tasks.get(id);
-    if (row !== undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
+    if (row === undefined) continue;
+    const guarded = guardedTask(view, row);
+    if (guarded === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
+    else writeChangeOf(TAG.task, () => Task.write(writer, guarded), UPDATE);
   }
   for (const secret of given.secrets) writeChange(TAG.secret, Secret.encode(secret), UPDATE);
   for (const dependency of delta.dependencies.toReversed()) {

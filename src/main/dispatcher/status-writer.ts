@@ -10,6 +10,7 @@ import type { Timestamp } from '../../shared/wire/gen/well-known.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../kit/turns.ts';
 import type { Store } from '../store/transaction.ts';
+import { withGuardExplained } from '../volumes/guard.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 
 export const STATUS_WRITER = {
@@ -99,9 +100,11 @@ export class StatusWriter {
     const { store, nodeId, nowMs, onError } = this.#options;
     const appliedAt = timestampOf(nowMs());
     const written = store.batch(reports.values(), (tx, report) => {
-      const { taskId, place, status } = report;
+      const { taskId, place } = report;
       const row = tx.tasks.get(taskId, place);
-      if (row === undefined || row.nodeId !== report.nodeId || row.state > status.state) return;
+      if (row === undefined || row.nodeId !== report.nodeId) return;
+      const status = withGuardExplained(tx, row, report.status);
+      if (row.state > status.state) return;
       if (row.state === status.state && sameReport(row.status(), status)) return;
       tx.tasks.patch(taskId, { status: { ...status, appliedBy: nodeId, appliedAt } }, place);
     });

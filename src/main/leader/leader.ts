@@ -12,6 +12,7 @@ import { Placement } from './placement/placement.ts';
 import { type RoleGroup, Roles } from './roles/roles.ts';
 import { schedule } from './schedule/schedule.ts';
 import { Services } from './services/services.ts';
+import { Volumes } from './volumes/volumes.ts';
 
 /** Those that need nothing but the store. */
 export const controllersOf = (leading: Leading): readonly Controller[] => [
@@ -19,6 +20,7 @@ export const controllersOf = (leading: Leading): readonly Controller[] => [
   new Services(leading),
   schedule(leading),
   new History(leading),
+  new Volumes(leading),
 ];
 
 /** What a manager has beside the store. */

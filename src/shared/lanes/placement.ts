@@ -60,6 +60,8 @@ export type Profile = {
   readonly plugins: readonly Plugin[];
   /** The kind of executor that must be there; '' for any. */
   readonly runtime: string;
+  /** Ids of the only nodes that have the task's data; absent for any node. */
+  readonly homes?: readonly string[];
 };
 
 /** The type under which a node lists its executors among its plugins. */

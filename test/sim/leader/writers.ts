@@ -34,6 +34,7 @@ const UPDATE = ['updateStatus', 'spec', 'specVersion', 'previousSpec', 'previous
 const RIGHTS: Readonly<Record<string, Rights>> = {
   services: { creates: true, task: ['desiredState'], service: UPDATE },
   history: { removes: true },
+  volumes: {},
   constraints: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
   schedule: { service: ['jobStatus', 'updateStatus'] },
   allocation: {

@@ -1,11 +1,13 @@
 /** Rejects tasks that their node may no longer run, after it or its labels changed. */
+import { isSticky } from '../../../shared/model/volumes.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { UNFIT_ERR, UNFIT_MESSAGE } from '../../../shared/model/unfit.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import type { View } from '../../store/view.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import type { Controller, Leading } from '../controller.ts';
 import { violators } from './core/violators.ts';
 
@@ -44,7 +46,7 @@ function unfit(view: View, nodeId: string): readonly string[] {
   const node = view.nodes.get(nodeId);
   if (node?.spec.availability !== NodeSpecAvailability.ACTIVE) return [];
   const verdicts = new Map<string, boolean>();
-  return violators(node, view.tasks.byNode(nodeId), ({ serviceId }) => {
+  const meetsService = ({ serviceId }: TaskRow): boolean => {
     const known = verdicts.get(serviceId);
     if (known !== undefined) return known;
     const service = view.services.get(serviceId);
@@ -52,8 +54,18 @@ function unfit(view: View, nodeId: string): readonly string[] {
     const matches = constraintTest(placement?.constraints ?? [])(node);
     verdicts.set(serviceId, matches);
     return matches;
-  });
+  };
+  return violators(
+    node,
+    view.tasks.byNode(nodeId),
+    (row) => meetsService(row) || staysWithData(view, row, node),
+  );
 }
+
+/** The service's constraints have changed, and the task's replacement waits for the data (VOL6). */
+const staysWithData = (view: View, row: TaskRow, node: Node): boolean =>
+  bindingsOf(view, claimantOf(row)).some(({ record }) => isSticky(record?.value.mode)) &&
+  constraintTest(row.shared().spec.placement?.constraints ?? [])(node);
 
 const concernsPlacement = (old: Node, node: Node): boolean =>
   old.spec !== node.spec || old.description !== node.description || old.role !== node.role;

@@ -1,4 +1,5 @@
 /** Deletes tasks that count no more: those that were to be removed, once they have ended, and old ones. */
+import { writesLocalVolume } from '../../../shared/model/volumes.ts';
 import type { Cluster, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
@@ -182,7 +183,11 @@ const attemptsOf = (service: Service): number => service.spec.task.restart?.maxA
 
 function mayDelete(view: View, row: TaskRow | undefined): boolean {
   if (row === undefined) return false;
-  return isRemovable(row, row.nodeId === '' || isDead(view.nodes.get(row.nodeId)));
+  const node = view.nodes.get(row.nodeId);
+  // The next writer of its volume waits for its end, which a node that is down may still report.
+  const isBeyondReach =
+    node === undefined || (isDead(node) && !writesLocalVolume(row.shared().spec));
+  return isRemovable(row, isBeyondReach);
 }
 
 function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonly string[] {

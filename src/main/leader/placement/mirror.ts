@@ -16,6 +16,7 @@ import { claimsOf } from './facts.ts';
 import { AS, meaning, type As } from './meaning.ts';
 import { PlacementNodes } from './nodes.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
+import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { PlacementShapes } from './shapes.ts';
 
 /** The thread decided it, so a refusal makes it wait again by itself. */
@@ -23,6 +24,8 @@ const DECIDED = 1;
 /** The decision is with the store. */
 const PROPOSED = 2;
 const DIRTY = 4;
+/** Its pin has changed, so the thread must forget it and get it again with another shape. */
+const STALE = 8;
 
 const NOWHERE = -1;
 
@@ -59,6 +62,12 @@ export class PlacementMirror {
   /** Whether the thread heard something since it last was to decide. */
   #owesTurn = false;
   #proposed = 0;
+  readonly #pinOf: (row: TaskRow) => Pin;
+
+  /** @param pinOf where the volumes of a task that waits let it run */
+  constructor(pinOf: (row: TaskRow) => Pin = () => NO_PIN) {
+    this.#pinOf = pinOf;
+  }
 
   /** Tasks that placement has to do with. */
   get size(): number {
@@ -97,6 +106,19 @@ export class PlacementMirror {
     if (known === NOBODY) return;
     this.#settle(known);
     this.#setWant(known, AS.none, '');
+  }
+
+  /** The pin of a task that waits has changed. */
+  repin(row: TaskRow): void {
+    const known = this.#tasks.numberOf(row);
+    if (known === NOBODY) return;
+    this.#flags[known] = this.#flag(known) | STALE;
+    this.#mark(known);
+  }
+
+  /** Whether a decision was made with a pin that has changed since. */
+  isStale({ number }: Proposal): boolean {
+    return (this.#flag(number) & STALE) !== 0;
   }
 
   /** Takes a decision of the thread; undefined when it is about a task that waits no more. */
@@ -197,7 +219,7 @@ export class PlacementMirror {
   #enter(row: TaskRow, as: As): number {
     const number = this.#tasks.enter(row);
     this.#grow(number);
-    this.#shape[number] = this.shapes.take(row);
+    this.#shape[number] = this.shapes.take(row, as === AS.waiting ? this.#pinOf(row) : NO_PIN);
     this.#want[number] = AS.none;
     this.#wantNode[number] = NOWHERE;
     this.#told[number] = AS.none;
@@ -267,8 +289,14 @@ export class PlacementMirror {
   /** Brings the thread from what it was told of a task to what it should know. */
   #tellTask(number: number, columns: PlacementColumns, view: View): void {
     // What was decided is told when the store has answered, with all that goes with it.
-    if ((this.#flag(number) & PROPOSED) !== 0 || this.#isTold(number)) return;
+    if ((this.#flag(number) & PROPOSED) !== 0) return;
     const want = this.#want[number] ?? AS.none;
+    if ((this.#flag(number) & STALE) !== 0 && want === AS.waiting) {
+      if (this.#told[number] !== AS.none) columns.gone.push(number);
+      this.#leave(number, want, { columns, view });
+      return;
+    }
+    if (this.#isTold(number)) return;
     const node = this.#wantNode[number] ?? NOWHERE;
     const told = this.#told[number];
     if (told === AS.none) {

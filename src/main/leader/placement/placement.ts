@@ -4,7 +4,7 @@
  * Nothing waits on purpose. Each commit marks what changed in the mirror; the next look tells the thread,
  * which decides at once. A decision is checked against the head before it is written: the task must still
  * wait and be wanted, its service must exist, and the node must be READY and ACTIVE and have the devices that
- * were chosen. What fails is undone by the thread and decided again, after the commit that made it fail.
+ * were chosen, and the data of its volumes. What fails is undone by the thread and decided again, after the commit that made it fail.
  */
 import type {
   Explanation,
@@ -15,10 +15,15 @@ import type {
 import { timestampOf } from '../../../shared/model/time.ts';
 import { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskPatch, Transaction } from '../../store/transaction.ts';
+import type { TaskRow } from '../../store/view.ts';
 import type { OpenThreads, Outlet, SeatStats, Threads } from '../../threads/engine-options.ts';
 import { Engine } from '../../threads/engine.ts';
 import { workerEntry } from '../../threads/entry.ts';
+import { NO_INVENTORY, type VolumeInventory } from '../../volumes/inventory.ts';
 import type { Controller, Leading, Look, Mark } from '../controller.ts';
+import { VolumeClaims } from '../volumes/claim.ts';
+import type { Pin } from '../volumes/pin.ts';
+import { WaitingTasks } from '../volumes/waiting-tasks.ts';
 import { genericResources, isAvailable, isOffered } from './facts.ts';
 import { isObsolete } from './meaning.ts';
 import { PlacementMirror, type Proposal } from './mirror.ts';
@@ -46,7 +51,9 @@ const NO_CLAIMS: readonly GenericClaim[] = [];
 export class Placement implements Controller {
   readonly name = 'placement';
   readonly #leading: Leading;
-  readonly #mirror = new PlacementMirror();
+  readonly #mirror = new PlacementMirror((row) => this.#withVolumes.add(row));
+  readonly #withVolumes: WaitingTasks;
+  readonly #claims: VolumeClaims;
   readonly #verdicts = new PlacementVerdicts();
   readonly #threads: Threads<ToPlacement>;
   /** Ids of tasks that wait for a node and are to wait no more. */
@@ -63,8 +70,11 @@ export class Placement implements Controller {
   constructor(
     leading: Leading,
     open: OpenThreads<ToPlacement, FromPlacement> = (options) => new Engine(options),
+    inventory: VolumeInventory = NO_INVENTORY,
   ) {
     this.#leading = leading;
+    this.#withVolumes = new WaitingTasks(leading.store);
+    this.#claims = new VolumeClaims(leading.env, inventory);
     this.#threads = open({
       name: 'placement',
       entry: workerEntry('placement'),
@@ -103,6 +113,7 @@ export class Placement implements Controller {
 
   hear(changes: readonly Change[], mark: Mark): void {
     for (const change of changes) this.#note(change);
+    this.#withVolumes.refresh(changes, (row) => this.#mirror.repin(row));
     for (const proposal of this.#refused.splice(0)) this.#mirror.refused(proposal, false);
     if (this.#mirror.hasNews || this.#obsolete.length > 0) mark(THREAD);
   }
@@ -110,6 +121,9 @@ export class Placement implements Controller {
   #note(change: Change): void {
     switch (change.kind) {
       case 'task':
+        if (change.action === 'remove' || !waitsForNode(change.object)) {
+          this.#withVolumes.delete(change.object);
+        }
         if (change.action === 'remove') return this.#mirror.taskGone(change.object);
         if (isObsolete(change.object)) this.#obsolete.push(change.object.id);
         return this.#mirror.task(change.object);
@@ -211,6 +225,7 @@ export class Placement implements Controller {
       const answer = this.#check(tx, decision);
       if (answer === 'over') return this.#mirror.refused(decision, true);
       if (answer === 'later') return this.#later(decision);
+      if (!this.#claimVolumes(tx, decision)) return this.#elsewhere(decision);
       const status = answer === 'confirmed' ? confirmed : chosen;
       tx.tasks.patch(decision.taskId, assignment(decision, status), decision.place);
     });
@@ -232,6 +247,20 @@ export class Placement implements Controller {
     return row.nodeId === '' ? 'chosen' : 'confirmed';
   }
 
+  /** @returns false if the task's data is on another node */
+  #claimVolumes(tx: Transaction, { taskId, place, nodeId }: Proposal): boolean {
+    if (this.#withVolumes.pinOf(taskId) === undefined) return true;
+    const row = tx.tasks.get(taskId, place);
+    const node = tx.nodes.get(nodeId);
+    return row !== undefined && node !== undefined && this.#claims.claim(tx, row, node);
+  }
+
+  /** The record that says so has been committed since the thread decided, or is about to be. */
+  #elsewhere(decision: Proposal): void {
+    if (this.#mirror.isStale(decision)) this.#mirror.refused(decision, false);
+    else this.#refused.push(decision);
+  }
+
   /** Has a decision made again as soon as the thread knows, or will know, better. */
   #later(decision: Proposal): void {
     const known = this.#leading.store.view((view) => view.nodes.get(decision.nodeId));
@@ -245,7 +274,8 @@ export class Placement implements Controller {
     const told = explanations.flatMap(({ tasks, text }) =>
       Array.from(tasks, (task) => ({ taskId: this.#mirror.waitingId(task) ?? '', text })),
     );
-    const written = this.#leading.store.batch(told, (tx, { taskId, text }) => {
+    const written = this.#leading.store.batch(told, (tx, { taskId, text: reason }) => {
+      const text = withPin(reason, this.#withVolumes.pinOf(taskId));
       const row = tx.tasks.get(taskId);
       if (row === undefined || row.state !== TaskState.PENDING) return;
       if (isObsolete(row) || row.err === text) return;
@@ -267,6 +297,15 @@ export class Placement implements Controller {
       });
     this.#writes.add(tracked);
   }
+}
+
+const waitsForNode = (row: TaskRow): boolean =>
+  row.state <= TaskState.PENDING && row.desiredState <= TaskState.COMPLETE;
+
+/** Placement's reason is about the nodes that have the task's data, if it has any. */
+function withPin(reason: string, pin: Pin | undefined): string {
+  if (pin?.homes === undefined) return reason;
+  return pin.problem === '' ? `${pin.lead}: ${reason}` : pin.problem;
 }
 
 /** Ends tasks that never got a node and are not wanted any more: no agent will do it. */

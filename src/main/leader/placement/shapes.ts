@@ -8,6 +8,7 @@ import type { Profile, ToPlacement } from '../../../shared/lanes/placement.ts';
 import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow, TaskShared, View } from '../../store/view.ts';
 import { hostPortsOf, profileOf } from './facts.ts';
+import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { Numbers } from '../mirror/numbers.ts';
 
 type Send = (message: ToPlacement) => void;
@@ -65,12 +66,13 @@ export class PlacementShapes {
   }
 
   /** The shape of a task, which from now on counts among its users until `release`. */
-  take(row: TaskRow): number {
+  take(row: TaskRow, pin: Pin = NO_PIN): number {
     const version = row.specVersion;
     // A task has the ports that its service had when it was allocated, which may be those of a later version.
     const ports = row.allocated ? hostPortsOf(row.endpoint()).join() : '';
-    const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, ports);
-    const shape = (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row);
+    const own = pin === NO_PIN ? ports : `${ports} ${pin.homes?.join()} ${pin.preferred}`;
+    const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, own);
+    const shape = (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row, pin);
     shape.tasks++;
     this.#idle.delete(shape);
     return shape.number;
@@ -176,9 +178,9 @@ export class PlacementShapes {
     this.#untoldProfiles = [];
   }
 
-  #add(key: string, row: TaskRow): KnownShape {
+  #add(key: string, row: TaskRow, pin: Pin): KnownShape {
     const service = this.#takeService(row.serviceId);
-    const profile = this.#profileFor(row);
+    const profile = pin === NO_PIN ? this.#profileFor(row) : this.#profileOfTask(row, pin);
     profile.users++;
     const shape: KnownShape = {
       key,
@@ -226,13 +228,13 @@ export class PlacementShapes {
     const shared = row.allocated ? undefined : row.shared();
     const found = shared === undefined ? undefined : this.#profileOfShared.get(shared);
     if (found?.isKept === true) return found;
-    const profile = this.#profileOfTask(row);
+    const profile = this.#profileOfTask(row, NO_PIN);
     if (shared !== undefined) this.#profileOfShared.set(shared, profile);
     return profile;
   }
 
-  #profileOfTask(row: TaskRow): KnownProfile {
-    const facts = profileOf(row.toTask());
+  #profileOfTask(row: TaskRow, pin: Pin): KnownProfile {
+    const facts = pinned(profileOf(row.toTask()), pin);
     const key = JSON.stringify(facts);
     const profile = this.#profiles.get(key) ?? {
       key,
@@ -260,6 +262,13 @@ export class PlacementShapes {
     shape.profile.users--;
     if (shape.profile.users === 0) this.#unusedProfiles.add(shape.profile);
   }
+}
+
+/** The node that has a loose volume comes before all that the service prefers. */
+function pinned(profile: Profile, { homes, preferred }: Pin): Profile {
+  if (homes !== undefined) return { ...profile, homes };
+  if (preferred === undefined) return profile;
+  return { ...profile, preferences: [`affinity=node.id==${preferred}`, ...profile.preferences] };
 }
 
 /** Whether tasks of this very version may come at any time. */

@@ -4,6 +4,7 @@
  */
 import { isTimedOut } from '../../../shared/model/node-status.ts';
 import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
+import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
@@ -53,6 +54,7 @@ export class Services implements Controller {
     // Tasks of one service come together, and one question tells whether it is there.
     let knownId = '';
     for (const change of changes) {
+      this.#slots.startGate.onChange(change, mark);
       if (change.kind === 'service') this.#hearService(change, mark);
       if (change.kind === 'node' && concernsSlots(change)) {
         const isBack = change.action === 'update' && isTimedOut(change.old);
@@ -80,7 +82,7 @@ export class Services implements Controller {
   #hearProgress(row: TaskRow, old: TaskRow, mark: Mark): void {
     this.#waits.hearTask(row, old, mark);
     this.#slots.canaries.hearTask(row, old, mark);
-    if (this.#waits.isToTell(row)) this.#markSlot(row, mark);
+    if (this.#waits.isToTell(row) || awaitsStartGate(row, old)) this.#markSlot(row, mark);
     // The task that it replaces may have been kept until now.
     const isPlaced = old.state < TaskState.ASSIGNED && row.state >= TaskState.ASSIGNED;
     if (isPlaced && row.desiredState === TaskState.READY) this.#markSlot(row, mark);
@@ -223,6 +225,13 @@ export class Services implements Controller {
     return slots;
   }
 }
+
+/** Whether a task with a local volume has just prepared, and waits to be allowed to start. */
+const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
+  row.desiredState === TaskState.READY &&
+  row.state === TaskState.READY &&
+  old.state < TaskState.READY &&
+  localVolumesOf(row.shared().spec).length > 0;
 
 /** By its node's clock, since that may tell it late. What nobody has seen running has shown nothing. */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>

@@ -5,6 +5,7 @@ import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/typ
 import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Mark } from '../controller.ts';
+import { StartGate } from '../volumes/start-gate.ts';
 import { Batch } from './batch.ts';
 import { Canaries } from './canaries.ts';
 import type { SlotKey } from './core/ledger.ts';
@@ -44,6 +45,7 @@ export class Slots {
   readonly leading: Leading;
   readonly records = new Records();
   readonly canaries = new Canaries();
+  readonly startGate = new StartGate();
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
   #ledSinceMs: number | undefined;
@@ -109,7 +111,8 @@ export class Slots {
   /** Gives each of these slots, which have none, a task. */
   *fill(service: Service, slots: Iterable<SlotKey>): Part {
     const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
-    const desired = isHeld ? TaskState.READY : this.rulesOf(service).goal;
+    const { goal, writesVolume } = this.rulesOf(service);
+    const desired = isHeld || writesVolume ? TaskState.READY : goal;
     const batch = new Batch(this.leading, service);
     for (const slot of slots) {
       batch.add(slot, [{ kind: 'create', desired }]);
@@ -130,8 +133,9 @@ export class Slots {
       const gate =
         asked.gate ?? (typeof slot === 'number' ? 'open' : gateOf(view.nodes.get(slot), rules));
       const mayBegin = asked.mayBegin === true;
+      const volumes = this.startGate.ofSlot(view, service, slot, () => slotKey(service.id, slot));
       const plan = planSlot(
-        { rows, gate, nodeOf, obstacle, canariesFail, ledSinceMs: this.ledSinceMs },
+        { rows, gate, nodeOf, obstacle, volumes, canariesFail, ledSinceMs: this.ledSinceMs },
         rules,
         env.nowMs(),
         mayBegin,

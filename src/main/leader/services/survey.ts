@@ -1,6 +1,7 @@
 /** Goes through all slots of a service: when it is new or asks for something else, and when a manager begins to lead. */
 import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { holderSlotsOf } from '../../volumes/bindings.ts';
 import type { Mark } from '../controller.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { Standings } from './core/surplus.ts';
@@ -20,7 +21,9 @@ export function* surveyService(slots: Slots, service: Service, mark: Mark): Part
   if (wanted !== undefined && survey.held.size > wanted) {
     const standings = new Standings(service);
     yield* eachTask(leading, service, (row) => standings.meet(row));
-    const going = store.head((view) => standings.surplus(wanted, (id) => view.nodes.get(id)));
+    const going = store.head((view) =>
+      standings.surplus(wanted, (id) => view.nodes.get(id), holderSlotsOf(view, service)),
+    );
     for (const slot of going) surplus.add(slot);
     yield* slots.lookAtAll(service, surplus, mark, { gate: 'gone' });
   }

@@ -11,6 +11,7 @@ export type CompiledProfile = {
   readonly platforms: readonly Platform[];
   readonly plugins: readonly Plugin[];
   readonly runtime: string;
+  readonly homes: readonly string[] | undefined;
   /** What it prefers, outermost first. */
   readonly levels: readonly Level[];
   /** Whether its tasks keep together, after all that. */
@@ -53,16 +54,17 @@ export function compileProfile(profile: Profile): CompiledProfile {
   const preferences = profile.preferences.flatMap((text) => preferenceOf(text) ?? []);
   const levels = preferences.filter((preference) => preference.by !== 'pack');
   const isPacked = levels.length < preferences.length;
-  const { plugins, runtime, nanoCpus, memoryBytes } = profile;
+  const { plugins, runtime, homes, nanoCpus, memoryBytes } = profile;
   const generic = summed(profile.generic);
   const hostPorts = [...new Set(profile.hostPorts)];
-  const ofFacts = [constraints, platforms, plugins, runtime];
+  const ofFacts = [constraints, platforms, plugins, runtime, homes];
   const ofTaking = [nanoCpus, memoryBytes, generic, hostPorts];
   return {
     constraints,
     platforms,
     plugins,
     runtime,
+    homes,
     levels,
     isPacked,
     isEven: !isPacked && levels.every(({ by }) => by === 'label'),

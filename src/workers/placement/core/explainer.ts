@@ -6,7 +6,7 @@
 import type { Explanation } from '../../../shared/lanes/placement.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
-import { explanation, FILTERS, noSuitableNode, PASSES } from './filters.ts';
+import { explanation, FILTERS, isHome, noSuitableNode, PASSES } from './filters.ts';
 import type { NodeTable } from './node-table.ts';
 import type { Pools } from './pools.ts';
 import type { Search } from './search.ts';
@@ -152,7 +152,9 @@ export class Explainer {
     const counts = new Int32Array(FILTERS.length);
     const pool = this.#pools.get(profile);
     for (let node = 0; node < this.#nodes.size; node++) {
-      if (this.#nodes.facts(node) === undefined) continue;
+      const facts = this.#nodes.facts(node);
+      // Why other nodes would refuse a task does not matter if its data is not there.
+      if (facts === undefined || !isHome(facts, profile)) continue;
       const failure = this.#search.failureOf(shape, node, pool);
       if (failure !== PASSES) counts[failure] = (counts[failure] ?? 0) + 1;
     }

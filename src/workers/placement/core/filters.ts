@@ -86,6 +86,12 @@ export const FILTERS = [
     passes: ({ replicas }, { replicasMax }) => replicas < replicasMax,
     says: () => 'max replicas per node limit exceed',
   },
+  {
+    name: 'home',
+    asks: 'node',
+    passes: isHome,
+    says: (nodes) => `volume not on ${nodes}`,
+  },
 ] as const satisfies readonly (Row<'node', NodeFacts> | Row<'rest', Rest>)[];
 
 /** What the position of a filter is where none refuses. */
@@ -141,6 +147,11 @@ function hasGenerically(nodes: NodeTable, node: number, profile: CompiledProfile
 
 function isEngineDown({ plugins }: NodeFacts): boolean {
   return plugins?.some(isOutagePlugin) ?? false;
+}
+
+/** Whether the node has the data of the profile's tasks, or they need none. */
+export function isHome({ subject }: NodeFacts, { homes }: CompiledProfile): boolean {
+  return homes === undefined || homes.includes(subject.id);
 }
 
 function hasPlugin(facts: NodeFacts, wanted: Plugin): boolean {

@@ -125,6 +125,17 @@ test('[PL1] a node whose Docker Engine is down is refused with that reason', () 
   assert.equal(outcome({}, [down]), 'no suitable node (Docker Engine is down on 1 node)');
 });
 
+test('[PL76] a task goes only to a node that has its data, and its reasons are about that node', () => {
+  const home = nodeFacts({ memoryBytes: 100 }, { id: 'home' });
+  const others = [nodeFacts(), nodeFacts({ available: false })];
+  assert.equal(outcome({ homes: ['home'] }, [...others, home]), 2);
+  assert.equal(
+    outcome({ homes: ['home'], memoryBytes: 101 }, [...others, home]),
+    'no suitable node (insufficient resources on 1 node)',
+  );
+  assert.equal(outcome({ homes: [] }, [...others, home]), 'no suitable node');
+});
+
 test('[PL2] reservations must be free, and only those that are made', () => {
   const small = nodeFacts({ nanoCpus: 1e9, memoryBytes: 100 });
   assert.equal(outcome({ nanoCpus: 1e9, memoryBytes: 100 }, [small]), 0);

@@ -12,6 +12,7 @@ import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
 import { hasEnded, isDead, isLost, isWanted, lastHeardMs, newestFirst } from './tasks.ts';
 import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
+import { type SlotVolumes, VOLUME_WAIT } from './volume-wait.ts';
 
 /** How long a task waits for the one before it to stop, once it could start. */
 const PATIENCE_MS = 60_000;
@@ -34,6 +35,7 @@ export type Slot = {
   readonly obstacle?: string | undefined;
   /** Whether none of the service's canaries could be prepared at its last try. */
   readonly canariesFail?: boolean;
+  readonly volumes?: SlotVolumes;
   /** When this leader began. */
   readonly ledSinceMs: number;
 };
@@ -180,7 +182,8 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const watch = { monitorMs: rules.monitorMs, ledSinceMs, nowMs };
   const provenMs = runs ? provenAtMs(fresh, sorted.nodeOf(fresh), watch) : Infinity;
   const isShutOut = sorted.gate === 'held' && fresh.state < TaskState.ASSIGNED;
-  const isHeld = isShutOut || (fresh.desiredState < rules.goal && isInTheWay(sorted));
+  const lacksData = fresh.state < TaskState.ASSIGNED && isDataOutOfReach(sorted);
+  const isHeld = isShutOut || lacksData || (fresh.desiredState < rules.goal && isInTheWay(sorted));
   const stays =
     old !== undefined &&
     old.state >= TaskState.STARTING &&
@@ -210,8 +213,14 @@ function start(
 ): Pick<SlotPlan, 'steps' | 'againMs'> {
   const { rows, rules, nowMs } = sorted;
   if (row.desiredState >= rules.goal) return STILL;
-  const told = tellObstacle(sorted, row);
-  if (isInTheWay(sorted)) return { steps: told, againMs: undefined };
+  if (isInTheWay(sorted)) return { steps: tellObstacle(sorted, row), againMs: undefined };
+  const wait = sorted.volumes?.waitOf(row, beside);
+  if (wait?.isMisplaced === true) return { steps: end([row]), againMs: undefined };
+  if (wait !== undefined && wait.untilMs > nowMs) {
+    const steps = wait.text === '' ? [] : tellObstacle({ obstacle: wait.text }, row);
+    return { steps, againMs: finite(wait.untilMs) };
+  }
+  const told = tellObstacle(row.err.startsWith(VOLUME_WAIT) ? { obstacle: '' } : sorted, row);
   const before = rows.slice(rows.indexOf(row) + 1).filter((other) => other !== beside);
   const isFresh = rules.isFresh(row, sorted.nodeOf(row));
   const startAtMs = startTime(sorted, before, { isFresh, sinceMs: mayStartSince(sorted, row) });
@@ -224,13 +233,14 @@ function start(
 /** Puts a new task in the place of what is there; with start-first beside it, if it runs. */
 function replace({ rows, over, surplus, old, ...sorted }: Sorted): SlotPlan {
   const { rules, nowMs } = sorted;
-  const isHeld = isInTheWay(sorted);
+  const isHeld = isInTheWay(sorted) || isDataOutOfReach(sorted);
   // What runs goes on until the new one may start.
   const stays =
     old !== undefined && old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);
   const before = rows.filter((row) => !stays || row !== old);
   const startAtMs = startTime(sorted, before, { isFresh: true, sinceMs: nowMs });
-  const desired = startAtMs <= nowMs && !isHeld ? rules.goal : TaskState.READY;
+  const desired =
+    startAtMs <= nowMs && !isHeld && !rules.writesVolume ? rules.goal : TaskState.READY;
   const ended = end([...over, ...surplus, ...(old === undefined || stays ? [] : [old])]);
   return { ...STILL, steps: [...ended, { kind: 'create', desired }], isPair: stays };
 }
@@ -257,8 +267,11 @@ function startTime(
 
 const isInTheWay = ({ obstacle = '' }: Pick<Slot, 'obstacle'>): boolean => obstacle !== '';
 
+const isDataOutOfReach = ({ volumes }: Pick<Slot, 'volumes'>): boolean =>
+  volumes?.blocksPlacement() ?? false;
+
 /** A task that has prepared says what it waits for; once that is over it does not. */
-const tellObstacle = ({ obstacle }: Slot, { id, state, err }: TaskRow): Step[] =>
+const tellObstacle = ({ obstacle }: Pick<Slot, 'obstacle'>, { id, state, err }: TaskRow): Step[] =>
   obstacle === undefined || state !== TaskState.READY || err === obstacle
     ? []
     : [{ kind: 'hold', taskId: id, obstacle }];

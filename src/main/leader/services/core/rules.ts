@@ -2,6 +2,7 @@
 import { constraintTest } from '../../../../shared/model/constraints.ts';
 import { dirtyTest } from '../../../../shared/model/dirty.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
+import { writesLocalVolume } from '../../../../shared/model/volumes.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import {
   TaskState,
@@ -29,6 +30,8 @@ export type Rules = {
   readonly matches: (node: Node) => boolean;
   /** Whether a new task runs before the old one in its slot stops. */
   readonly startsFirst: boolean;
+  /** Whether new tasks write to a local volume, and so prepare before they are allowed to start. */
+  readonly writesVolume: boolean;
   /** How long a new task has to run until it is proven. */
   readonly monitorMs: number;
   /** When the last update began; never, from a change of the spec until one does. */
@@ -52,6 +55,7 @@ export function rulesOf(service: Service): Rules {
     isFresh: isJob ? ofThisRun(service) : asSpecified(service),
     matches: constraintTest(spec.task.placement?.constraints ?? []),
     startsFirst: config?.order === UpdateConfigUpdateOrder.START_FIRST,
+    writesVolume: writesLocalVolume(spec.task),
     monitorMs: monitorMsOf(service),
     updatedSinceMs: updateStatus === undefined ? Infinity : millisOf(updateStatus.startedAt),
     isPaused: updateStatus?.state === PAUSED || updateStatus?.state === ROLLBACK_PAUSED,

@@ -50,8 +50,14 @@ export class Standings {
    * All slots but `replicas`. Those stay that run, on the nodes that the service likes, then on those with the fewest
    * of it or, if it packs, the most; then by lower number. Of those that run, or do not, slots in the middle of an
    * update or not placed yet go first.
+   *
+   * @param holders slots that keep a volume, and go last
    */
-  surplus(replicas: number, nodeOf: (id: string) => Node | undefined): number[] {
+  surplus(
+    replicas: number,
+    nodeOf: (id: string) => Node | undefined,
+    holders: ReadonlySet<number> = new Set(),
+  ): number[] {
     const slots = [...this.#slots.values()].toSorted((a, b) => byLife(a, b) || a.slot - b.slot);
     const onNodes = Map.groupBy(slots.filter(isSettled), ({ nodeId }) => nodeId);
     const packs = this.#preferences.some(({ by }) => by === 'pack');
@@ -68,6 +74,7 @@ export class Standings {
     return ranked
       .toSorted(
         (a, b) =>
+          Number(holders.has(b.standing.slot)) - Number(holders.has(a.standing.slot)) ||
           byLife(a.standing, b.standing) ||
           a.dislike - b.dislike ||
           a.rank - b.rank ||

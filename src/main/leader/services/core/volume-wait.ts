@@ -1,0 +1,21 @@
+/** What the plan of a slot needs to know about the local volumes of its tasks. */
+import type { TaskRow } from '../../../store/view.ts';
+
+/** How the error of a task that waits for a volume begins. */
+export const VOLUME_WAIT = 'waiting for volume ';
+
+export type VolumeWait = {
+  /** For the task's error; empty while the wait is part of every start. */
+  readonly text: string;
+  /** When the wait ends by itself; Infinity if only a change of the store can end it. */
+  readonly untilMs: number;
+  /** The data is on another node, so the task must be replaced instead of started. */
+  readonly isMisplaced: boolean;
+};
+
+export type SlotVolumes = {
+  /** Whether a new task could not be placed now, because of where its data is. */
+  readonly blocksPlacement: () => boolean;
+  /** Why a task must not start yet, if it must not. `beside` may keep running (start-first). */
+  readonly waitOf: (row: TaskRow, beside: TaskRow | undefined) => VolumeWait | undefined;
+};

@@ -1,0 +1,74 @@
+/** Where a task's volumes let it run, and why it waits if they let it run nowhere (VOL1, VOL4). */
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import { isSticky } from '../../../shared/model/volumes.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import type { VolumePlace, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import type { View } from '../../store/view.ts';
+import { bindingsOf, type Claimant } from '../../volumes/bindings.ts';
+import { nodesOfMachine } from '../../volumes/machines.ts';
+import { isAvailable } from '../placement/facts.ts';
+
+export type Pin = {
+  /** The only nodes that may get the task; undefined for any. */
+  readonly homes: readonly string[] | undefined;
+  /** The node that has the data of a loose volume. */
+  readonly preferred: string | undefined;
+  /** What precedes placement's own reason when the homes have no room for the task. */
+  readonly lead: string;
+  /** Why none of the homes can take the task, whatever room they have; empty if one can. */
+  readonly problem: string;
+};
+
+export const NO_PIN: Pin = { homes: undefined, preferred: undefined, lead: '', problem: '' };
+
+type Homed = VolumeRecord & { readonly home: VolumePlace };
+
+const isHomed = (record: VolumeRecord | undefined): record is Homed => record?.home !== undefined;
+
+export function pinOf(view: View, claimant: Claimant): Pin {
+  const records = bindingsOf(view, claimant)
+    .map(({ record }) => record?.value)
+    .filter(isHomed);
+  const [first, ...others] = records.filter(({ mode }) => isSticky(mode));
+  if (first === undefined) {
+    const preferred = records[0]?.home.nodeId;
+    return preferred === undefined ? NO_PIN : { ...NO_PIN, preferred };
+  }
+  const nodes = nodesOfMachine(view, first.home.nodeId);
+  const lead = `waiting for volume ${first.name}, which is on node ${hostnameOf(view, first)}`;
+  const apart = others.find(({ home }) => nodes.every(({ id }) => id !== home.nodeId));
+  if (apart !== undefined && nodes.length > 0) {
+    const problem =
+      `${lead}, while volume ${apart.name} is on node ${hostnameOf(view, apart)}. Copy one of ` +
+      `them to the other node, then run: skein volume adopt VOLUME NODE`;
+    return { homes: [], preferred: undefined, lead, problem };
+  }
+  const matches = constraintTest(claimant.spec.placement?.constraints ?? []);
+  const isUsable = nodes.some((node) => isAvailable(node) && matches(node));
+  const home = view.nodes.get(first.home.nodeId);
+  const problem = isUsable ? '' : `${lead} ${whyNot(home, matches, first.name)}`;
+  return { homes: nodes.map(({ id }) => id).toSorted(), preferred: undefined, lead, problem };
+}
+
+const hostnameOf = (view: View, { home }: Homed): string =>
+  view.nodes.get(home.nodeId)?.description?.hostname ?? home.hostname;
+
+function whyNot(node: Node | undefined, matches: (node: Node) => boolean, name: string): string {
+  const adopt = `copy the data to another node and run: skein volume adopt ${name} NODE`;
+  const reset = `To start with an empty volume: skein volume reset ${name}`;
+  if (node === undefined) return `(removed from the cluster). Either ${adopt}. ${reset}`;
+  if (!matches(node)) return `(excluded by the constraints). Change them, or ${adopt}`;
+  const { availability } = node.spec;
+  if (availability !== NodeSpecAvailability.ACTIVE) {
+    const state = availability === NodeSpecAvailability.DRAIN ? 'drained' : 'paused';
+    return `(${state}). Make the node active again, or ${adopt}`;
+  }
+  const { state, message } = node.status;
+  const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
+  return (
+    `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back. ` +
+    `If the volume is only a cache: skein volume update --mode per-node ${name}`
+  );
+}

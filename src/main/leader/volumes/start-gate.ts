@@ -1,0 +1,157 @@
+/**
+ * Holds a task that writes to a local volume at READY until it is safe to start (VOL3), and wakes
+ * its slot when what it waits for has changed.
+ */
+import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { UNFIT_MESSAGE } from '../../../shared/model/unfit.ts';
+import { isSticky, localVolumesOf, writesLocalVolume } from '../../../shared/model/volumes.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+import { VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
+import type { Change } from '../../store/transaction.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+import { bindingsOf, claimantOf, claimantOfSlot, writtenNamesOf } from '../../volumes/bindings.ts';
+import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
+import type { Mark } from '../controller.ts';
+import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
+import { hasEnded, isWanted } from '../services/core/tasks.ts';
+import { hasStarted } from './evidence.ts';
+import { pinOf } from './pin.ts';
+
+/** An engine's grace period where the spec has none. */
+const STOP_GRACE_MS = 10_000;
+/** For a node to learn that it must stop a task, and for the kill after the grace period. */
+const STOP_MARGIN_MS = 5000;
+
+/** What a slot can wait for besides one task or record: any change of a node or record. */
+const ANY = '';
+
+export class StartGate {
+  /** Keys of slots, by the id of the task or record that they wait for. */
+  readonly #waiting = new Map<string, Set<string>>();
+
+  /** Marks the slots that wait for what has changed. */
+  onChange(change: Change, mark: Mark): void {
+    if (this.#waiting.size === 0) return;
+    if (change.kind === 'task' || change.kind === 'resource') this.#wake(change.object.id, mark);
+    if (change.kind === 'node' || change.kind === 'resource') this.#wake(ANY, mark);
+  }
+
+  #wake(id: string, mark: Mark): void {
+    for (const key of this.#waiting.get(id) ?? []) mark(key);
+    this.#waiting.delete(id);
+  }
+
+  #await(id: string, slotKey: string): void {
+    this.#waiting.set(id, (this.#waiting.get(id) ?? new Set<string>()).add(slotKey));
+  }
+
+  /** What volumes mean for one slot. It is valid as long as the view is. */
+  ofSlot(view: View, service: Service, slot: number | string, key: () => string): SlotVolumes {
+    return {
+      blocksPlacement: () => {
+        if (typeof slot !== 'number' || localVolumesOf(service.spec.task).length === 0)
+          return false;
+        const isBlocked = pinOf(view, claimantOfSlot(service, slot)).problem !== '';
+        if (isBlocked) this.#await(ANY, key());
+        return isBlocked;
+      },
+      waitOf: (row, beside) => {
+        if (!writesLocalVolume(row.shared().spec)) return undefined;
+        // Its slot is reconciled again when it has prepared.
+        if (row.state < TaskState.READY) return SILENT;
+        return (
+          this.#waitForRecord(view, row, key()) ?? this.#waitForWriter(view, row, beside, key())
+        );
+      },
+    };
+  }
+
+  #waitForRecord(view: View, row: TaskRow, key: string): VolumeWait | undefined {
+    for (const { record, isUser, mount } of bindingsOf(view, claimantOf(row))) {
+      if (record === undefined || !isUser || mount.readonly) continue;
+      const { home, mode, state } = record.value;
+      const isHome = home !== undefined && isSameMachine(view, home.nodeId, row.nodeId);
+      if (!isHome && isSticky(mode)) return { ...SILENT, isMisplaced: true };
+      // A tentative home can still be given up, so nothing may be written there.
+      if (isHome && state === VolumeRecordState.NEW) {
+        this.#await(record.id, key);
+        return SILENT;
+      }
+    }
+    return undefined;
+  }
+
+  #waitForWriter(
+    view: View,
+    row: TaskRow,
+    beside: TaskRow | undefined,
+    key: string,
+  ): VolumeWait | undefined {
+    const nearby = nodesOfMachine(view, row.nodeId)
+      .flatMap(({ id }) => view.tasks.byNode(id))
+      .filter((other) => other.id !== row.id && other.id !== beside?.id);
+    const suspects = nearby.filter(
+      (other) => isStopping(view, other, row) || isPresumedEnded(other),
+    );
+    let latest: VolumeWait | undefined;
+    for (const name of writtenNamesOf(row)) {
+      const writes = (other: TaskRow): boolean => writtenNamesOf(other).includes(name);
+      for (const other of suspects.filter(writes)) {
+        const text = waitText(view, other, name);
+        if (!hasEnded(other)) {
+          this.#await(other.id, key);
+          this.#await(ANY, key);
+          return { ...SILENT, text };
+        }
+        // A task that started there since has waited for it already.
+        const isSettled = nearby.some(
+          (each) =>
+            each.createdAtMs > other.createdAtMs &&
+            isSameSlot(each, other) &&
+            !isPresumedEnded(each) &&
+            hasStarted(each),
+        );
+        const untilMs = isSettled ? 0 : surelyStoppedAtMs(view, other);
+        if (untilMs > (latest?.untilMs ?? 0)) latest = { ...SILENT, text, untilMs };
+      }
+    }
+    return latest;
+  }
+}
+
+const SILENT: VolumeWait = { text: '', untilMs: Infinity, isMisplaced: false };
+
+const isSameSlot = (a: TaskRow, b: TaskRow): boolean =>
+  a.serviceId === b.serviceId && a.slot === b.slot && (a.slot !== 0 || a.nodeId === b.nodeId);
+
+/** Whether a task may still run although it should not, or is about to be replaced by `row`. */
+function isStopping(view: View, other: TaskRow, row: TaskRow): boolean {
+  if (other.state < TaskState.ASSIGNED || hasEnded(other) || other.serviceId === '') return false;
+  if (!isWanted(other) || view.services.get(other.serviceId) === undefined) return true;
+  return isSameSlot(other, row) && other.desiredState > TaskState.READY;
+}
+
+/** Whether the leader wrote its end. Its node then never reports when the container has stopped. */
+const isPresumedEnded = ({ state, message }: TaskRow): boolean =>
+  state === TaskState.ORPHANED || (state === TaskState.REJECTED && message === UNFIT_MESSAGE);
+
+/** One grace period after the task was given up and its node, which was written then, came back. */
+function surelyStoppedAtMs(view: View, row: TaskRow): number {
+  const { runtime } = row.shared().spec;
+  const grace = runtime?.case === 'container' ? runtime.value.stopGracePeriod : undefined;
+  const fromMs = Math.max(
+    millisOf(view.nodes.get(row.nodeId)?.meta.updatedAt),
+    millisOf(row.toTask().meta.updatedAt),
+  );
+  return fromMs + durationMs(grace, STOP_GRACE_MS) + STOP_MARGIN_MS;
+}
+
+function waitText(view: View, other: TaskRow, name: string): string {
+  const service = other.shared().serviceAnnotations.name;
+  const hostname = view.nodes.get(other.nodeId)?.description?.hostname ?? other.nodeId;
+  return (
+    `${VOLUME_WAIT}${name}: task ${other.id.slice(0, 12)} of ${service} may still be writing ` +
+    `to it on node ${hostname}`
+  );
+}

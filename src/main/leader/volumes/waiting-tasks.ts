@@ -1,0 +1,73 @@
+/** The pins of the tasks that wait for a node, kept current with the committed state. */
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { localVolumesOf, volumeNameOf } from '../../../shared/model/volumes.ts';
+import type { Change, Store } from '../../store/transaction.ts';
+import type { TaskRow } from '../../store/view.ts';
+import { claimantOf } from '../../volumes/bindings.ts';
+import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
+import { NO_PIN, type Pin, pinOf } from './pin.ts';
+
+type Waiting = {
+  readonly serviceId: string;
+  /** The names of its volumes, expanded and as written. */
+  readonly names: readonly string[];
+  pin: Pin;
+};
+
+export class WaitingTasks {
+  readonly #store: Store;
+  readonly #tasks = new Map<string, Waiting>();
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  /** Starts to track a task that waits for a node, if it mounts a local volume. */
+  add(row: TaskRow): Pin {
+    const mounts = localVolumesOf(row.shared().spec);
+    if (mounts.length === 0) return NO_PIN;
+    const claimant = claimantOf(row);
+    const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
+    const pin = this.#store.view((view) => pinOf(view, claimant));
+    this.#tasks.set(row.id, { serviceId: row.serviceId, names, pin });
+    return pin;
+  }
+
+  delete(row: TaskRow): void {
+    if (this.#tasks.size > 0) this.#tasks.delete(row.id);
+  }
+
+  /** Undefined for a task without local volumes. */
+  pinOf(taskId: string): Pin | undefined {
+    return this.#tasks.size === 0 ? undefined : this.#tasks.get(taskId)?.pin;
+  }
+
+  /** Calls `changed` for each task whose pin these changes have altered. */
+  refresh(changes: readonly Change[], changed: (row: TaskRow) => void): void {
+    if (this.#tasks.size === 0) return;
+    const names = new Set<string>();
+    const services = new Set<string>();
+    let hasNodes = false;
+    for (const change of changes) {
+      if (change.kind === 'node') hasNodes = true;
+      if (change.kind === 'service') services.add(change.object.id);
+      const stored = volumeRecords.of(change) ?? volumePolicies.of(change);
+      if (stored !== undefined) names.add(stored.value.name);
+    }
+    if (!hasNodes && names.size + services.size === 0) return;
+    this.#store.view((view) => {
+      const hasRecord = (name: string): boolean => volumeRecords.find(view, name).length > 0;
+      for (const [id, waiting] of this.#tasks) {
+        const isConcerned =
+          (hasNodes && waiting.names.some(hasRecord)) ||
+          services.has(waiting.serviceId) ||
+          waiting.names.some((name) => names.has(name));
+        const row = isConcerned ? view.tasks.get(id) : undefined;
+        const pin = row && pinOf(view, claimantOf(row));
+        if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
+        waiting.pin = pin;
+        changed(row);
+      }
+    });
+  }
+}

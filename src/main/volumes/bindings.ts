@@ -1,0 +1,140 @@
+/** Which record governs each of a task's named volumes. */
+import { constraintTest } from '../../shared/model/constraints.ts';
+import {
+  isSticky,
+  localVolumesOf,
+  MODE_LABEL,
+  parseMode,
+  volumeNameOf,
+  type VolumeOwner,
+} from '../../shared/model/volumes.ts';
+import type { Service } from '../../shared/wire/gen/objects.ts';
+import type { TaskSpec } from '../../shared/wire/gen/specs.ts';
+import { type Mount, TaskState } from '../../shared/wire/gen/types.ts';
+import { VolumeMode, type VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
+import type { Stored } from '../store/record-kind.ts';
+import type { TaskRow, View } from '../store/view.ts';
+import { policyModeOf, volumeRecords } from './records.ts';
+
+/** A task, or the task that a slot is about to get. */
+export type Claimant = VolumeOwner & { readonly spec: TaskSpec };
+
+export function claimantOf(row: TaskRow): Claimant {
+  const { spec, serviceAnnotations } = row.shared();
+  return { spec, serviceAnnotations, serviceId: row.serviceId, slot: row.slot };
+}
+
+export const claimantOfSlot = ({ id, spec }: Service, slot: number): Claimant => ({
+  spec: spec.task,
+  serviceAnnotations: spec.annotations,
+  serviceId: id,
+  slot,
+});
+
+/** A mount whose volume has a record, or should get one. */
+export type Binding = {
+  readonly mount: Mount;
+  /** The mount's source, expanded. */
+  readonly name: string;
+  /** The mode that the user has set, by a policy or a label. */
+  readonly written: VolumeMode | undefined;
+  readonly record: Stored<VolumeRecord> | undefined;
+  /** Whether the record lists the service. If it does not, the service is about to share it. */
+  readonly isUser: boolean;
+  /** The slot that keeps the volume when the service has several. */
+  readonly holder: number;
+  /** Whether the binding holds only because the service has a single replica. */
+  readonly isBySize: boolean;
+};
+
+const NONE: readonly Binding[] = [];
+
+/** The bindings of a task's mounts. Global services, and volumes of one node or task, have none. */
+export function bindingsOf(view: View, claimant: Claimant): readonly Binding[] {
+  const mounts = localVolumesOf(claimant.spec);
+  const service = mounts.length === 0 ? undefined : view.services.get(claimant.serviceId);
+  const mode = service?.spec.mode?.case;
+  if (service === undefined || (mode !== 'replicated' && mode !== 'replicatedJob')) return NONE;
+  // A volume that is mounted twice is bound once, as writable if either mount is.
+  const bindings = mounts
+    .toSorted((a, b) => Number(b.readonly) - Number(a.readonly))
+    .flatMap((mount) => bindingOf(view, service, claimant, mount) ?? []);
+  return [...new Map(bindings.map((binding) => [binding.name, binding])).values()];
+}
+
+function bindingOf(
+  view: View,
+  service: Service,
+  claimant: Claimant,
+  mount: Mount,
+): Binding | undefined {
+  const { name, scope } = volumeNameOf(mount.source, claimant);
+  if (scope === 'node' || scope === 'task') return undefined;
+  const written =
+    policyModeOf(view, name, mount.source) ?? parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
+  if (written === VolumeMode.PER_NODE) return undefined;
+  const records = volumeRecords.find(view, name);
+  const own = records.find(({ value }) => userSlotOf(value, service) !== undefined);
+  const record = own ?? records.find(({ value }) => canShare(view, value, claimant.spec));
+  const isOfAllSlots =
+    scope === 'slot' ||
+    isSerialJob(service) ||
+    isSticky(written) ||
+    (mount.readonly && isSticky(record?.value.mode));
+  const holder = holderOf(view, service, own?.value, claimant.slot);
+  if (!isOfAllSlots && holder !== claimant.slot) return undefined;
+  const isUser = own !== undefined;
+  const isBySize = !isOfAllSlots && !isUser;
+  return { mount, name, written, record, isUser, holder: holder ?? claimant.slot, isBySize };
+}
+
+const userSlotOf = ({ users }: VolumeRecord, { spec }: Service): number | undefined =>
+  users.find(({ service }) => service === spec.annotations.name)?.slot;
+
+const exists = (row: TaskRow): boolean => row.desiredState < TaskState.REMOVE;
+
+/** Undefined for a service that had several replicas before it had a record. */
+function holderOf(
+  view: View,
+  service: Service,
+  own: VolumeRecord | undefined,
+  slot: number,
+): number | undefined {
+  const { mode } = service.spec;
+  if (mode?.case !== 'replicated') return undefined;
+  const kept = own && userSlotOf(own, service);
+  if (kept !== undefined && view.tasks.bySlot(service.id, kept).some(exists)) return kept;
+  if (mode.value.replicas <= 1n) return slot;
+  return own === undefined ? undefined : 1;
+}
+
+function isSerialJob({ spec: { mode } }: Service): boolean {
+  if (mode?.case !== 'replicatedJob') return false;
+  const { maxConcurrent, totalCompletions } = mode.value;
+  return Number(maxConcurrent) === 1 || Number(totalCompletions) <= 1;
+}
+
+/** A service whose constraints exclude the home has other data under the same name. */
+function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): boolean {
+  const node = view.nodes.get(home?.nodeId ?? '');
+  return node === undefined || constraintTest(placement?.constraints ?? [])(node);
+}
+
+/** The names of the local volumes that a task can write to, tracked or not. */
+export function writtenNamesOf(row: TaskRow): string[] {
+  const mounts = localVolumesOf(row.shared().spec).filter(({ readonly }) => !readonly);
+  return mounts.flatMap(({ source }) => {
+    const { name, scope } = volumeNameOf(source, claimantOf(row));
+    return scope === 'task' ? [] : [name];
+  });
+}
+
+/** The slots of a service that keep a volume which its other slots do not have. */
+export function holderSlotsOf(view: View, service: Service): ReadonlySet<number> {
+  const slots = localVolumesOf(service.spec.task).flatMap(({ source }) => {
+    const { name, scope } = volumeNameOf(source, claimantOfSlot(service, 1));
+    if (scope !== 'service') return [];
+    return volumeRecords.find(view, name).flatMap(({ value }) => userSlotOf(value, service) ?? []);
+  });
+  return new Set(slots);
+}
