@@ -22,6 +22,7 @@ import type { Change, Transaction } from '../../store/transaction.ts';
 import type { Controller, Leading, Look, Mark, Write } from '../controller.ts';
 import { canRunTasks } from '../placement/facts.ts';
 import { hasEnded, isWanted } from '../services/core/tasks.ts';
+import { isDownForEngine } from './core/engine-status.ts';
 import { HeardTime } from './core/heard-time.ts';
 import { Holds } from './core/holds.ts';
 import { NODES, Registry } from './core/registry.ts';
@@ -312,9 +313,11 @@ export class Nodes implements Controller {
 
   /** This manager stops to lead: its nodes look for another. */
   disconnect(): Promise<void> {
-    return this.#leading.store.batch(this.#registry.registered(), (tx, nodeId) =>
-      setStatus(tx, nodeId, DISCONNECTED, NODE_MESSAGE.leaving),
-    );
+    return this.#leading.store.batch(this.#registry.registered(), (tx, nodeId) => {
+      const node = tx.nodes.get(nodeId);
+      if (node !== undefined && isDownForEngine(node)) return;
+      setStatus(tx, nodeId, DISCONNECTED, NODE_MESSAGE.leaving);
+    });
   }
 }
 

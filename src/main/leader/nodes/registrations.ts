@@ -1,11 +1,9 @@
 /** What nodes say of themselves, on its way into the store: that they are here, and what they are. */
-import {
-  NodeDescription,
-  NodeStatusState,
-  type NodeStatus,
-} from '../../../shared/wire/gen/types.ts';
+import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
+import { NodeDescription } from '../../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../../kit/turns.ts';
 import type { Store, Transaction } from '../../store/transaction.ts';
+import { describedNode } from './core/engine-status.ts';
 
 /** How long registrations gather at least, from one write to the next. */
 const PERIOD_MS = 50;
@@ -30,18 +28,17 @@ type Registration = Arrival & {
   readonly committed: PromiseWithResolvers<void>;
 };
 
-/** The node is READY at its address, with the description that it gave. */
+/** The node is READY at its address, unless its engine is down, with the description that it gave. */
 function writeReady(
   tx: Transaction,
   { nodeId, addr, message, description: given }: Registration,
 ): void {
   const node = tx.nodes.get(nodeId);
   if (node === undefined) return;
-  const status: NodeStatus = { state: NodeStatusState.READY, message, addr };
-  const description = given ?? node.description;
-  const known = node.status.state === status.state && node.status.message === message;
+  const { status, description } = describedNode(node, given, message);
+  const known = node.status.state === status.state && node.status.message === status.message;
   if (known && node.status.addr === addr && sameDescription(node.description, description)) return;
-  tx.nodes.update({ ...node, status, description });
+  tx.nodes.update({ ...node, status: { ...status, addr }, description });
 }
 
 function refuse({ committed }: Registration, error: unknown): void {
@@ -98,7 +95,10 @@ export class Registrations {
     return this.#store.update((tx) => {
       const node = tx.nodes.get(nodeId);
       if (node === undefined || sameDescription(node.description, description)) return;
-      tx.nodes.update({ ...node, description });
+      const outage = engineOutageOf(description) ?? engineOutageOf(node.description);
+      tx.nodes.update(
+        outage === undefined ? { ...node, description } : describedNode(node, description),
+      );
     });
   }
 }
