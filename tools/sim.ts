@@ -3,15 +3,17 @@
  * `npm run sim -- --seeds COUNT --from N` plays many and shows those that fail. With `--plant BUG` the
  * code has that bug, and with `--until-found` the first failing seed is the last. `--only-outcomes` does
  * not look into managers while they work: a bug then shows only by what becomes of it. With `--leader` it
- * is the simulation of a leader and its workers.
+ * is the simulation of a leader and its workers, and with `--outages` that of restarts and partitions.
  */
 import { parseArgs } from 'node:util';
+import { OUTAGE_BUGS } from '../test/sim/leader/outage-bugs.ts';
 import { LEADER_BUGS } from '../test/sim/leader/planted.ts';
 import { BUGS, plant } from '../test/sim/planted.ts';
 
 const { values } = parseArgs({
   options: {
     leader: { type: 'boolean', default: false },
+    outages: { type: 'boolean', default: false },
     seed: { type: 'string' },
     seeds: { type: 'string', default: '100' },
     from: { type: 'string', default: '1' },
@@ -22,16 +24,24 @@ const { values } = parseArgs({
   },
 });
 
-if (values.plant !== undefined) plant(values.plant, values.leader ? LEADER_BUGS : BUGS);
+function simulation() {
+  if (values.outages)
+    return { bugs: OUTAGE_BUGS, load: () => import('../test/sim/leader/outages.ts') };
+  if (values.leader)
+    return { bugs: LEADER_BUGS, load: () => import('../test/sim/leader/simulation.ts') };
+  return { bugs: BUGS, load: () => import('../test/sim/simulation.ts') };
+}
+
+const { bugs, load } = simulation();
+if (values.plant !== undefined) plant(values.plant, bugs);
 // Only now, so that it is loaded with the bug.
-const { playSeed } = values.leader
-  ? await import('../test/sim/leader/simulation.ts')
-  : await import('../test/sim/simulation.ts');
+const { playSeed } = await load();
 const judge = values['only-outcomes'] ? 'outcomes' : 'all';
 
 /** What a replay needs besides the seed. */
 const flags = [
   values.leader ? ' --leader' : '',
+  values.outages ? ' --outages' : '',
   values.plant === undefined ? '' : ` --plant ${values.plant}`,
   values['only-outcomes'] ? ' --only-outcomes' : '',
 ].join('');

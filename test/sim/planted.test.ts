@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
+import { OUTAGE_BUGS } from './leader/outage-bugs.ts';
 import { LEADER_BUGS } from './leader/planted.ts';
 import { type Bug, BUGS, spoil } from './planted.ts';
 
@@ -39,9 +40,17 @@ for (const [name, bug] of Object.entries(LEADER_BUGS)) {
   test(`a bug planted in the leader is found: ${bug.what}`, (t) => find(t, '--leader', name, bug));
 }
 
+for (const [name, bug] of Object.entries(OUTAGE_BUGS)) {
+  test(`a bug planted in outages is found: ${bug.what}`, (t) => find(t, '--outages', name, bug));
+}
+
 test('the documentation names every bug, and the seed that finds it', async () => {
   const page = await readFile(new URL('../../docs/simulation.md', import.meta.url), 'utf8');
-  for (const [name, { what, seed }] of Object.entries({ ...BUGS, ...LEADER_BUGS })) {
+  for (const [name, { what, seed }] of Object.entries({
+    ...BUGS,
+    ...LEADER_BUGS,
+    ...OUTAGE_BUGS,
+  })) {
     const row = `| \`${name}\` | ${what} | ${seed} |`;
     assert.ok(page.includes(row), `docs/simulation.md has no ${row}`);
   }

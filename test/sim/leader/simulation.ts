@@ -47,7 +47,7 @@ export type RunResult = {
 export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult> {
   const world = new World(seed, listen, EPOCH_MS);
   const stage = seed % GROUP_EVERY === 0n ? new GroupStage(world) : alone(world);
-  const simulation = new Simulation(world, stage, new Luck(~seed));
+  const simulation = new Simulation(world, stage, new Luck(~seed), new Luck(seed << 32n));
   let failure: Error | null = null;
   try {
     await simulation.run();
@@ -75,6 +75,8 @@ class Simulation {
   readonly #world: World;
   readonly #stage: Stage;
   readonly #luck: Luck;
+  /** A stream of its own, so that restarts and partitions do not shift the other draws. */
+  readonly #outageLuck: Luck;
   readonly #workers: readonly SimulatedWorker[];
   readonly #operator: Operator;
   readonly #checks: Checks;
@@ -82,7 +84,8 @@ class Simulation {
   /** Nobody but a new leader has anything to write. */
   #isAtRest = false;
 
-  constructor(world: World, stage: Stage, luck: Luck) {
+  constructor(world: World, stage: Stage, luck: Luck, outageLuck: Luck) {
+    this.#outageLuck = outageLuck;
     this.#world = world;
     this.#stage = stage;
     this.#luck = luck;
@@ -107,6 +110,7 @@ class Simulation {
       await this.#world.pass(this.#luck.pick(PAUSES_MS));
       this.#recover();
       this.#happen();
+      if (this.#outageLuck.chance(8)) this.#beginOutage();
       if (this.#luck.chance(this.#stage.lossPercent)) await this.#interrupt();
     }
     await this.#calm();
@@ -171,6 +175,21 @@ class Simulation {
     this.#count(event);
     if (event !== 'the operator acts') this.#world.note(event);
     (events[event] ?? act)();
+  }
+
+  #beginOutage(): void {
+    const worker = this.#outageLuck.pick(this.#workers);
+    const cutAll = (): void => {
+      for (const { cut } of this.#workers) Object.assign(cut, { there: true, back: true });
+    };
+    const [event, happen] = this.#outageLuck.pick([
+      ['a worker restarts', () => worker.stop('restart')],
+      ['a host shuts down', () => worker.stop('hostShutdown')],
+      ['the manager is cut off', cutAll],
+    ] as const);
+    this.#count(event);
+    this.#world.note(event);
+    happen();
   }
 
   async #interrupt(): Promise<void> {

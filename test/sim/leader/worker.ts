@@ -14,6 +14,7 @@ import { TaskThreads } from '../../../src/main/agent/tasks.ts';
 import type { FromTasks, ToTasks } from '../../../src/shared/lanes/tasks.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
 import { type NodeDescription, NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
+import type { StopReason } from '../../../src/shared/model/node-status.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import { TasksEngine } from '../../../src/workers/tasks/engine.ts';
 import { simulatedExecutor } from '../../../src/workers/tasks/executors/simulated/executor.ts';
@@ -123,6 +124,21 @@ export class SimulatedWorker {
     if (life === undefined) return;
     this.#world.note(`${this.id} leaves`);
     void this.#depart(life)
+      .catch((error: unknown) => this.#world.note(`${this.id} could not say so: ${String(error)}`))
+      .then(() => this.#life === life && this.crash());
+  }
+
+  /** SIGTERM: it tells the leader why, if it can, and the process ends. Its tasks keep running. */
+  stop(reason: StopReason): void {
+    const life = this.#life;
+    if (life === undefined) return;
+    this.#world.note(`${this.id} stops: ${reason}`);
+    life.isLeaving = true;
+    life.saysFarewell = true;
+    const { session, sessionId } = life;
+    const request = { sessionId, hostShutdown: reason === 'hostShutdown' };
+    void this.#pass('there')
+      .then(() => session?.nodeCalls.ask(this.id, 'AnnounceStop', request))
       .catch((error: unknown) => this.#world.note(`${this.id} could not say so: ${String(error)}`))
       .then(() => this.#life === life && this.crash());
   }
