@@ -81,6 +81,24 @@ test('a worker that is back in time goes on with its tasks', async () => {
   await finish(cluster, serviceId);
 });
 
+test('[LIVE1] a worker that gets SIGTERM keeps its tasks for longer than one that is killed', async () => {
+  using undo = new Undo();
+  const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 2000 });
+  const restarted = await cluster.addWorker('restarted', 'process');
+  const serviceId = await sleeper(cluster, 4);
+  const before = await settled(cluster, serviceId, 4);
+  const killed = await cluster.addWorker('killed', 'process');
+  await restarted.stop();
+  await killed.kill();
+  await cluster.nodeIs('killed', NodeStatusState.DOWN);
+  const { status } = await cluster.nodeIs('restarted', NodeStatusState.DISCONNECTED);
+  assert.match(status.message, /^restarting/);
+  for (const worker of [restarted, killed]) worker.start();
+  for (const name of ['restarted', 'killed']) await cluster.nodeIs(name, READY);
+  assert.deepEqual(await settled(cluster, serviceId, 4), before);
+  await finish(cluster, serviceId);
+});
+
 test('workers keep their tasks while the manager is gone, and it goes on where it was', async () => {
   using undo = new Undo();
   const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 3000 });

@@ -13,7 +13,9 @@ import {
 } from './core/convergence.ts';
 import { isGone, Outage } from './outage.ts';
 import type { Progress } from './progress.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
+import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { durationMs } from '../../shared/model/time.ts';
 import { durationOf } from '../spec/syntax/quantities.ts';
 
@@ -60,7 +62,14 @@ async function lookAtSome(
     control.ListTasks({ filters: { ...filters, upToDate: true } }, { metadata: BRIEF }),
   ]);
   const isAnyGlobal = services.some(({ spec }) => spec.mode?.case === 'global');
-  const paused = isAnyGlobal ? await pausedNodes(control) : new Set<string>();
+  // The statuses leave out tasks on nodes that are down, so the nodes are listed only if some may be.
+  const counted = statuses.reduce((sum, { runningTasks }) => sum + runningTasks, 0);
+  const mayBeDown =
+    tasks.filter(({ status }) => status.state === TaskState.RUNNING).length > counted;
+  const { nodes } = isAnyGlobal || mayBeDown ? await control.ListNodes({}) : { nodes: [] };
+  const paused = pausedNodes(nodes);
+  const down = nodes.filter(({ status }) => status.state === NodeStatusState.DOWN);
+  const downNodes = new Map(down.map(({ id, status }) => [id, status.message]));
   const upToDate = new Set(current.tasks.map((task) => task.id));
   const tasksOf = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const statusOf = new Map(statuses.map((status) => [status.serviceId, status]));
@@ -73,6 +82,7 @@ async function lookAtSome(
       tasks: tasksOf.get(service.id) ?? [],
       upToDate,
       pausedNodes: service.spec.mode?.case === 'global' ? paused : new Set(),
+      downNodes,
     },
   ]);
   return new Map(observed);
@@ -90,8 +100,7 @@ async function* lookAt(
   }
 }
 
-async function pausedNodes(control: Control): Promise<ReadonlySet<string>> {
-  const { nodes } = await control.ListNodes({});
+function pausedNodes(nodes: readonly Node[]): ReadonlySet<string> {
   const paused = nodes.filter(({ spec }) => spec.availability === NodeSpecAvailability.PAUSE);
   return new Set(paused.map(({ id }) => id));
 }

@@ -19,7 +19,8 @@ export class WorkerCommand extends Command {
   static override summary = 'Run a worker';
   static override description =
     'Joins the cluster of --join-addr when the state directory is new, and goes on as the node it ' +
-    'was otherwise. Ctrl-C ends its tasks; SIGTERM leaves them running for the next start. A worker ' +
+    'was otherwise. Ctrl-C ends its tasks; SIGTERM leaves them running, and they are replaced ' +
+    'only if the worker is not back within a minute. A worker ' +
     'that is promoted becomes a manager as it runs: the manager flags say where that listens.';
 
   static override examples = [

@@ -5,6 +5,7 @@ import { HOST_PLUGIN } from '../../shared/lanes/placement.ts';
 import { Network, NetworkAttachment, Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import { Neighbours, type NeighbourTask, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { Annotations, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
+import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { RouteTable } from '../../shared/model/route-table.ts';
 import { realEnv } from '../env.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
@@ -152,4 +153,23 @@ test('workers of one engine hear of each other’s tasks, and of no others', asy
   await store.update((tx) => tx.tasks.patch('1', { desiredState: TaskState.SHUTDOWN }));
   assert.deepEqual(heard, [false, true]);
   assert.equal(told('n2')[0]?.healthy, false, 'names lead to nobody who is to end');
+});
+
+test('[LIVE8] the route to a held node stays until the hold ends', async () => {
+  const { store } = openMemoryStore(realEnv);
+  const book = bookOf(store);
+  await store.update((tx) => {
+    tx.nodes.create(Node.create({ id: 'n1', status: READY, description: { engine: { plugins } } }));
+    tx.services.create(service('web', 8080));
+  });
+  await store.update((tx) => tx.tasks.create(task('t1', 'web', 'n1')));
+  const follower = new Follower();
+  for (const message of [NODE_MESSAGE.heldWithMost, NODE_MESSAGE.lost]) {
+    await store.update((tx) => {
+      const node = tx.nodes.get('n1') ?? assert.fail();
+      tx.nodes.update({ ...node, status: { ...READY, state: NodeStatusState.DOWN, message } });
+    });
+    follower.hear(book);
+    assert.equal(follower.table.nodes.has('n1'), message !== NODE_MESSAGE.lost);
+  }
 });

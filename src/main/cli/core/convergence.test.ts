@@ -62,6 +62,7 @@ function look(tasks: readonly Seen[], options: Look = {}): Observation {
     ),
     upToDate: new Set(tasks.filter(({ old }) => old !== true).map(({ id }) => id)),
     pausedNodes: new Set(options.pausedNodes),
+    downNodes: new Map(),
   };
 }
 
@@ -394,4 +395,13 @@ describe('convergence', () => {
     assert.deepEqual(running.transitions, [{ task: 'web.1', state: RUNNING, error: '' }]);
     assert.equal(running.problem, '');
   });
+});
+
+test('a task that is kept on a node that is down is not ready', () => {
+  const seen = { ...look(two), downNodes: new Map([['node2', 'heartbeat failure']]) };
+  const convergence = new Convergence();
+  convergence.observe(seen, 0);
+  const { outcome, ready, problem } = convergence.observe(seen, 60_000);
+  assert.deepEqual([outcome, ready], ['waiting', 1]);
+  assert.match(problem, /web\.2.*node is down: heartbeat failure/);
 });

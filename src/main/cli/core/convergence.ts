@@ -30,6 +30,8 @@ export type Observation = {
   readonly upToDate: ReadonlySet<string>;
   /** Nodes that are paused: a global service's tasks there stay as they are. */
   readonly pausedNodes: ReadonlySet<string>;
+  /** The status messages of nodes that are down, by id. Tasks that are kept there do not count as running. */
+  readonly downNodes: ReadonlyMap<string, string>;
 };
 
 /** A task that changed its state since it was last seen. */
@@ -113,7 +115,7 @@ export class Convergence {
     this.#countFailures(seen.service, current);
     const isIdle = !this.#isToRun(seen.service);
     const count = isIdle ? NOTHING_ASKED : counted(seen, current);
-    const problem = problemOf(current);
+    const problem = problemOf(current) || nodeProblemOf(seen, current);
     const { ready, wanted } = count;
     const base = { ready, wanted, older: runningOlder(seen), problem, transitions };
     const ended = endOfUpdate(seen, this.#options);
@@ -251,7 +253,9 @@ function counted(seen: Observation, current: readonly Task[]): Count {
     return { ready, wanted, complete: seen.desiredTasks === 0, isFinal: ready > 0 };
   }
   const live = current.filter(isLive);
-  const running = live.filter(({ status }) => status.state === TaskState.RUNNING).length;
+  const running = live.filter(
+    ({ status, nodeId }) => status.state === TaskState.RUNNING && !seen.downNodes.has(nodeId),
+  ).length;
   const done = completedSlots(seen.service, current, live).size;
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
   const isKept = (task: Task): boolean =>
@@ -290,6 +294,13 @@ function completedSlots(
   );
   for (const task of live) slots.delete(slotOf(task));
   return slots;
+}
+
+function nodeProblemOf({ downNodes }: Observation, current: readonly Task[]): string {
+  const task = current.find((each) => isLive(each) && downNodes.has(each.nodeId));
+  return task === undefined
+    ? ''
+    : `${shortName(task)}: node is down: ${downNodes.get(task.nodeId)}`;
 }
 
 /** The newest words about a task that does not run. */

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import fc from 'fast-check';
 import * as control from '../../../shared/wire/gen/control.ts';
 import * as objects from '../../../shared/wire/gen/objects.ts';
@@ -178,6 +179,22 @@ test('a task that ran on a node that is down is told apart', () => {
   };
   assert.deepEqual(current(NodeStatusState.READY), ['running 5 minutes', 'ready']);
   assert.deepEqual(current(NodeStatusState.DOWN), ['running 5 minutes (node down)', 'down']);
+});
+
+test('a task that is kept on a node that is away says why', () => {
+  const { RUNNING, SHUTDOWN } = TaskState;
+  const error = (desiredState: TaskState, state: NodeStatusState, message: string): string => {
+    const task = Task.create({ desiredState, status: { state: RUNNING } });
+    const column = taskColumns(0)((id) => id).find(({ title }) => title === 'error');
+    return (
+      column?.cell({ task, node: Node.create({ status: { state, message } }) }) ?? assert.fail()
+    );
+  };
+  const { DOWN, DISCONNECTED } = NodeStatusState;
+  assert.match(error(RUNNING, DOWN, NODE_MESSAGE.heldWithMost), /most nodes became unreachable/);
+  assert.match(error(RUNNING, DOWN, NODE_MESSAGE.lost), /kept until its replacement has a node/);
+  assert.match(error(RUNNING, DISCONNECTED, NODE_MESSAGE.restarting), /restarting/);
+  assert.equal(error(SHUTDOWN, DOWN, NODE_MESSAGE.lost), '');
 });
 
 test('an engine outage shows in the lists of tasks and nodes, whatever the leader made of it', () => {

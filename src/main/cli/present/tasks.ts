@@ -2,6 +2,7 @@
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { taskName } from '../../../shared/model/names.ts';
+import { isHeld, isRestarting, isTimedOut } from '../../../shared/model/node-status.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,
@@ -14,7 +15,7 @@ import { taskError } from '../core/task-error.ts';
 import { portText } from '../../spec/syntax/ports.ts';
 import { ageText } from './age.ts';
 import { type Json, messageJson, timeText, wordFor } from './message-json.ts';
-import { statusWord } from './nodes.ts';
+import { statusMessage, statusWord } from './nodes.ts';
 import type { Column } from './table.ts';
 import { byAlphabet } from './alphabet.ts';
 
@@ -75,7 +76,17 @@ const hostnameOf = ({ task, node }: TaskRow, short: (id: string) => string): str
 function doubtOf({ task, node }: TaskRow): string | undefined {
   if (task.status.state > TaskState.RUNNING) return undefined;
   if (engineOutageOf(node?.description) !== undefined) return 'engine down';
+  if (isRestarting(node)) return 'node restarting';
   return node?.status.state === NodeStatusState.DOWN ? 'node down' : undefined;
+}
+
+/** The task's error, or why it is not replaced although its node is away. */
+function errorText({ task, node }: TaskRow): string {
+  const error = taskError(task);
+  if (error !== '' || isOver(task) || task.status.state > TaskState.RUNNING) return error;
+  if (isTimedOut(node))
+    return 'node is unreachable; the task is kept until its replacement has a node';
+  return isHeld(node) || isRestarting(node) ? `node: ${node?.status.message}` : '';
 }
 
 function currentText(row: TaskRow, nowMs: number): string {
@@ -94,7 +105,7 @@ export const taskColumns =
     { title: 'node', cell: (row) => hostnameOf(row, short) },
     { title: 'desired', cell: ({ task }) => stateWord(task.desiredState) },
     { title: 'current', cell: (row) => currentText(row, nowMs) },
-    { title: 'error', wraps: 'below', cell: ({ task }) => taskError(task) },
+    { title: 'error', wraps: 'below', cell: errorText },
     {
       title: 'ports',
       // Nobody answers for a task that does not run.
@@ -117,6 +128,7 @@ export function taskJson({ task, node }: TaskRow): Json {
     nodeId: task.nodeId,
     node: node?.description?.hostname ?? null,
     nodeState: node === undefined ? null : statusWord(node),
+    nodeMessage: node === undefined ? null : statusMessage(node),
     image: imageOf(task),
     desiredState: stateWord(task.desiredState),
     state: stateWord(status.state),

@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
 import { TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
 import { MachineTable } from '../../../shared/model/machine-table.ts';
+import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { Network, NetworkAttachment, Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NetworkChanges } from '../../../shared/wire/gen/routes.ts';
 import { Annotations, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -167,4 +168,34 @@ test('each node knows the tasks of other machines on its own networks, whenever 
     }
   });
   await fc.assert(property, { numRuns: 100 });
+});
+
+test('[LIVE9] a task that is kept on a node that timed out is not healthy until the node is back', async () => {
+  const { store } = openMemoryStore(realEnv);
+  await store.update((tx) => {
+    for (const id of ['n1', 'n3']) tx.nodes.create(nodeOf(id));
+    tx.tasks.create(taskOn(1, 'n1', ['a']));
+    tx.tasks.create(taskOn(3, 'n3', ['a']));
+  });
+  await store.update((tx) => tx.tasks.patch('t3', { state: TaskState.RUNNING }));
+  const book = store.view((view) => new MachineBook(view));
+  store.watch(({ changes }) => store.view((view) => void book.commit(changes, view)));
+  const { DOWN, READY } = NodeStatusState;
+  for (const [state, message, isHealthy] of [
+    [DOWN, NODE_MESSAGE.heldWithMost, true],
+    [DOWN, NODE_MESSAGE.lost, false],
+    [READY, '', true],
+  ] as const) {
+    await store.update((tx) => {
+      const node = tx.nodes.get('n3') ?? assert.fail();
+      tx.nodes.update({ ...node, status: { ...node.status, state, message } });
+    });
+    const { machines } = NetworkChanges.decode(
+      book.newsFor('n1', undefined)?.message ?? assert.fail(),
+    );
+    assert.deepEqual(
+      machines.flatMap(({ tasks }) => tasks.map(({ healthy }) => healthy)),
+      [isHealthy],
+    );
+  }
 });
