@@ -29,6 +29,7 @@ import {
 } from './versions.ts';
 import { differencesOf } from './differences.ts';
 import { tasksHaveToEnd } from './ending.ts';
+import { keepStoredForm } from './stored-form.ts';
 import { referencesInUse } from './references-in-use.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -232,7 +233,9 @@ export class Application {
       this.#did('created', 'service', name);
       return service?.id ?? '';
     }
-    const spec = ServiceSpec.decode(ServiceSpec.encode(withPast(wished, found.spec)));
+    const spec = ServiceSpec.decode(
+      ServiceSpec.encode(keepStoredForm(withPast(wished, found.spec), found.spec)),
+    );
     if (deepEqual(spec, found.spec)) this.#did('unchanged', 'service', name);
     else {
       await this.#control.UpdateService({
