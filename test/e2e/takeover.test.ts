@@ -113,7 +113,7 @@ const keptOf = (containers: readonly Container[]): readonly string[] =>
     .toSorted();
 
 test(
-  'three engines, three managers of Skein and back, under a client that never rests',
+  '[TKO1] [TKO4] three engines, three managers of Skein and back, under a client that never rests',
   { skip: whyNoEngine() ?? false },
   async (t) => {
     using undo = new Undo();
@@ -122,9 +122,13 @@ test(
     const [first = assert.fail()] = engines;
     await first.docker('service', 'create', '--name=kept', '--replicas=3', ...FLAGS, ...SLEEP);
     await first.docker('service', 'create', '--name=all', '--mode=global', ...FLAGS, ...SLEEP);
+    for (const role of ['manager', 'worker']) {
+      const only = [`--name=on-${role}s`, '--mode=global', `--constraint=node.role==${role}`];
+      await first.docker('service', 'create', ...only, ...FLAGS, ...SLEEP);
+    }
     const kept = await until('all tasks run', PATIENCE_MS, async () => {
       const ids = keptOf(await containersOf(engines));
-      return ids.length === 3 + ENGINES && ids;
+      return ids.length === 3 + 2 * ENGINES && ids;
     });
     const client = new Restless(undo, { services: 6, replicasMax: 2, pauseMs: 400 });
     for (const [i, { socketPath }] of engines.entries()) {
@@ -154,6 +158,10 @@ test(
     t.diagnostic(`there: ${client.writes} writes, ${Math.round(client.longestGapMs)} ms at most`);
     assert.deepEqual(keptOf(await containersOf(engines)), kept);
 
+    const partly = takeover('--back', '--node=e1');
+    assert.equal(await partly.ended, 1, partly.text);
+    assert.match(partly.text, /would stop tasks .*: on-managers on e[23], on-managers on e[23];/);
+
     await takeover('--back').succeeds();
     for (const { socketPath } of others) {
       const left = await tryRun(process.execPath, 'bin/skein.ts', 'leave', '--socket', socketPath);
@@ -165,6 +173,15 @@ test(
     );
     await assertNothingLost(engines, kept, client);
     const roles = await first.docker('node', 'ls', '--format={{.Hostname}} {{.ManagerStatus}}');
+    const labels = await first.docker(
+      'node',
+      'inspect',
+      '--format={{.Spec.Labels}}',
+      'e1',
+      'e2',
+      'e3',
+    );
+    assert.doesNotMatch(labels, /former-manager/);
     for (const name of ['e1', 'e2', 'e3'])
       assert.match(roles, new RegExp(`${name} (Leader|Reach)`));
   },

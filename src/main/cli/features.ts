@@ -35,7 +35,13 @@ const isImplemented = async (call: Promise<unknown>): Promise<boolean> =>
 
 /** What can be learned through a manager that announces no features: its own, and the leader's. */
 async function inferFeatures({ operations, routes }: Clients): Promise<readonly ManagerFeatures[]> {
-  const { manager } = await operations.Status({});
+  const manager = (await unless(Code.UNIMPLEMENTED, operations.Status({})))?.manager;
+  // The socket is a Docker Engine's own, which accepts writes only while that engine leads.
+  if (manager === undefined) {
+    return [
+      ManagerFeatures.create({ nodeId: 'NODE', name: 'this node', leader: true, engine: true }),
+    ];
+  }
   const own = ManagerFeatures.create({
     nodeId: manager.nodeId,
     name: manager.hostname || manager.nodeId,
@@ -60,6 +66,7 @@ function gateOf(clients: Clients, managers = () => managerFeatures(clients)): Fe
   return new FeatureGate({
     serviceSpec: async (serviceId) => (await control.GetService({ serviceId })).service?.spec,
     clusterSpec: async (clusterId) => (await control.GetCluster({ clusterId })).cluster?.spec,
+    nodeSpec: async (nodeId) => (await control.GetNode({ nodeId })).node?.spec,
     managers,
   });
 }
@@ -89,11 +96,20 @@ export async function requireFeature(
   );
 }
 
+/** For a command that is about to make a Skein manager the leader. @throws RpcError FailedPrecondition */
+export async function requireOfSkeinManagers(
+  clients: Clients,
+  feature: FeatureName,
+): Promise<void> {
+  const managers = (await managerFeatures(clients)).filter(({ engine }) => !engine);
+  await gateOf(clients, () => Promise.resolve(managers)).require([{ feature, of: 'managers' }]);
+}
+
 /** A control client that checks the features of each request before it sends it. */
 export function checkedControl(clients: Clients): Control {
   const { control } = clients;
   const gate = gateOf(clients);
-  const { CreateService, UpdateService, UpdateCluster } = SERVICES.Control;
+  const { CreateService, UpdateService, UpdateCluster, UpdateNode } = SERVICES.Control;
   const checked =
     <Request, Response>(
       codec: Codec<Request>,
@@ -117,6 +133,11 @@ export function checkedControl(clients: Clients): Control {
       UpdateService.request,
       (request) => gate.updateService(request),
       control.UpdateService,
+    ),
+    UpdateNode: checked(
+      UpdateNode.request,
+      (request) => gate.updateNode(request),
+      control.UpdateNode,
     ),
     UpdateCluster: checked(
       UpdateCluster.request,

@@ -9,23 +9,23 @@ import { serviceColumns } from '../cli/present/services.ts';
 import { tableOf } from '../cli/present/table.ts';
 import { serviceRows } from '../cli/service-list.ts';
 import { obstacles } from '../cli/takeover/core/obstacles.ts';
+import { serviceNotes } from '../cli/takeover/core/service-findings.ts';
 import type { EngineSwarm, ManagingEngine } from '../cli/takeover/engine-api.ts';
 import { Journey } from '../cli/takeover/journey.ts';
+import { looseVolumeNotes } from '../cli/takeover/notes.ts';
 import { demoteEngines, untilJoined } from '../cli/takeover/take-over.ts';
-import { runningTasks } from '../cli/takeover/tasks.ts';
+import { type Outcome, outcomeOf, workloadOf } from '../cli/takeover/tasks.ts';
 import { handBack } from '../cli/takeover/way-back.ts';
 import { timeoutMsOf } from '../cli/wait.ts';
 import { untilGone } from './leave.ts';
 
-const SHOWN_MAX = 10;
 const SHORT_ID = 12;
 /** While an engine manages on the same machine, the usual one is taken. */
 const PORT = 2378;
 
-type Common = { readonly socket: string };
+type Common = { readonly socket: string; readonly force: boolean };
 type Forward = Common & {
   readonly check: boolean;
-  readonly force: boolean;
   readonly managers?: number | undefined;
 };
 type Back = Common & { readonly node?: readonly string[] | undefined };
@@ -59,10 +59,12 @@ export class TakeoverCommand extends ClientCommand {
         "how many managers of Skein's there have to be first; as many as engines manage by default",
       min: 1,
     }),
-    force: Flags.boolean({ description: 'go on in spite of what stands in the way' }),
+    force: Flags.boolean({
+      description: 'continue despite obstacles; with --back, even if tasks would stop',
+    }),
     back: Flags.boolean({
       description: 'let engines manage again, and take this node out of the swarm',
-      exclusive: ['check', 'managers', 'force'],
+      exclusive: ['check', 'managers'],
     }),
     node: Flags.string({
       description: 'with --back: an engine that is to manage; those that did before by default',
@@ -111,49 +113,53 @@ export class TakeoverCommand extends ClientCommand {
       tell: this.#tell,
       explain: () => this.#tell(howToStart(swarm, wanted, flags.socket)),
     });
-    await this.#journey(flags.socket, wait, async (journey) => {
+    const { failure } = await this.#journey(flags.socket, wait, async (journey) => {
       if (!(await journey.nodes()).some(({ id }) => id === swarm.nodeId)) {
         throw new CommandError(`the manager at ${flags.socket} belongs to another cluster`);
       }
       await demoteEngines(journey);
       this.#tell('Skein manages the swarm.');
     });
+    const notes = await withCluster(flags.socket, ({ control }) => looseVolumeNotes(control));
+    for (const line of notes) this.#tell(line);
+    if (failure !== undefined) throw stoppedTasksError(failure, 'skein');
   }
 
   async #back(flags: Back, wait: Wait): Promise<void> {
-    const others = await this.#journey(flags.socket, wait, (journey) =>
-      handBack(journey, flags.node ?? []),
+    const { result: others, failure } = await this.#journey(flags.socket, wait, (journey) =>
+      handBack(journey, flags.node ?? [], flags.force),
     );
     await withCluster(flags.socket, ({ operations }) => operations.Leave({ force: true }));
     await untilGone(flags.socket);
     const rest =
       others.length === 0 ? '' : `, and so can ${others.join(', ')}: "skein leave" there`;
     this.#tell(`Docker manages the swarm. This node has left it${rest}.`);
+    if (failure !== undefined) throw stoppedTasksError(failure, 'docker');
   }
 
   readonly #tell = (line: string): void => this.terminal.err(`${line}\n`);
 
-  /** Walks, then shows what runs, and what of it ran before. */
-  #journey<T>(socket: string, wait: Wait, walk: (journey: Journey) => Promise<T>): Promise<T> {
+  /** Runs the steps, then shows the services and reports which tasks ended meanwhile. */
+  #journey<T>(
+    socket: string,
+    wait: Wait,
+    walk: (journey: Journey) => Promise<T>,
+  ): Promise<Outcome & { readonly result: T }> {
     return withCluster(socket, async (cluster) => {
-      const before = await runningTasks(cluster.control);
+      const before = await workloadOf(cluster.control);
       const result = await walk(new Journey({ cluster, wait, tell: this.#tell }));
-      await this.#show(cluster, before);
-      return result;
+      await this.#show(cluster);
+      const outcome = await outcomeOf(cluster.control, before);
+      this.#tell(outcome.summary);
+      return { ...outcome, result };
     });
   }
 
-  async #show(cluster: Cluster, before: ReadonlyMap<string, string>): Promise<void> {
+  async #show(cluster: Cluster): Promise<void> {
     const { services } = await cluster.control.ListServices({});
     const rows = await serviceRows(cluster, services);
     const columns = serviceColumns((id) => id.slice(0, SHORT_ID));
     this.terminal.out(tableOf(rows, columns, this.terminal.columns));
-    const after = await runningTasks(cluster.control);
-    const ended = [...before].filter(([id]) => !after.has(id)).map(([, name]) => name);
-    const kept = `${before.size - ended.length} of ${before.size} tasks that ran before run on`;
-    const some = ended.slice(0, SHOWN_MAX).join(', ');
-    const more = ended.length > SHOWN_MAX ? ` and ${ended.length - SHOWN_MAX} more` : '';
-    this.#tell(ended.length === 0 ? `${kept}.` : `${kept}; ended: ${some}${more}.`);
   }
 
   /** @throws CommandError that names all that stands in the way */
@@ -162,11 +168,17 @@ export class TakeoverCommand extends ClientCommand {
     this.#tell(`Swarm ${clusterId}, managed by ${names}`);
     const found = obstacles(facts);
     const text = found.map((line) => `  - ${line}`).join('\n');
+    for (const line of serviceNotes(facts.services)) this.#tell(line);
     if (found.length === 0) this.#tell('Nothing stands in the way.');
     else if (force) this.#tell(`Goes on in spite of this:\n${text}`);
     else throw new CommandError(`this stands in the way (--force goes on all the same):\n${text}`);
   }
 }
+
+const stoppedTasksError = (tasks: string, program: 'skein' | 'docker'): CommandError =>
+  new CommandError(
+    `the managers have changed, but tasks stopped meanwhile: ${tasks}; see "${program} service ps SERVICE"`,
+  );
 
 /** What to type where Skein's managers are to run. */
 function howToStart(swarm: EngineSwarm, wanted: number, socket: string): string {

@@ -109,6 +109,7 @@ export class Manager {
   readonly #gate = new FeatureGate({
     serviceSpec: (id) => Promise.resolve(this.store.view((view) => view.services.get(id)?.spec)),
     clusterSpec: (id) => Promise.resolve(this.store.view((view) => view.clusters.get(id)?.spec)),
+    nodeSpec: (id) => Promise.resolve(this.store.view((view) => view.nodes.get(id)?.spec)),
     managers: () => this.#features.all(),
   });
   readonly #relay: LeaderRelay;
@@ -389,6 +390,7 @@ export class Manager {
       heard: (caller) => this.#group.heard(caller),
       rotateDataKey: this.#options.rotateDataKey,
       takeSnapshot: () => this.#group.takeSnapshot(),
+      askToLead: () => this.#group.driver.transferLeadership(this.#group.report().raftId),
       nowMs: this.#options.env.nowMs,
       leave: (force) => this.#leave(force),
     });

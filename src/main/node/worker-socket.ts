@@ -57,6 +57,7 @@ export async function listenAsWorker(options: WorkerSocketOptions): Promise<Asyn
         },
         Status: refuse,
         ListFeatures: refuse,
+        AskToLead: refuse,
         Backup: refuse,
         RotateDataKey: refuse,
         Unlock: refuse,

@@ -73,6 +73,7 @@ async function follower(leader: Listener, features: Pick<GroupFeatures, 'all'>) 
   const gate = new FeatureGate({
     serviceSpec: () => Promise.resolve(undefined),
     clusterSpec: () => Promise.resolve(undefined),
+    nodeSpec: () => Promise.resolve(undefined),
     managers: () => features.all(),
   });
   const relay = new LeaderRelay({
@@ -125,7 +126,7 @@ test('[OPS7] each generation of manager is recognised, and only older Skein mana
     ['engine', true, [], ''],
     ['down', false, [], `${down.address} refused the connection`],
   ]);
-  await features.all();
+  await Promise.all([features.all(), features.all()]);
   assert.equal(state.asked, 5 + 2);
   state.nowMs = 5000;
   await features.all();

@@ -8,17 +8,19 @@ import {
   clusterNeeds,
   type FeatureNeed,
   featureRefusal,
+  nodeNeeds,
   serviceNeeds,
 } from '../../shared/model/features.ts';
 import {
   type CreateServiceRequest,
   type UpdateClusterRequest,
+  type UpdateNodeRequest,
   type UpdateServiceRequest,
   UpdateServiceRequestRollback,
 } from '../../shared/wire/gen/control.ts';
 import type { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import type { ClusterSpec, ServiceSpec } from '../../shared/wire/gen/specs.ts';
+import type { ClusterSpec, NodeSpec, ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { type Codec, WireError } from '../../shared/wire/runtime.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
@@ -27,13 +29,14 @@ export type FeatureGateOptions = {
   /** The stored specs that an update replaces. They are read only for a request that uses a feature. */
   readonly serviceSpec: (id: string) => Promise<ServiceSpec | undefined>;
   readonly clusterSpec: (id: string) => Promise<ClusterSpec | undefined>;
+  readonly nodeSpec: (id: string) => Promise<NodeSpec | undefined>;
   readonly managers: () => Promise<readonly ManagerFeatures[]>;
 };
 
 /** Throws when the request must not go to the leader with this node id. */
 type RelayCheck = (request: Uint8Array, leaderId: string) => Promise<void>;
 
-const { CreateService, UpdateService, UpdateCluster } = SERVICES.Control;
+const { CreateService, UpdateService, UpdateCluster, UpdateNode } = SERVICES.Control;
 
 export class FeatureGate {
   readonly #options: FeatureGateOptions;
@@ -42,6 +45,7 @@ export class FeatureGate {
     this.#relayCheck(CreateService, (request) => this.createService(request)),
     this.#relayCheck(UpdateService, (request) => this.updateService(request)),
     this.#relayCheck(UpdateCluster, (request) => this.updateCluster(request)),
+    this.#relayCheck(UpdateNode, (request) => this.updateNode(request)),
   ]);
 
   constructor(options: FeatureGateOptions) {
@@ -63,6 +67,11 @@ export class FeatureGate {
   async updateCluster({ spec, clusterId }: UpdateClusterRequest): Promise<readonly FeatureNeed[]> {
     if (spec === undefined || clusterNeeds(spec).length === 0) return [];
     return clusterNeeds(spec, await this.#options.clusterSpec(clusterId));
+  }
+
+  async updateNode({ spec, nodeId }: UpdateNodeRequest): Promise<readonly FeatureNeed[]> {
+    if (spec === undefined || nodeNeeds(spec).length === 0) return [];
+    return nodeNeeds(spec, await this.#options.nodeSpec(nodeId));
   }
 
   /**
@@ -96,6 +105,10 @@ export class FeatureGate {
       UpdateService: async (request, ...rest) => {
         await this.require(await this.updateService(request));
         return await handlers.UpdateService(request, ...rest);
+      },
+      UpdateNode: async (request, ...rest) => {
+        await this.require(await this.updateNode(request));
+        return await handlers.UpdateNode(request, ...rest);
       },
       UpdateCluster: async (request, ...rest) => {
         await this.require(await this.updateCluster(request));

@@ -30,6 +30,8 @@ export class GroupFeatures {
   readonly #options: GroupFeaturesOptions;
   /** By raft id, which a node does not keep when it is demoted and promoted again. */
   readonly #recent = new Map<bigint, { readonly atMs: number; readonly result: Result }>();
+  /** Concurrent requests share one call. */
+  readonly #asking = new Map<bigint, Promise<Result>>();
 
   constructor(options: GroupFeaturesOptions) {
     this.#options = options;
@@ -65,7 +67,10 @@ export class GroupFeatures {
     if (recent !== undefined && (recent.error === undefined || leader() !== nodeId)) {
       return [nodeId, recent];
     }
-    const result = await this.#ask(member);
+    const asking =
+      this.#asking.get(raftId) ?? this.#ask(member).finally(() => this.#asking.delete(raftId));
+    this.#asking.set(raftId, asking);
+    const result = await asking;
     // An older manager is asked every time, so that its upgrade takes effect immediately.
     const isOlder = FEATURE_NAMES.some((name) => result.features?.includes(name) === false);
     if (isOlder && result.engine !== true) this.#recent.delete(raftId);

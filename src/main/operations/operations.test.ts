@@ -43,6 +43,7 @@ async function manager(
     heard: () => undefined,
     rotateDataKey,
     takeSnapshot: () => Promise.reject(new Error('no snapshot here')),
+    askToLead: () => assert.fail(),
     nowMs: () => 0,
     leave: (force) => assert.fail(`leave ${force}`),
   });

@@ -41,6 +41,8 @@ export type OperationsOptions = {
   readonly rotateDataKey: () => Promise<void>;
   /** A snapshot of all that this manager has applied when it is called. */
   readonly takeSnapshot: () => Promise<StoredSnapshot>;
+  /** Asks the leader to transfer leadership to this manager. */
+  readonly askToLead: () => void;
   readonly nowMs: () => number;
   /** Makes the node leave the cluster, in the background. @throws RpcError when it may not */
   readonly leave: (force: boolean) => Promise<void>;
@@ -71,10 +73,20 @@ export class Operations {
       await this.#options.leave(force);
       return {};
     };
-    return implement('Operations', { ...this.#handlers(), Backup, Leave, Unlock: isOpen });
+    const AskToLead: Handlers<'Operations'>['AskToLead'] = () => {
+      this.#options.askToLead();
+      return {};
+    };
+    return implement('Operations', {
+      ...this.#handlers(),
+      AskToLead,
+      Backup,
+      Leave,
+      Unlock: isOpen,
+    });
   }
 
-  #handlers(): Omit<Handlers<'Operations'>, 'Backup' | 'Leave' | 'Unlock'> {
+  #handlers(): Omit<Handlers<'Operations'>, 'AskToLead' | 'Backup' | 'Leave' | 'Unlock'> {
     return {
       Status: async ({ withPeers }, caller) => {
         if (!caller.local) this.#options.heard(caller);

@@ -47,6 +47,13 @@ export class RecordKind<T> {
     return view.resources.find('kind', this.#kind).map((resource) => this.#decode(resource));
   }
 
+  /** The records of this kind among resources that a client has listed. */
+  among(resources: readonly Resource[]): T[] {
+    return resources
+      .filter(({ kind }) => kind === this.#kind)
+      .map((resource) => this.#decode(resource).value);
+  }
+
   /** The record that a committed change is about, if it is of this kind. */
   of(change: Change): Stored<T> | undefined {
     const isOwn = change.kind === 'resource' && change.object.kind === this.#kind;

@@ -6,6 +6,7 @@
  * does not say compares as the empty string; a key that nobody knows matches no node at all.
  */
 import { contains, parseAddress, parseSubnet, type Address } from './addresses.ts';
+import { isFormerManager } from './engine-managers.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeRole } from '../wire/gen/types.ts';
 
@@ -27,6 +28,7 @@ export type ConstraintSubject = {
   readonly hostname: string;
   /** The address the node is seen at; empty when it never was. */
   readonly address: string;
+  /** An engine that was a manager until a takeover still counts as one. */
   readonly role: 'manager' | 'worker';
   readonly os: string;
   readonly architecture: string;
@@ -158,7 +160,7 @@ export function constraintSubject(node: Node): ConstraintSubject {
     id: node.id,
     hostname: description?.hostname ?? '',
     address: node.status.addr,
-    role: node.role === NodeRole.MANAGER ? 'manager' : 'worker',
+    role: node.role === NodeRole.MANAGER || isFormerManager(node.spec) ? 'manager' : 'worker',
     os: description?.platform?.os ?? '',
     architecture: description?.platform?.architecture ?? '',
     labels: new Map(Object.entries(node.spec.annotations.labels)),

@@ -4,7 +4,7 @@
  * Whether they may become managers beside Skein's: while both vote, a leader that dies is missed for ten
  * seconds and more, so somebody has to want it. And which of them managed before Skein did, for the way back.
  */
-import type { ClusterSpec } from '../wire/gen/specs.ts';
+import type { ClusterSpec, NodeSpec } from '../wire/gen/specs.ts';
 import { withLabel } from './cluster-labels.ts';
 
 const LABEL = 'com.skein.engine-managers';
@@ -27,3 +27,18 @@ export const formerManagers = (spec: ClusterSpec): readonly string[] =>
 
 export const withFormerManagers = (spec: ClusterSpec, nodeIds: readonly string[]): ClusterSpec =>
   withLabel(spec, FORMER_LABEL, nodeIds.length === 0 ? undefined : nodeIds.join(','));
+
+/**
+ * A node label: the node counts as a manager in placement constraints, whatever its role. It is not
+ * derived from the cluster's list, which older takeovers also wrote: their tasks were placed without it.
+ */
+export const FORMER_MANAGER_LABEL = 'com.skein.former-manager';
+
+export const isFormerManager = (spec: NodeSpec): boolean =>
+  spec.annotations.labels[FORMER_MANAGER_LABEL] === 'true';
+
+export function asFormerManager(spec: NodeSpec, isFormer: boolean): NodeSpec {
+  const { [FORMER_MANAGER_LABEL]: _, ...others } = spec.annotations.labels;
+  const labels = isFormer ? { ...others, [FORMER_MANAGER_LABEL]: 'true' } : others;
+  return { ...spec, annotations: { ...spec.annotations, labels } };
+}

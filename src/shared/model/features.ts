@@ -6,8 +6,9 @@
  */
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { ManagerFeatures } from '../wire/gen/operations.ts';
-import type { ClusterSpec, ServiceSpec } from '../wire/gen/specs.ts';
+import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import { ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
+import { FORMER_MANAGER_LABEL, isFormerManager } from './engine-managers.ts';
 import { SCHEDULE_LABEL, scheduleOf } from './schedule.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -21,6 +22,8 @@ type Feature = {
   readonly inService?: (spec: ServiceSpec) => readonly string[];
   /** The same for the cluster spec. */
   readonly inCluster?: (spec: ClusterSpec) => readonly string[];
+  /** The same for a node spec. */
+  readonly inNode?: (spec: NodeSpec) => readonly string[];
   /** Whether an update that keeps the settings still needs a leader that implements them. */
   readonly governsUpdate?: (from: ServiceSpec, to: ServiceSpec) => boolean;
 };
@@ -67,6 +70,11 @@ const TABLE = {
     inService: (spec) =>
       mountLabels(spec).flatMap((labels) => labelled(labels, 'com.skein.volume.')),
   },
+  'former-managers': {
+    title: 'former managers in constraints',
+    without: 'their tasks that are constrained to managers are stopped',
+    inNode: (spec) => (isFormerManager(spec) ? [FORMER_MANAGER_LABEL] : []),
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 export type FeatureName = keyof typeof TABLE;
@@ -108,14 +116,24 @@ export function serviceNeeds(spec: ServiceSpec, stored?: ServiceSpec): readonly 
   });
 }
 
-/** What updating the cluster spec from `stored` needs. */
-export function clusterNeeds(spec: ClusterSpec, stored?: ClusterSpec): readonly FeatureNeed[] {
-  return FEATURE_NAMES.filter((feature) => {
-    const { inCluster } = FEATURES[feature];
-    const before = stored === undefined ? [] : (inCluster?.(stored) ?? []);
-    return addsTo(before, inCluster?.(spec) ?? []);
+function addedNeeds<Spec>(
+  settingsOf: (feature: Feature, spec: Spec) => readonly string[] | undefined,
+  spec: Spec,
+  stored: Spec | undefined,
+): readonly FeatureNeed[] {
+  return FEATURE_NAMES.filter((name) => {
+    const before = stored === undefined ? [] : settingsOf(FEATURES[name], stored);
+    return addsTo(before ?? [], settingsOf(FEATURES[name], spec) ?? []);
   }).map((feature) => ({ feature, of: 'managers' }));
 }
+
+/** What updating the cluster spec from `stored` needs. */
+export const clusterNeeds = (spec: ClusterSpec, stored?: ClusterSpec): readonly FeatureNeed[] =>
+  addedNeeds(({ inCluster }, each) => inCluster?.(each), spec, stored);
+
+/** What updating a node spec from `stored` needs. */
+export const nodeNeeds = (spec: NodeSpec, stored?: NodeSpec): readonly FeatureNeed[] =>
+  addedNeeds(({ inNode }, each) => inNode?.(each), spec, stored);
 
 const UPGRADE = 'upgrade all managers first';
 

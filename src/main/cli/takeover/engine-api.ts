@@ -8,6 +8,7 @@ import { CommandError } from '../command-error.ts';
 import { engineClient } from '../engine-client.ts';
 import { findEngine } from '../engine.ts';
 import type { SwarmFacts } from './core/obstacles.ts';
+import type { ServiceFacts } from './core/service-findings.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -53,6 +54,47 @@ const Nodes = v.array(
 const Secrets = v.array(
   v.object({ Spec: v.object({ Name: v.string(), Driver: v.nullish(v.unknown()) }) }),
 );
+
+const Mount = v.object({
+  Type: v.optional(v.string(), 'bind'),
+  Source: v.optional(v.string(), ''),
+});
+
+const Services = v.array(
+  v.object({
+    ID: v.string(),
+    Spec: v.object({
+      Name: v.string(),
+      TaskTemplate: v.object({
+        ContainerSpec: v.nullish(v.object({ Mounts: v.nullish(v.array(Mount)) })),
+        Placement: v.nullish(v.object({ Constraints: v.nullish(v.array(v.string())) })),
+      }),
+    }),
+  }),
+);
+
+const Tasks = v.array(
+  v.object({ ServiceID: v.optional(v.string(), ''), NodeID: v.optional(v.string(), '') }),
+);
+
+async function servicesOf(
+  docker: Docker,
+  managerIds: ReadonlySet<string>,
+): Promise<readonly ServiceFacts[]> {
+  const services = v.parse(Services, await docker.listServices());
+  const wanted = await docker.listTasks({ filters: { 'desired-state': ['running'] } });
+  const placed = v.parse(Tasks, wanted).filter(({ NodeID }) => NodeID !== '');
+  const tasks = Map.groupBy(placed, ({ ServiceID }) => ServiceID);
+  return services.map(({ ID, Spec: { Name, TaskTemplate: task } }) => ({
+    name: Name,
+    constraints: task.Placement?.Constraints ?? [],
+    mounts: (task.ContainerSpec?.Mounts ?? []).map(({ Type, Source }) => ({
+      type: Type,
+      source: Source,
+    })),
+    runsOnlyOnManagers: tasks.get(ID)?.every(({ NodeID }) => managerIds.has(NodeID)) ?? false,
+  }));
+}
 
 /** Of an engine that manages a swarm. */
 export type ManagingEngine = {
@@ -130,6 +172,7 @@ async function look(docker: Docker, address: string): Promise<EngineSwarm> {
   const swarm = v.parse(Swarm, await docker.swarmInspect());
   const nodes = v.parse(Nodes, await docker.listNodes());
   const secrets = v.parse(Secrets, await docker.listSecrets());
+  const managerIds = new Set(nodes.flatMap(({ ID, ManagerStatus }) => (ManagerStatus ? [ID] : [])));
   const self = nodes.find(({ ID }) => ID === own.NodeID);
   return {
     state: 'manager',
@@ -150,6 +193,7 @@ async function look(docker: Docker, address: string): Promise<EngineSwarm> {
             ]
           : [],
       ),
+      services: await servicesOf(docker, managerIds),
       drivenSecrets: secrets.flatMap(({ Spec }) => (Spec.Driver ? [Spec.Name] : [])),
     },
   };

@@ -1,5 +1,6 @@
 /** What the way there and the way back have in common: the managers of a cluster, and changes of their roles. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { asFormerManager, isFormerManager } from '../../../shared/model/engine-managers.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
@@ -21,6 +22,17 @@ const UPDATES_MAX = 10;
 
 export const nameOf = ({ id, description }: Node): string => description?.hostname || id;
 const leads = ({ managerStatus }: Node): boolean => managerStatus?.leader === true;
+
+async function retryingConflicts(update: () => Promise<void>): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await update();
+    } catch (error) {
+      const isOld = error instanceof RpcError && error.message === 'update out of sequence';
+      if (!isOld || attempt >= UPDATES_MAX) throw error;
+    }
+  }
+}
 
 export type JourneyOptions = {
   /** Of a manager of Skein's, which stays one for the whole way there. */
@@ -60,17 +72,39 @@ export class Journey {
 
   async changeSpec(change: (spec: ClusterSpec) => ClusterSpec): Promise<void> {
     const { control } = this.cluster;
-    for (let attempt = 1; ; attempt += 1) {
+    await retryingConflicts(async () => {
       const { id, spec, meta } = await theCluster(control);
-      try {
-        const update = { clusterId: id, clusterVersion: meta.version, spec: change(spec) };
-        await control.UpdateCluster(update, CALL);
-        return;
-      } catch (error) {
-        const isOld = error instanceof RpcError && error.message === 'update out of sequence';
-        if (!isOld || attempt >= UPDATES_MAX) throw error;
-      }
-    }
+      await control.UpdateCluster(
+        { clusterId: id, clusterVersion: meta.version, spec: change(spec) },
+        CALL,
+      );
+    });
+  }
+
+  /** Sets or removes the label by which a node counts as a manager in constraints. */
+  async markFormerManager(nodeId: string, isFormer: boolean): Promise<void> {
+    const { control } = this.cluster;
+    await retryingConflicts(async () => {
+      const { node } = await control.GetNode({ nodeId }, CALL);
+      if (node === undefined || isFormerManager(node.spec) === isFormer) return;
+      const spec = asFormerManager(node.spec, isFormer);
+      await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, CALL);
+    });
+  }
+
+  /** Resolves when a Skein manager leads and the nodes that were ready have reconnected. */
+  async untilSkeinLeads(): Promise<void> {
+    const isLeading = async (): Promise<boolean> => (await this.managers('skein')).some(leads);
+    if (await isLeading()) return;
+    const ready = await this.#readyNodes();
+    await this.untilInStep();
+    await this.until(async () => {
+      if (await isLeading()) return undefined;
+      await this.cluster.operations.AskToLead({}, CALL);
+      return 'a Docker Engine is still the leader';
+    });
+    await this.untilInStep();
+    await this.#untilReady(ready);
   }
 
   /** Resolves when the node has the role, all managers have the whole log, and who was ready is again. */

@@ -7,6 +7,7 @@ import { RpcError } from '../../rpc/errors.ts';
 import type { Wait } from '../change-role.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError, withCluster } from '../connection.ts';
+import { requireOfSkeinManagers } from '../features.ts';
 import { lagging } from './core/in-step.ts';
 import { type Journey, nameOf } from './journey.ts';
 
@@ -92,10 +93,16 @@ function inStep(status: StatusResponse): ReadonlyMap<string, string> {
 export async function demoteEngines(journey: Journey): Promise<void> {
   const engines = await journey.managers('engine');
   const ids = engines.map(({ id }) => id);
+  if (ids.length === 0) return;
+  await requireOfSkeinManagers(journey.cluster, 'former-managers');
+  // A Docker leader ignores the label, and would evict the tasks of each engine that is demoted.
+  await journey.untilSkeinLeads();
+  for (const id of ids) await journey.markFormerManager(id, true);
   await journey.changeSpec((spec) =>
     withFormerManagers(spec, [...new Set([...formerManagers(spec), ...ids])]),
   );
   for (const engine of engines) {
+    await journey.untilSkeinLeads();
     await journey.give(engine, NodeRole.WORKER);
     journey.tell(`${nameOf(engine)} is a worker now, and its tasks run on`);
   }

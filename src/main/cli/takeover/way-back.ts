@@ -1,6 +1,9 @@
 /** The way back: engines manage again, and of Skein's managers only the one that is asked is left. */
+import { constraintTest } from '../../../shared/model/constraints.ts';
 import {
+  asFormerManager,
   formerManagers,
+  isFormerManager,
   withEngineManagers,
   withFormerManagers,
 } from '../../../shared/model/engine-managers.ts';
@@ -10,28 +13,39 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
 import { findNode, theCluster } from '../lookup.ts';
+import { isRunning } from './core/stopped-tasks.ts';
 import { type Journey, nameOf } from './journey.ts';
+import { lostFeatureNotes } from './notes.ts';
+import { someOf, workloadOf } from './tasks.ts';
 
 /**
  * Makes managers of the engines named, or of those that managed before Skein did; what is done already is
  * passed over. Then all other managers of Skein's become workers.
  *
  * @returns the names of these, which are still nodes of the swarm
- * @throws CommandError when it is not known which engines are meant
+ * @throws CommandError when it is not known which engines are meant, or tasks would stop without `force`
  */
 export async function handBack(
   journey: Journey,
   named: readonly string[],
+  force: boolean,
 ): Promise<readonly string[]> {
   // An engine asks to be let in where it once joined, which is at one that is older, and fails without it.
   const engines = (await successors(journey, named)).toSorted(
     (a, b) => millisOf(a.meta.createdAt) - millisOf(b.meta.createdAt),
   );
+  const former = (await journey.nodes()).filter(({ spec }) => isFormerManager(spec));
+  const leftOut = former.filter(
+    ({ id, role }) => role !== NodeRole.MANAGER && engines.every((engine) => engine.id !== id),
+  );
+  if (!force) await refuseEvictions(journey, leftOut);
+  for (const line of await lostFeatureNotes(journey.cluster.control)) journey.tell(line);
   await journey.changeSpec((spec) => withEngineManagers(spec, true));
   for (const engine of engines) {
     await journey.give(engine, NodeRole.MANAGER);
     journey.tell(`${nameOf(engine)} manages again, and has the whole log`);
   }
+  for (const { id } of former) await journey.markFormerManager(id, false);
   const self = await journey.ownNodeId();
   const others = (await journey.managers('skein')).filter(({ id }) => id !== self);
   for (const other of others) {
@@ -40,6 +54,31 @@ export async function handBack(
   }
   await journey.changeSpec((spec) => withFormerManagers(withEngineManagers(spec, false), []));
   return others.map(nameOf);
+}
+
+/** @throws CommandError when running tasks need one of these nodes to count as a manager */
+async function refuseEvictions(journey: Journey, leftOut: readonly Node[]): Promise<void> {
+  if (leftOut.length === 0) return;
+  const { services, tasks } = await workloadOf(journey.cluster.control);
+  const evicted = leftOut.flatMap((node) => {
+    const worker = { ...node, spec: asFormerManager(node.spec, false) };
+    const here = new Set(
+      tasks
+        .filter((task) => task.nodeId === node.id && isRunning(task))
+        .map(({ serviceId }) => serviceId),
+    );
+    return services
+      .filter(({ id, spec }) => {
+        const fits = constraintTest(spec.task.placement?.constraints ?? []);
+        return here.has(id) && fits(node) && !fits(worker);
+      })
+      .map(({ spec }) => `${spec.annotations.name} on ${nameOf(node)}`);
+  });
+  if (evicted.length === 0) return;
+  throw new CommandError(
+    `cannot hand the swarm back: Docker would stop tasks that are constrained to managers: ${someOf(evicted)}; ` +
+      'add their nodes with --node, or use --force',
+  );
 }
 
 async function successors(journey: Journey, named: readonly string[]): Promise<readonly Node[]> {

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { asFormerManager } from '../../../shared/model/engine-managers.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   type GenericResource,
+  NodeRole,
   NodeStatusState,
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
@@ -62,5 +64,38 @@ test('[CON1] a label that goes takes the task with it, and it runs elsewhere', a
   const message = w.store.view((v) => v.tasks.get(rejected?.id ?? '')?.message);
   assert.equal(message, 'task rejected by constraint enforcer');
   assert.equal(w.wanted().length, 1);
+  noErrors(w);
+});
+
+test('[CON2] a former manager keeps its tasks and gets no tasks for workers, until the label is removed', async () => {
+  using w = await world();
+  await w.patchNode('node1', (n) => ({ ...n, role: NodeRole.MANAGER }));
+  const onEvery = (role: string) =>
+    w.service({
+      annotations: { name: role },
+      mode: { case: 'global', value: {} },
+      task: { placement: { constraints: [`node.role==${role}`] } },
+    });
+  await onEvery('manager');
+  const onWorkers = await onEvery('worker');
+  await w.run();
+  const wanted = () => w.wanted().filter((t) => t.state <= TaskState.RUNNING);
+  const [kept = assert.fail()] = wanted().map((t) => t.id);
+
+  await w.patchNode('node1', (n) => ({
+    ...n,
+    role: NodeRole.WORKER,
+    spec: asFormerManager(n.spec, true),
+  }));
+  assert.deepEqual(
+    wanted().map((t) => t.id),
+    [kept],
+  );
+
+  await w.patchNode('node1', (n) => ({ ...n, spec: asFormerManager(n.spec, false) }));
+  assert.deepEqual(
+    wanted().map(({ id }) => w.store.view((view) => view.tasks.get(id)?.serviceId)),
+    [onWorkers.id],
+  );
   noErrors(w);
 });

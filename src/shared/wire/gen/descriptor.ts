@@ -1513,6 +1513,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['features', 'features', 5, 'string', 'repeated'],
     ['error', 'error', 6, 'string', 'optional'],
   ],
+  'skein.v1.AskToLeadRequest': [],
+  'skein.v1.AskToLeadResponse': [],
   'skein.v1.RotateDataKeyRequest': [],
   'skein.v1.RotateDataKeyResponse': [],
   'skein.v1.BackupRequest': [],

@@ -711,6 +711,52 @@ export const ManagerFeatures: Codec<ManagerFeatures> = {
   },
 };
 
+export type AskToLeadRequest = {};
+
+const KNOWN_AskToLeadRequest: ReadonlySet<number> = new Set([]);
+export const AskToLeadRequest: Codec<AskToLeadRequest> = {
+  name: 'skein.v1.AskToLeadRequest',
+  create(_init: Init<AskToLeadRequest> = {}): AskToLeadRequest {
+    return {};
+  },
+  encode: (message) => encodeWith(AskToLeadRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AskToLeadRequest', AskToLeadRequest.read, bytes),
+  write(_w: Writer, _m: AskToLeadRequest): void {},
+  read(r: Reader, end: number): AskToLeadRequest {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_AskToLeadRequest);
+      }
+    }
+    return {};
+  },
+};
+
+export type AskToLeadResponse = {};
+
+const KNOWN_AskToLeadResponse: ReadonlySet<number> = new Set([]);
+export const AskToLeadResponse: Codec<AskToLeadResponse> = {
+  name: 'skein.v1.AskToLeadResponse',
+  create(_init: Init<AskToLeadResponse> = {}): AskToLeadResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(AskToLeadResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AskToLeadResponse', AskToLeadResponse.read, bytes),
+  write(_w: Writer, _m: AskToLeadResponse): void {},
+  read(r: Reader, end: number): AskToLeadResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_AskToLeadResponse);
+      }
+    }
+    return {};
+  },
+};
+
 export type RotateDataKeyRequest = {};
 
 const KNOWN_RotateDataKeyRequest: ReadonlySet<number> = new Set([]);

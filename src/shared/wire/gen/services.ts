@@ -146,6 +146,8 @@ import {
   DepartResponse,
 } from './nodes.ts';
 import {
+  AskToLeadRequest,
+  AskToLeadResponse,
   BackupPart,
   BackupRequest,
   FindManagersRequest,
@@ -778,6 +780,14 @@ export const SERVICES = {
       path: '/skein.v1.Operations/ListFeatures',
       request: ListFeaturesRequest,
       response: ListFeaturesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+    },
+    AskToLead: {
+      path: '/skein.v1.Operations/AskToLead',
+      request: AskToLeadRequest,
+      response: AskToLeadResponse,
       requestStream: false,
       responseStream: false,
       roles: ['swarm-manager'],

@@ -9,6 +9,7 @@ const FREE: SwarmFacts = {
     { name: 'e2', version: '28.0.1', isReached: true },
   ],
   drivenSecrets: [],
+  services: [],
 };
 
 test('nothing stands in the way of a plain swarm', () => {

@@ -1,4 +1,5 @@
 /** What stands in the way when Skein is to manage a swarm of Docker's. */
+import { type ServiceFacts, serviceObstacles } from './service-findings.ts';
 
 export type SwarmFacts = {
   /** Its root certificate is being replaced. */
@@ -11,6 +12,7 @@ export type SwarmFacts = {
   }[];
   /** Secrets whose text a plugin gives. */
   readonly drivenSecrets: readonly string[];
+  readonly services: readonly ServiceFacts[];
 };
 
 /** The oldest engines that takeovers are tried with. */
@@ -48,5 +50,8 @@ export function obstacles(facts: SwarmFacts): readonly string[] {
         list(old.map(({ name, version }) => `${name} (${version})`)),
     ],
   ];
-  return found.flatMap(([there, text]) => (there ? [text] : []));
+  return [
+    ...found.flatMap(([there, text]) => (there ? [text] : [])),
+    ...serviceObstacles(facts.services),
+  ];
 }

@@ -1,0 +1,92 @@
+/** What changes for the services of a cluster when its managers change kind. */
+import { isEngineNode } from '../../../shared/model/engines.ts';
+import { FEATURE_NAMES, FEATURES } from '../../../shared/model/features.ts';
+import {
+  isSticky,
+  localVolumesOf,
+  MODE_LABEL,
+  volumeNameOf,
+} from '../../../shared/model/volumes.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import type { RecordKind } from '../../store/record-kind.ts';
+import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
+import type { Control } from '../connection.ts';
+import { nameOf } from './journey.ts';
+import { someOf } from './tasks.ts';
+
+async function listRecords<T>(control: Control, kind: RecordKind<T>): Promise<readonly T[]> {
+  // A filter by kind is an error until the first record of that kind has been written.
+  return kind.among((await control.ListResources({})).resources);
+}
+
+const sorted = (names: readonly string[]): readonly string[] => [...new Set(names)].toSorted();
+
+/** The named volumes that belong to one task of the service each, and have no mode in its spec. */
+function exclusiveVolumes({ id, spec }: Service): readonly string[] {
+  if (spec.mode?.case !== 'replicated') return [];
+  const { replicas } = spec.mode.value;
+  const owner = { serviceId: id, serviceAnnotations: spec.annotations, slot: 1 };
+  return localVolumesOf(spec.task)
+    .filter(
+      ({ readonly, volumeOptions }) => !readonly && volumeOptions?.labels[MODE_LABEL] === undefined,
+    )
+    .map(({ source }) => ({
+      source,
+      scope: volumeNameOf(source, owner).scope,
+      name: volumeNameOf(source, owner).name,
+    }))
+    .flatMap(({ source, scope, name }) => {
+      if (scope === 'slot') return [source];
+      return scope === 'service' && replicas <= 1n ? [name] : [];
+    });
+}
+
+/** After a takeover: the volumes whose tasks may start elsewhere without their data. */
+export async function looseVolumeNotes(control: Control): Promise<readonly string[]> {
+  const { services } = await control.ListServices({});
+  const records = await listRecords(control, volumeRecords);
+  const policies = await listRecords(control, volumePolicies);
+  const decided = new Set([
+    ...records.filter(({ mode }) => isSticky(mode)).flatMap(({ name, source }) => [name, source]),
+    ...policies.filter(({ mode }) => mode !== VolumeMode.UNSET).map(({ name }) => name),
+  ]);
+  const names = sorted(services.flatMap(exclusiveVolumes)).filter((name) => !decided.has(name));
+  if (names.length === 0) return [];
+  return [
+    `These volumes are in mode loose: ${someOf(names)}. As under Docker, their tasks may start on ` +
+      'another node without the data. To keep a task with its data, run:',
+    '    skein volume update --mode follow NAME',
+  ];
+}
+
+/** Before the way back: the features in use that Docker's managers do not implement. */
+export async function lostFeatureNotes(control: Control): Promise<readonly string[]> {
+  const { services } = await control.ListServices({});
+  const { nodes } = await control.ListNodes({});
+  const bound = (await listRecords(control, volumeRecords))
+    .filter(({ mode }) => isSticky(mode))
+    .flatMap(({ users }) => users.map(({ service }) => service));
+  const lines = FEATURE_NAMES.flatMap((feature) => {
+    const { title, without, inService } = FEATURES[feature];
+    const users = services
+      .filter(
+        ({ spec }) =>
+          (inService?.(spec) ?? []).length > 0 ||
+          (feature === 'volumes' && bound.includes(spec.annotations.name)),
+      )
+      .map(({ spec }) => spec.annotations.name);
+    return users.length === 0 ? [] : [`${title}, used by ${someOf(sorted(users))}: ${without}`];
+  });
+  const workers = nodes.filter((node) => !isEngineNode(node) && node.managerStatus === undefined);
+  if (workers.length > 0) {
+    lines.push(
+      `the routing mesh of Skein's workers (${someOf(sorted(workers.map(nameOf)))}): each serves only the ports of its own tasks`,
+    );
+  }
+  if (lines.length === 0) return [];
+  return [
+    'Warning: these features stop working under Docker:',
+    ...lines.map((line) => `  - ${line}`),
+  ];
+}
