@@ -47,6 +47,8 @@ export type AddressOn = { readonly network: number; readonly address: string };
 export type ToAllocator =
   /** First of all: the blocks to cut subnets from, and the length of their network part in bits. */
   | { readonly t: 'pools'; readonly pools: readonly string[]; readonly subnetSize: number }
+  /** Before a network that may need a subnet: the subnets of the nodes' hosts. Replaces the last list. */
+  | { readonly t: 'hostSubnets'; readonly subnets: readonly string[] }
   /** An overlay network is there. */
   | {
       readonly t: 'network';

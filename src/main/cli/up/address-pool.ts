@@ -3,18 +3,30 @@
  * may use it side by side, each with a pool of its own.
  */
 import { createHash } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
+import { overlaps, parseSubnet } from '../../../shared/model/addresses.ts';
+import { ipv4Routes, SPARE_POOL } from '../../../shared/model/host-networks.ts';
 
 const POOLS = 250;
+const ROUTES = '/proc/net/route';
 
-/** A pool that no interface of this machine has an address in; for one folder mostly the same. */
-export function freeAddressPool(stateDir: string, interfaces = networkInterfaces()): string {
-  const taken = new Set(
-    Object.values(interfaces)
-      .flatMap((addresses) => addresses ?? [])
-      .map(({ address }) => address.split('.').slice(0, 2).join('.')),
-  );
+/** A pool without any address or route of this host; for one directory mostly the same. */
+export function freeAddressPool(
+  stateDir: string,
+  interfaces = networkInterfaces(),
+  routeTable = existsSync(ROUTES) ? readFileSync(ROUTES, 'utf8') : '',
+): string {
+  const addresses = Object.values(interfaces).flatMap((each) => each ?? []);
+  const taken = [
+    ...addresses.flatMap(({ address }) => parseSubnet(`${address}/32`) ?? []),
+    ...ipv4Routes(routeTable).map(({ subnet }) => subnet),
+  ];
+  const isFree = (text: string): boolean => {
+    const pool = parseSubnet(text);
+    return pool !== undefined && !taken.some((subnet) => overlaps(subnet, pool));
+  };
   const first = createHash('sha256').update(stateDir).digest().readUInt16BE();
-  const pools = Array.from({ length: POOLS }, (_, at) => `10.${((first + at) % POOLS) + 1}`);
-  return `${pools.find((pool) => !taken.has(pool)) ?? '10.0'}.0.0/16`;
+  const pools = Array.from({ length: POOLS }, (_, at) => `10.${((first + at) % POOLS) + 1}.0.0/16`);
+  return [...pools, SPARE_POOL].find(isFree) ?? '10.0.0.0/16';
 }

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Env } from '../../../shared/kit/env.ts';
+import { HOST_NETWORK_PLUGIN } from '../../../shared/model/host-networks.ts';
 import { initialNetworkSpecs } from '../../../shared/model/networks.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import {
@@ -472,3 +473,25 @@ test('a leader that is deposed in the middle stops in peace, and the next one go
   }
   assertUnique(store.view(heldAddresses));
 });
+
+test('[AL32] automatic subnets avoid the networks of the nodes’ hosts', async () => {
+  await using scene = await open();
+  const { store } = scene;
+  const subnetWith = async (id: string, node: Init<Node>): Promise<string | undefined> => {
+    await store.update((tx) => {
+      tx.nodes.create(Node.create({ id, ...node }));
+      tx.networks.create(network(id));
+    });
+    await until(store, (view) => view.networks.get(id)?.driverState !== undefined);
+    return store.view((view) => view.networks.get(id)?.ipam?.configs[0]?.subnet);
+  };
+  await until(store, (view) => view.networks.get('ingress')?.driverState !== undefined);
+  assert.equal(await subnetWith('a', { status: { addr: '10.0.1.20' } }), '10.0.2.0/24');
+  assert.equal(await subnetWith('b', reporting('10.0.3.1/32')), '10.0.4.0/24');
+  assert.equal(await subnetWith('c', reporting('10.0.0.0/16')), '10.1.0.0/24');
+  assert.equal(await subnetWith('d', reporting('10.0.0.0/8')), '172.16.0.0/24');
+});
+
+function reporting(name: string): Init<Node> {
+  return { description: { engine: { plugins: [{ type: HOST_NETWORK_PLUGIN, name }] } } };
+}

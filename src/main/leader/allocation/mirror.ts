@@ -23,6 +23,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { type Mirrored, MirroredObjects } from '../mirror/objects.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
 import { askedOf, grantedOf, isOurs, portsOf, wantsVips } from './facts.ts';
+import { hostSubnets } from './host-subnets.ts';
 import { TaskGroups } from './task-groups.ts';
 import type { Write } from './writer.ts';
 
@@ -82,6 +83,8 @@ export class AllocationMirror {
   #turn = 0;
   /** Whether anything has been said since `tell` was called. */
   #hasSaid = false;
+  /** Whether the hosts' subnets were sent since `tell` was called. */
+  #hasSentHosts = false;
   /** By service and spec version, for as long as `tell` runs. */
   readonly #plans = new Map<string, TaskPlan>();
 
@@ -171,6 +174,7 @@ export class AllocationMirror {
   tell(view: View, limit: number): boolean {
     this.#plans.clear();
     this.#hasSaid = false;
+    this.#hasSentHosts = false;
     const kinds = [
       ['network', (id: string) => this.#network(view, id)],
       ['service', (id: string) => this.#service(view, id)],
@@ -205,8 +209,15 @@ export class AllocationMirror {
     } else if (!isOurs(network)) {
       if (network.driverState === undefined) this.#outlets.write({ op: 'localNetwork', id });
     } else if (known === undefined) {
+      if (network.driverState === undefined) this.#sendHostSubnets(view);
       this.#tellNetwork(network);
     }
+  }
+
+  #sendHostSubnets(view: View): void {
+    if (this.#hasSentHosts) return;
+    this.#hasSentHosts = true;
+    this.#send({ t: 'hostSubnets', subnets: hostSubnets(view.nodes.all()) });
   }
 
   #tellNetwork(network: Network): void {

@@ -40,6 +40,8 @@ export class Allocator {
     switch (message.t) {
       case 'pools':
         return this.#networks.setPools(message.pools, message.subnetSize);
+      case 'hostSubnets':
+        return this.#networks.setHostSubnets(message.subnets);
       case 'network':
         return this.#takeNetwork(message);
       case 'networkGone':

@@ -13,6 +13,7 @@ import {
   parseCidr,
   parseSubnet,
 } from '../../../shared/model/addresses.ts';
+import { SPARE_POOL } from '../../../shared/model/host-networks.ts';
 import { AddressPool } from './address-pool.ts';
 import { AddressSpace, type Holding } from './address-space.ts';
 import type { Agenda } from './agenda.ts';
@@ -87,6 +88,7 @@ export class NetworkTable {
     high: VXLAN_IDS.end,
   });
   #book = makeBook(DEFAULT_POOLS.pools, DEFAULT_POOLS.subnetSize);
+  #hostSubnets: readonly Subnet[] = [];
   #ingress: NetworkEntry | undefined;
   /** Services that publish ports while there is no ingress network. */
   readonly ingressQueue = new WaitQueue();
@@ -115,6 +117,11 @@ export class NetworkTable {
       pools.length === 0 ? DEFAULT_POOLS.pools : pools,
       subnetSize === 0 ? DEFAULT_POOLS.subnetSize : subnetSize,
     );
+  }
+
+  /** Sets the subnets that automatic ones avoid from now on. */
+  setHostSubnets(subnets: readonly string[]): void {
+    this.#hostSubnets = subnets.flatMap((text) => parseSubnet(text) ?? []);
   }
 
   /** Adds a network; with a grant it keeps exactly that, without it is tried in this turn. */
@@ -221,7 +228,7 @@ export class NetworkTable {
 
   #takeSubnet(entry: NetworkEntry, asked: Asked): Subnet {
     if (asked.subnet === undefined) {
-      const subnet = this.#book.take(entry.name);
+      const subnet = this.#book.take(entry.name, this.#hostSubnets);
       if (subnet === undefined) throw new Refusal(this.#book.describeFull());
       return subnet;
     }
@@ -295,7 +302,9 @@ export class NetworkTable {
 
 function makeBook(pools: readonly string[], subnetSize: number): SubnetBook {
   const subnets = pools.map(parseSubnet).filter((subnet) => subnet !== undefined);
-  return new SubnetBook(subnets, subnetSize);
+  // A pool that the user chose is never left.
+  const isDefault = pools.join() === DEFAULT_POOLS.pools.join();
+  return new SubnetBook(subnets, subnetSize, isDefault ? parseSubnet(SPARE_POOL) : undefined);
 }
 
 function parseVxlans(text: string): number[] {

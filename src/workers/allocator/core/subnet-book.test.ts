@@ -85,3 +85,13 @@ test('property: overlap is found as by looking at every block, and nothing is gi
     }),
   );
 });
+
+test('[AL32] avoided blocks are skipped, then the spare pool is used, and they come last', () => {
+  const book = new SubnetBook([subnet('10.0.0.0/22')], 24, subnet('172.16.0.0/24'));
+  const avoided = [subnet('10.0.0.0/23'), subnet('10.0.1.0/24'), subnet('10.0.3.9/32')];
+  const taken = Array.from({ length: 6 }, () => book.take('net', avoided));
+  assert.deepEqual(
+    taken.map((each) => each && formatSubnet(each)),
+    ['10.0.2.0/24', '172.16.0.0/24', '10.0.3.0/24', '10.0.0.0/24', '10.0.1.0/24', undefined],
+  );
+});

@@ -23,6 +23,8 @@ type Pool = { readonly subnet: Subnet; readonly blocks: SerialPool };
 export class SubnetBook {
   readonly #prefix: number;
   readonly #pools: readonly Pool[];
+  /** The pools, and after them the spare one. */
+  readonly #allPools: readonly Pool[];
   /** Blocks of each family that do not overlap, by rising base. */
   readonly #blocks: { readonly 4: Block[]; readonly 6: Block[] } = { 4: [], 6: [] };
   /** Blocks that overlapped another when they were held: only a store written by others has any. */
@@ -31,15 +33,19 @@ export class SubnetBook {
   /**
    * @param pools blocks of family 4 to cut
    * @param prefix length in bits of the network part of each block
+   * @param spare used only when every free block of the pools is to be avoided
    */
-  constructor(pools: readonly Subnet[], prefix: number) {
+  constructor(pools: readonly Subnet[], prefix: number, spare?: Subnet) {
+    const cut = (subnets: readonly Subnet[]): Pool[] =>
+      subnets
+        .filter((subnet) => subnet.prefix <= prefix && prefix <= addressBits(subnet.family))
+        .map((subnet) => {
+          const size = Math.min(2 ** (prefix - subnet.prefix), BLOCKS_MAX);
+          return { subnet, blocks: new SerialPool({ size, low: 0, high: size }) };
+        });
     this.#prefix = prefix;
-    this.#pools = pools
-      .filter((subnet) => subnet.prefix <= prefix && prefix <= addressBits(subnet.family))
-      .map((subnet) => {
-        const size = Math.min(2 ** (prefix - subnet.prefix), BLOCKS_MAX);
-        return { subnet, blocks: new SerialPool({ size, low: 0, high: size }) };
-      });
+    this.#pools = cut(pools);
+    this.#allPools = [...this.#pools, ...cut(spare === undefined ? [] : [spare])];
   }
 
   /** Why there is no block to be had. */
@@ -76,9 +82,17 @@ export class SubnetBook {
     }
   }
 
-  /** Takes the next free block of the default pools. */
-  take(owner: string): Subnet | undefined {
-    for (const pool of this.#pools) {
+  /** Takes the next free block of the default pools; an avoided one only if there is no other. */
+  take(owner: string, avoided: readonly Subnet[] = []): Subnet | undefined {
+    if (this.#pools.every(({ blocks }) => blocks.free === 0)) return undefined;
+    for (const subnet of avoided) this.#eachPoolBlock(subnet, (pool, n) => pool.hold(n));
+    const clear = this.#takeFrom(this.#allPools, owner);
+    for (const subnet of avoided) this.#eachPoolBlock(subnet, (pool, n) => pool.release(n));
+    return clear ?? this.#takeFrom(this.#pools, owner);
+  }
+
+  #takeFrom(pools: readonly Pool[], owner: string): Subnet | undefined {
+    for (const pool of pools) {
       const n = pool.blocks.take();
       if (n === undefined) continue;
       pool.blocks.release(n);
@@ -104,7 +118,7 @@ export class SubnetBook {
   }
 
   #eachPoolBlock(subnet: Subnet, visit: (pool: SerialPool, n: number) => void): void {
-    for (const pool of this.#pools) {
+    for (const pool of this.#allPools) {
       if (!overlaps(pool.subnet, subnet)) continue;
       const shift = BigInt(addressBits(subnet.family) - this.#prefix);
       const whole = containsSubnet(subnet, pool.subnet);

@@ -10,6 +10,7 @@ import {
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import { TUNNEL_PLUGIN } from '../../../../shared/model/engines.ts';
+import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
 import type { EndingAmong } from '../../ending-tasks.ts';
@@ -99,6 +100,10 @@ class DockerExecutor implements Executor {
     // Machines that were copied have engines with the same id.
     const host = ((await hasBridgesHere(docker)) ? machineId() : undefined) ?? info.ID;
     const tunnels = (await networks.canTunnel()) ? [{ type: TUNNEL_PLUGIN, name: 'vxlan' }] : [];
+    const subnets = (await networks.host.subnets()).map((name) => ({
+      type: HOST_NETWORK_PLUGIN,
+      name,
+    }));
     const description = NodeDescription.create({
       hostname: this.#node.hostname || info.Name,
       platform,
@@ -106,7 +111,7 @@ class DockerExecutor implements Executor {
       engine: {
         engineVersion: info.ServerVersion,
         labels: { ...engineLabels(info.Labels), ...this.#options.labels },
-        plugins: [...plugins(info), { type: HOST_PLUGIN, name: host }, ...tunnels],
+        plugins: [...plugins(info), { type: HOST_PLUGIN, name: host }, ...tunnels, ...subnets],
       },
     });
     this.#templateNode = { hostname: description.hostname, platform };

@@ -9,7 +9,7 @@ import { addressesIn, isPredefined, namesIn } from '../../../../shared/model/nam
 import { macOf } from '../../../../shared/model/tunnels.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
 
-const NETWORK_LABEL = 'skein.network.id';
+export const NETWORK_LABEL = 'skein.network.id';
 /** Says who tells the bridge's containers of each other: `mesh`, or without it the engine. */
 export const NAMES_LABEL = 'skein.network.names';
 

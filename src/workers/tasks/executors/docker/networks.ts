@@ -13,6 +13,8 @@ import { TemporaryError } from '../errors.ts';
 import type { ExecutorLog } from '../executor.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { type Door, letIn, shutOut } from './firewall.ts';
+import { HostNetworks } from './host-networks.ts';
+import { repairMacAddresses } from './mac-repair.ts';
 import {
   bridgeName,
   bridgesByCall,
@@ -72,6 +74,7 @@ export function asking(
 }
 
 export class EngineNetworks {
+  readonly host: HostNetworks;
   readonly #parts: NetworkParts;
   /** Bridges that are being made: two tasks must not make one twice. */
   readonly #making = new Map<string, Promise<Door | undefined>>();
@@ -83,6 +86,7 @@ export class EngineNetworks {
 
   constructor(parts: NetworkParts) {
     this.#parts = parts;
+    this.host = new HostNetworks(parts.docker);
   }
 
   /** Whether bridges can have tunnels to other machines. */
@@ -122,6 +126,7 @@ export class EngineNetworks {
       const found = await callOptional(async () => network.inspect(), cancellation);
       if (found !== undefined) await this.#serve(attachment, found);
     }
+    await repairMacAddresses(this.#parts, task, cancellation);
   }
 
   /** Connects a created container to the bridges that the create call could not name. */
@@ -231,6 +236,7 @@ export class EngineNetworks {
     cancellation: Cancellation,
   ): Promise<void> {
     const { network } = attachment;
+    if (network !== undefined) await this.host.refuseOverlap(network);
     const Options = network === undefined ? {} : await sizeOptions(network);
     const settings = { ...bridgeSettings(attachment, hasNames), Options };
     try {
