@@ -102,7 +102,8 @@ export class Checks {
       hasFinished(last) ||
       last.shared().spec.restart?.condition === RestartPolicyRestartCondition.NONE;
     if (isFinal && rulesOf(service).updatedSinceMs > last.createdAtMs) return;
-    const delayMs = durationMs(row.shared().spec.restart?.delay, RESTART.delayMs);
+    // SVC2: at least half a second, whatever the policy says.
+    const delayMs = Math.max(500, durationMs(row.shared().spec.restart?.delay, RESTART.delayMs));
     const passedMs = this.#nowMs() - lastHeardMs(last);
     assert.ok(
       passedMs >= delayMs,

@@ -104,6 +104,16 @@ export class Operator {
     );
   }
 
+  /** Creates the service, or updates the one that has its name. */
+  async apply(spec: Init<ServiceSpec>): Promise<void> {
+    const name = spec.annotations?.name;
+    const service = this.#services.find((each) => each.spec.annotations.name === name);
+    const isAccepted = await (service === undefined
+      ? this.#ask(`create ${name}`, (control) => control.ask('operator', 'CreateService', { spec }))
+      : this.#update(service, spec));
+    assert.ok(isAccepted, `the spec of ${name} is refused`);
+  }
+
   get #services(): readonly Service[] {
     return this.#stage.store.head((view) => [...view.services.all()]);
   }

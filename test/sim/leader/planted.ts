@@ -197,6 +197,34 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: 'src/main/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },
+  'restart-without-pause': {
+    what: 'a task with a restart delay of zero is restarted without the minimum pause',
+    seed: 1,
+    file: RESTART,
+    changes: [
+      {
+        right: 'startAtMs: endMs + delayMs',
+        wrong: 'startAtMs: endMs + (delayMs > 500 ? delayMs : 0)',
+      },
+    ],
+  },
+  'stall-not-reported': {
+    what: 'an update that cannot proceed does not report why',
+    seed: 4,
+    file: `${SERVICES}/core/stall.ts`,
+    changes: [{ right: 'if (!live.every(isWanted))', wrong: 'if (live.length > 0)' }],
+  },
+  'stall-leaves-permits-unused': {
+    what: 'a stalled update has started fewer slots than its parallelism allows',
+    seed: 5,
+    file: `${SERVICES}/core/rollout.ts`,
+    changes: [
+      {
+        right: 'Math.max(0, parallelism - busy - resting.length)',
+        wrong: 'Math.max(0, 1 - busy - resting.length)',
+      },
+    ],
+  },
   'address-given-twice': {
     what: 'a network gives an address that somebody has',
     seed: 1,

@@ -1,6 +1,6 @@
 /** Whether the cluster is as its specs say, told from what is stored and the specs alone. */
 import { gateOf, slotOf } from '../../../src/main/leader/services/core/survey.ts';
-import { type Rules, rulesOf } from '../../../src/main/leader/services/core/rules.ts';
+import { configOf, type Rules, rulesOf } from '../../../src/main/leader/services/core/rules.ts';
 import {
   endedByItself,
   hasEnded,
@@ -9,7 +9,7 @@ import {
 } from '../../../src/main/leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
-import { deviceName } from './room.ts';
+import { deviceName, hostPorts } from './room.ts';
 import { isMortal } from './specs.ts';
 import {
   RestartPolicyRestartCondition,
@@ -44,17 +44,23 @@ function unrestOf(service: Service, view: View): string | undefined {
   const rules = rulesOf(service);
   const state = service.updateStatus?.state;
   const isUpdating = state === UPDATING || state === ROLLBACK_STARTED;
-  if (isUpdating && waitsForDevice(service, rules, view)) return undefined;
-  if (isUpdating && !waitsForRoom(service, rules, view)) return 'is being updated';
+  const isBlocked = isUpdating && waitsBesideOld(service, rules, view);
+  if (isUpdating && !isBlocked && !waitsForRoom(service, rules, view)) return 'is being updated';
+  if (isUpdating !== reportsStall(service, view)) {
+    return isUpdating
+      ? 'does not report why its update is stalled'
+      : 'reports a stall that is over';
+  }
   // What waits for their room may run yet.
   if (view.tasks.byService(service.id).some(isToEnd)) return 'has a task that is yet to end';
   const slots = Map.groupBy(
     view.tasks.byService(service.id).filter((row) => row.desiredState < TaskState.REMOVE),
     (row) => slotOf(row, rules),
   );
+  const waiting = isBlocked ? waitingSlots([...slots.values()], service, view) : new Set();
   let settled = 0;
   for (const rows of slots.values()) {
-    if (isSettled(rows, rules, view)) settled += 1;
+    if (waiting.has(rows) || isSettled(rows, rules, view)) settled += 1;
     const most = historyOf(service, view) + KEPT_BESIDE_HISTORY;
     if (rows.length > most) return `has ${rows.length} tasks in a slot, of ${most}`;
   }
@@ -76,13 +82,52 @@ function waitsForRoom({ id }: Service, rules: Rules, view: View): boolean {
   return alive.every(isFresh) && !alive.every(isPlaced);
 }
 
-/** Whether an update that starts first has to wait: a node has no device free for a new task beside the old one. */
-function waitsForDevice({ id, spec }: Service, rules: Rules, view: View): boolean {
-  const asked = spec.task.resources?.reservations?.generic ?? [];
-  if (!rules.startsFirst || !rules.isGlobal || asked.length === 0) return false;
-  const waiting = view.tasks.byService(id).filter((row) => isWanted(row) && !isPlaced(row));
-  return waiting.some(({ nodeId }) => hasNoDeviceFree(nodeId, view));
+/** Whether a start-first update has to wait: a node has no device or host port for a new task beside the old one. */
+function waitsBesideOld({ id }: Service, rules: Rules, view: View): boolean {
+  if (!rules.startsFirst || !rules.isGlobal) return false;
+  return view.tasks.byService(id).some((row) => isWanted(row) && lacksRoom(row, view));
 }
+
+function lacksRoom(row: TaskRow, view: View): boolean {
+  if (isPlaced(row)) return false;
+  const running = aliveIn(view.tasks.byNode(row.nodeId)).filter(isPlaced);
+  const taken = new Set(running.flatMap(hostPorts));
+  return lacksDevice(row, view) || hostPorts(row).some((port) => taken.has(port));
+}
+
+/** Whether the status message reports a stall, with the error of a task that has no node (SVC40). */
+function reportsStall({ id, updateStatus }: Service, view: View): boolean {
+  const [, reason = ''] = (updateStatus?.message ?? '').split('; stalled: ');
+  return view.tasks
+    .byService(id)
+    .some((row) => isWanted(row) && !isPlaced(row) && reason.includes(row.err));
+}
+
+/**
+ * The slots that a stalled start-first update may leave unfinished: those whose new task lacks room beside the
+ * running old one and, only if those hold every permit, those that still have their old task alone.
+ */
+function waitingSlots(
+  slots: readonly (readonly TaskRow[])[],
+  service: Service,
+  view: View,
+): ReadonlySet<readonly TaskRow[]> {
+  const isFresh = (row: TaskRow): boolean =>
+    rulesOf(service).isFresh(row, view.nodes.get(row.nodeId));
+  const isBlocked = (row: TaskRow): boolean => isFresh(row) && lacksRoom(row, view);
+  const blocked = slots.filter((rows) => {
+    const [newest, ...old] = aliveIn(rows);
+    const isServed = old.length <= 1 && old.every((row) => !isFresh(row) && isPlaced(row));
+    return newest !== undefined && isBlocked(newest) && isServed;
+  });
+  const parallelism = configOf(service)?.parallelism ?? 1;
+  if (parallelism === 0 || blocked.length < parallelism) return new Set(blocked);
+  const due = slots.filter((rows) => aliveIn(rows).length <= 1 && !aliveIn(rows).some(isFresh));
+  return new Set([...blocked, ...due]);
+}
+
+const aliveIn = (rows: readonly TaskRow[]): readonly TaskRow[] =>
+  newestFirst(rows.filter((row) => isWanted(row) && !hasEnded(row)));
 
 function hasNoDeviceFree(nodeId: string, view: View): boolean {
   const running = view.tasks.byNode(nodeId).filter((row) => isWanted(row) && !hasEnded(row));

@@ -59,7 +59,7 @@ const reservationsOf = (row: TaskRow) => row.shared().spec.resources?.reservatio
 export const deviceName = ({ resource }: GenericResource): string =>
   `${resource?.value.kind}/${resource?.value.value}`;
 
-const hostPorts = (row: TaskRow): readonly string[] =>
+export const hostPorts = (row: TaskRow): readonly string[] =>
   row.allocated
     ? (row.toTask().endpoint?.ports ?? [])
         .filter(({ publishMode }) => publishMode === PortConfigPublishMode.HOST)

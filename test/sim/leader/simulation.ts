@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import type { Change, Commit } from '../../../src/main/store/transaction.ts';
 import { Cluster, Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecMembership } from '../../../src/shared/wire/gen/specs.ts';
-import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';
 import type { Listen } from '../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../world.ts';
 import { alone } from './alone.ts';
@@ -17,12 +17,15 @@ import { Operator } from './operator.ts';
 import { linesOf } from './print.ts';
 import { unrest } from './rest.ts';
 import { Running } from './running.ts';
+import { hostPortSpec } from './specs.ts';
 import type { Stage } from './stage.ts';
 import { createStock } from './stock.ts';
 import { SimulatedWorker } from './worker.ts';
 
 /** Every tenth seed has a group of managers: so `--from` and `--seed` can aim at one. */
 const GROUP_EVERY = 10n;
+/** The share of runs that end with an update that cannot proceed. */
+const STALL_PERCENT = 30;
 const NODES_MAX = 4;
 const EVENTS = 25;
 /** Between two events. */
@@ -115,6 +118,7 @@ class Simulation {
     }
     await this.#calm();
     await this.#rest();
+    if (this.#luck.chance(STALL_PERCENT)) await this.#stall();
   }
 
   async #found(): Promise<void> {
@@ -238,6 +242,20 @@ class Simulation {
       usage,
       'addresses are counted otherwise',
     );
+  }
+
+  /** A start-first update needs the port of the old task. It must report that, and complete with stop-first. */
+  async #stall(): Promise<void> {
+    const { START_FIRST, STOP_FIRST } = UpdateConfigUpdateOrder;
+    this.#isAtRest = false;
+    for (const [version, order, when] of [
+      [1, START_FIRST, 'before a stalled update'],
+      [2, START_FIRST, 'in a stalled update'],
+      [2, STOP_FIRST, 'after a stalled update'],
+    ] as const) {
+      await this.#during(this.#operator.apply(hostPortSpec(version, order)));
+      await this.#settle(when);
+    }
   }
 
   async #settle(when: string): Promise<void> {

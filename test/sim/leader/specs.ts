@@ -151,6 +151,17 @@ export function calmSpec(
   };
 }
 
+/** A global service whose new task cannot start beside the old one, because both publish the same host port. */
+export function hostPortSpec(version: number, order: UpdateConfigUpdateOrder): Init<ServiceSpec> {
+  return {
+    annotations: { name: 'host-port' },
+    mode: { case: 'global', value: {} },
+    update: { parallelism: 2, order },
+    endpoint: { ports: [{ targetPort: 80, publishMode: HOST, publishedPort: 9100 }] },
+    task: { runtime: { case: 'container', value: { image: `runs:${version}` } } },
+  };
+}
+
 const MORTAL: readonly Fate[] = ['is-rejected', 'crashes-at-once', 'crashes-later', 'finishes'];
 
 /** Whether a task ends by itself, whoever wants it to run. */
