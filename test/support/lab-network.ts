@@ -14,6 +14,8 @@ export type Namespace = {
   readonly prefix: readonly string[];
   /** Takes it off the bridge, without a word to anybody: as a machine that loses its power. */
   readonly unplug: () => void;
+  /** Reverses `unplug`. */
+  readonly plugIn: () => void;
 };
 
 /** A /24 of 10.192.0.0/10 that no interface has, found from the process id on. */
@@ -72,6 +74,7 @@ export class LabNetwork {
       run('nsenter', ...prefix.slice(1), ...command.split(' '));
     }
     const unplug = (): void => void run('ip', 'link', 'set', link, 'down');
-    return { name, address, prefix, unplug };
+    const plugIn = (): void => void run('ip', 'link', 'set', link, 'up');
+    return { name, address, prefix, unplug, plugIn };
   }
 }

@@ -4,7 +4,7 @@ import type { Waited } from '../cli/wait.ts';
 export type Change = {
   /** Kept is what the owner has and the file has not. */
   readonly action: 'created' | 'updated' | 'removed' | 'kept' | 'unchanged';
-  readonly kind: 'network' | 'secret' | 'config' | 'service' | 'node';
+  readonly kind: 'network' | 'volume' | 'secret' | 'config' | 'service' | 'node';
   readonly name: string;
   /** Of an update: what it changes; why something is kept. */
   readonly details?: readonly string[];

@@ -36,6 +36,7 @@ import { isNames } from './source/shapes.ts';
 import { typographyIn } from './source/typography.ts';
 import { type Path, placeOf, type Problem, type Tree, treeAt } from './source/tree.ts';
 import { treeOf } from './source/yaml.ts';
+import { type VolumeSetting, volumeSettingsOf } from './volume-modes.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -79,6 +80,7 @@ export type ClusterWish = {
   };
   readonly workers: readonly WorkerWish[];
   readonly networks: readonly NetworkSpec[];
+  readonly volumes: readonly VolumeSetting[];
   readonly secrets: readonly PayloadWish[];
   readonly configs: readonly PayloadWish[];
   /** Networks, secrets and configs are named, not yet found. */
@@ -217,6 +219,7 @@ class Reader {
       },
       workers: this.#workers(shape),
       networks: this.#networks(shape),
+      volumes: volumeSettingsOf(shape, (name, text) => this.#problem(['volumes', name], text)),
       secrets: this.#payloads(shape, 'secrets'),
       configs: this.#payloads(shape, 'configs'),
       services: this.#services(shape),

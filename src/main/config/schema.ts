@@ -2,6 +2,7 @@
  * The shape of a cluster file: which keys there are and what kind of value each takes. What the values
  * mean is read later, by the same parsers as the command line's.
  */
+import { VOLUME_MODES } from '../../shared/model/volumes.ts';
 import {
   amount,
   either,
@@ -281,6 +282,8 @@ const NETWORK = keys({
 });
 export type NetworkShape = Output<typeof NETWORK>;
 
+const VOLUME = keys({ mode: word(...VOLUME_MODES) });
+
 export const CLUSTER = keys({
   name: matching(
     /^[a-z0-9][a-z0-9_-]{0,40}$/,
@@ -294,6 +297,7 @@ export const CLUSTER = keys({
   }),
   workers,
   networks: names(NETWORK, 'NAME: { ... }'),
+  volumes: names(VOLUME, 'NAME: { mode: ... }'),
   secrets: names(SECRET, 'NAME: { file: ... }'),
   configs: names(CONFIG, 'NAME: { file: ... }'),
   services: names(SERVICE, 'NAME: { image: ... }'),

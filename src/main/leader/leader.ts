@@ -1,4 +1,5 @@
 /** What the leader runs: its controllers, in no particular order. */
+import type { VolumeInventory } from '../volumes/inventory.ts';
 import { Certificates, type Signer } from './certificates/certificates.ts';
 import { RootRotations } from './certificates/root-rotations.ts';
 import { ShorterLives } from './certificates/shorter-lives.ts';
@@ -28,6 +29,7 @@ export type Outside = {
   readonly group: RoleGroup;
   readonly signer: Signer;
   readonly hearing: Hearing;
+  readonly inventory: VolumeInventory;
 };
 
 /** Those of one term, and by name those that others speak to. */
@@ -42,7 +44,7 @@ export type ManagerControllers = {
 /** Those that a manager runs while it leads. */
 export function managerControllers(leading: Leading, outside: Outside): ManagerControllers {
   const allocation = new Allocation(leading);
-  const placement = new Placement(leading);
+  const placement = new Placement(leading, undefined, outside.inventory);
   const nodes = new Nodes(leading, outside.hearing);
   const all = [
     ...controllersOf(leading),

@@ -560,6 +560,7 @@ export class Manager {
     const controllers = managerControllers(part, {
       group: this.#managers.roleGroup(),
       signer,
+      inventory: this.#nodeVolumes,
       hearing: {
         nodeId: security.identity.nodeId,
         callersWait: () => this.#listeners.some(({ isBehind }) => isBehind),

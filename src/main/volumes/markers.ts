@@ -1,4 +1,5 @@
 /** Corrects records by the markers that nodes report beside their volumes' data (VAPI10). */
+import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../shared/wire/gen/volume_records.ts';
@@ -9,7 +10,7 @@ import { placeOf, rehomed, volumeRecords } from './records.ts';
 /** Whether the node was removed or has left the cluster. A node that is only down may come back. */
 export const isGone = (node: Node | undefined): boolean =>
   node === undefined ||
-  (node.status.state === NodeStatusState.DOWN && node.status.message === 'node has left');
+  (node.status.state === NodeStatusState.DOWN && node.status.message === NODE_MESSAGE.departed);
 
 /** A loose volume keeps its epoch when it moves, so a former home has the same marker on older data. */
 function isFormerHome({ home, formerHomes }: VolumeRecord, node: Node): boolean {

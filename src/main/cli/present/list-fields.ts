@@ -15,6 +15,7 @@ const FIELDS: Readonly<Record<string, string>> = {
   manager: 'ManagerStatus',
   engine: 'EngineVersion',
   created: 'CreatedAt',
+  'used by': 'UsedBy',
 };
 
 const fieldOf = <Row>({ title }: Column<Row>): string => FIELDS[title] ?? goName(title);

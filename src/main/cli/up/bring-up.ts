@@ -2,6 +2,7 @@
 import { Application } from '../../config/apply.ts';
 import { type Applied, summaryOf } from '../../config/changes.ts';
 import { CLUSTER_LABEL, type ClusterWish } from '../../config/cluster-file.ts';
+import { withVolumeModes } from '../../config/volume-modes.ts';
 import { CommandError } from '../command-error.ts';
 import type { Cluster, Control } from '../connection.ts';
 import { lastLinesOf } from '../last-lines.ts';
@@ -9,6 +10,7 @@ import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../service/port-mesh.ts';
 import { hasOnlyProcesses, refuseCommandless } from '../service/runnable.ts';
 import type { Terminal } from '../terminal.ts';
+import { deployNotes } from '../volume/notes.ts';
 import { NotConverged, waitForServices } from '../wait.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
@@ -40,7 +42,9 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
   const wish = await withImages(control, fitted, { engineAddress, warn });
   await refuseCommandless(control, wish.services);
   const application = new Application(control, wish, true);
-  const applied = await application.run();
+  const applied = await withVolumeModes(ways, { volumes: wish.volumes, dryRun: false }, () =>
+    application.run(),
+  );
   terminal.err(summaryOf(applied));
   const missing = [...needs];
   const isWhole = options.wish.owner.label === CLUSTER_LABEL;
@@ -53,6 +57,7 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
     if (isWhole || error.services.length === applied.services.length) throw error;
     missing.push(...error.message.split('\n').map(needIn));
   }
+  terminal.err(await deployNotes(ways, wish.services));
   const closed = await closedPorts(ways, applied, signal);
   if (isWhole && closed.length > 0) throw new CommandError(closed.join('\n'));
   const { changes } = await application.finish();

@@ -12,6 +12,7 @@ import { withReferences } from '../../cli/service/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../cli/service/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
+import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { realEnv } from '../../env.ts';
 
@@ -70,6 +71,7 @@ export class ServiceCreateCommand extends ClientCommand {
         timeoutMs,
         progress,
       });
+      this.terminal.err(await deployNotes(cluster, [spec]));
     });
   }
 }

@@ -11,6 +11,7 @@ import { TasksCommand } from '../../cli/tasks-command.ts';
 import { scheduleText } from '../../cli/present/schedule.ts';
 import { stallText } from '../../cli/present/update-stall.ts';
 import { filtersOf } from '../../cli/filters.ts';
+import { taskNotes } from '../../cli/volume/notes.ts';
 import { realEnv } from '../../env.ts';
 
 export class ServicePsCommand extends TasksCommand {
@@ -37,6 +38,12 @@ export class ServicePsCommand extends TasksCommand {
       const services = await Promise.all(argv.map((word) => findService(control, String(word))));
       const serviceIds = services.map(({ id }) => id);
       const rows = await this.showTasks(control, flags, { filters, serviceIds, all: flags.all });
+      this.terminal.err(
+        await taskNotes(
+          cluster,
+          services.map(({ spec }) => spec),
+        ),
+      );
       const mesh = await PortMesh.of(cluster);
       for (const service of services) {
         this.terminal.err(reachNotes(service, rows, mesh));

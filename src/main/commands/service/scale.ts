@@ -8,6 +8,7 @@ import { waitFlags } from '../../cli/service/flags.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VALUES } from '../../spec/values.ts';
 import { SyntaxProblem } from '../../spec/syntax/problem.ts';
+import { scaleNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
 
 type Wish = { readonly reference: string; readonly replicas: string };
@@ -37,17 +38,20 @@ export class ServiceScaleCommand extends ClientCommand {
       );
     }
     const timeoutMs = timeoutMsOf(flags.timeout);
-    await withCluster(flags.socket, async ({ control }) => {
+    await withCluster(flags.socket, async (cluster) => {
+      const { control } = cluster;
       const waited: Waited[] = [];
       for (const { reference, replicas } of wishes) {
         const { id, spec, meta } = await findService(control, reference);
         const { name } = spec.annotations;
+        const wanted = scaled(spec, replicas, name);
         await control.UpdateService({
           serviceId: id,
           serviceVersion: meta.version,
-          spec: scaled(spec, replicas, name),
+          spec: wanted,
         });
         this.print(`${name} scaled to ${replicas}`);
+        this.terminal.err(await scaleNotes(cluster, [wanted]));
         waited.push({ id, name });
       }
       if (flags.detach) return;

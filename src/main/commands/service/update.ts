@@ -18,6 +18,7 @@ import { networksByName, withNetworkNames, withReferences } from '../../cli/serv
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../spec/syntax/words.ts';
+import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 
 export class ServiceUpdateCommand extends ClientCommand {
@@ -74,6 +75,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
         this.terminal.err(await meshWarnings(cluster, [id]));
       }
+      if (!flags.rollback) this.terminal.err(await deployNotes(cluster, [spec]));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;

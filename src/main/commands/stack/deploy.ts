@@ -12,10 +12,12 @@ import { withLogins } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../cli/service/runnable.ts';
 import { openPorts, socketNotes } from '../../cli/stack-cautions.ts';
 import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
+import { deployNotes } from '../../cli/volume/notes.ts';
 import { NotConverged, timeoutMsOf, waitForServices, type WaitOptions } from '../../cli/wait.ts';
 import { Application } from '../../config/apply.ts';
 import { type Applied, planOf, summaryOf } from '../../config/changes.ts';
 import { rehearsalOf } from '../../config/rehearsal.ts';
+import { withVolumeModes } from '../../config/volume-modes.ts';
 
 export class StackDeployCommand extends ClientCommand {
   static override summary = 'Bring the services of Compose files into the cluster';
@@ -56,19 +58,28 @@ export class StackDeployCommand extends ClientCommand {
       this.terminal.err(await openPorts(cluster, wish.services));
       for (const line of socketNotes(wish.services)) this.terminal.err(`${line}\n`);
       const rehearsal = new Application(await rehearsalOf(control), wish, flags.prune);
-      const plan = planOf(await rehearsal.run());
+      const { volumes } = wish;
+      const plan = planOf(
+        await withVolumeModes(cluster, { volumes, dryRun: true }, () => rehearsal.run()),
+      );
       if (flags['dry-run']) {
         this.terminal.out(plan);
         return;
       }
       this.terminal.err(plan);
       const application = new Application(control, wish, flags.prune);
-      const applied = await application.run();
+      const applied = await withVolumeModes(cluster, { volumes, dryRun: false }, () =>
+        application.run(),
+      );
       const ids = applied.services.map(({ id }) => id);
       this.terminal.err(await meshWarnings(cluster, ids));
+      if (!flags.detach) {
+        const progress = progressOn(this.terminal, flags.quiet);
+        await this.#converge(cluster, applied, { timeoutMs, progress });
+      }
+      // After the wait: a new volume has no record until its first task is placed.
+      this.terminal.err(await deployNotes(cluster, wish.services));
       if (flags.detach) return;
-      const progress = progressOn(this.terminal, flags.quiet);
-      await this.#converge(cluster, applied, { timeoutMs, progress });
       const { changes } = await application.finish();
       if (changes.length > 0) this.terminal.err(summaryOf({ changes, services: [] }));
       const count = ids.length === 1 ? '1 service runs' : `${ids.length} services run`;

@@ -8,6 +8,7 @@ import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
 import { Application } from '../../config/apply.ts';
 import { planOf } from '../../config/changes.ts';
 import { rehearsalOf } from '../../config/rehearsal.ts';
+import { withVolumeModes } from '../../config/volume-modes.ts';
 
 export class StackDiffCommand extends ClientCommand {
   static override summary = 'Say what "skein stack deploy" would change';
@@ -34,11 +35,14 @@ export class StackDiffCommand extends ClientCommand {
     const { args, flags } = await this.parse(StackDiffCommand);
     const written = await stackWish(args.name, flags, this.terminal);
     const warn = (text: string): void => this.terminal.err(text);
-    await withCluster(flags.socket, async ({ control }) => {
+    await withCluster(flags.socket, async (cluster) => {
+      const { control } = cluster;
       const options = { which: flags['resolve-image'], warn };
       const wish = { ...written, services: await withDigests(control, written.services, options) };
       const rehearsal = new Application(await rehearsalOf(control), wish, flags.prune);
-      const applied = await rehearsal.run();
+      const applied = await withVolumeModes(cluster, { volumes: wish.volumes, dryRun: true }, () =>
+        rehearsal.run(),
+      );
       if (flags.format === 'text') this.terminal.out(planOf(applied));
       for (const change of flags.format === 'json' ? applied.changes : []) {
         if (change.action !== 'unchanged') this.print(JSON.stringify(change));

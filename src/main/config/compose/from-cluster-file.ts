@@ -29,8 +29,15 @@ export function composeFrom(file: Tree, path: string): Tree {
   for (const [key, entry] of entriesOf(tree)) {
     if (key === 'services') parts.push([key, each(entry, (value) => service(value, volumes))]);
     else if (key === 'networks') parts.push([key, each(entry, network)]);
-    else if (!['manager', 'workers'].includes(key) && !key.startsWith('x-'))
+    else if (!['manager', 'workers', 'volumes'].includes(key) && !key.startsWith('x-'))
       parts.push([key, entry]);
+  }
+  for (const [name, settings] of entriesOf(entriesOf(tree).get('volumes')?.value)) {
+    const declared = volumes.get(name)?.value ?? textsAt(settings.place, { name });
+    volumes.set(name, {
+      place: settings.place,
+      value: withEntries(declared, [['x-skein', settings]]),
+    });
   }
   if (volumes.size > 0) parts.push(['volumes', { place, value: entriesAt(place, volumes) }]);
   return entriesAt(place, [...parts, ['x-skein', { place, value: surroundings(tree) }]]);

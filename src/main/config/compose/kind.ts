@@ -12,7 +12,7 @@ import { entriesOf, wordOf } from './trees.ts';
 
 /** What only one of them has at the top. */
 const CLUSTER_ONLY = ['manager', 'workers'];
-const COMPOSE_ONLY = ['version', 'include', 'volumes', 'x-skein'];
+const COMPOSE_ONLY = ['version', 'include', 'x-skein'];
 
 export type FileKind = 'compose' | 'cluster';
 
@@ -24,10 +24,17 @@ export function fileKind({ path, bytes }: Source): FileKind | undefined {
   const { tree } = treeOf(looseTextOf(bytes), path);
   const top = entriesOf(tree);
   const services = [...entriesOf(top.get('services')?.value).values()].map(({ value }) => value);
-  if (COMPOSE_ONLY.some((key) => top.has(key)) || services.some(speaksCompose)) return 'compose';
+  const volumes = top.get('volumes')?.value;
+  const isCompose =
+    COMPOSE_ONLY.some((key) => top.has(key)) || (volumes !== undefined && !setsModes(volumes));
+  if (isCompose || services.some(speaksCompose)) return 'compose';
   const isCluster = CLUSTER_ONLY.some((key) => top.has(key)) || services.some(speaksCluster);
   return isCluster || /(?:^|\/)cluster\.ya?ml$/i.test(path) ? 'cluster' : undefined;
 }
+
+/** A cluster file lists volumes only to set their `mode`, which Compose has under `x-skein`. */
+const setsModes = (volumes: Tree): boolean =>
+  [...entriesOf(volumes).values()].some(({ value }) => entriesOf(value).has('mode'));
 
 function speaksCompose(service: Tree): boolean {
   const restart = wordOf(entriesOf(service).get('restart')?.value) ?? '';

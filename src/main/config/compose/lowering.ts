@@ -93,6 +93,7 @@ class Lowering {
     for (const kind of ['networks', 'secrets', 'configs'] as const) {
       parts.push([kind, { place, value: this.#objects.declared(kind) }]);
     }
+    parts.push(['volumes', { place, value: this.#objects.volumeSettings() }]);
     return entriesAt(place, parts);
   }
 

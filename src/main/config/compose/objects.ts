@@ -107,6 +107,26 @@ export class Objects {
     );
   }
 
+  /** The `x-skein` settings of the declared volumes, as a cluster file has them under `volumes`. */
+  volumeSettings(): Tree {
+    const declared = entriesOf(entriesOf(this.#file).get('volumes')?.value);
+    const settings = [...declared].flatMap(([key, { value }]) => {
+      const own = entriesOf(value).get('x-skein');
+      if (own === undefined) return [];
+      const hasOptions = entriesOf(entriesOf(value).get('driver_opts')?.value).size > 0;
+      if (hasOptions || (textOf(value, 'driver') ?? 'local') !== 'local') {
+        this.#said.lost(
+          own.place,
+          'x-skein',
+          'a volume with another driver or with driver_opts is not tracked',
+        );
+        return [];
+      }
+      return [[this.#realName('volumes', key), own] as const];
+    });
+    return entriesAt(this.#file.place, settings);
+  }
+
   #object(kind: Kind, { place, value }: Entry): Tree {
     if (value.kind !== 'entries' && value.kind !== 'nothing') return value;
     const isOutside = isExternal(value);
@@ -127,6 +147,8 @@ export class Objects {
         if (wordOf(entry.value) !== 'false') this.#said.lost(entry.place, key, instead);
       } else if (['name', 'external', 'enable_ipv4'].includes(key) || key.startsWith('x-'))
         continue;
+      else if (kind === 'volumes' && key === 'mode')
+        this.#said.unknown(entry.place, key, known, 'write it below "x-skein:"');
       else if (!known.includes(key))
         this.#said.unknown(entry.place, key, [...known, 'name', 'external']);
       else if (isOutside) this.#said.lost(entry.place, key, 'what is external stays as it is');

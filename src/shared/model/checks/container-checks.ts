@@ -7,6 +7,8 @@ import type { Duration } from '../../wire/gen/well-known.ts';
 import { parseImageReference } from '../image-reference.ts';
 import { TemplateError } from '../../template/error.ts';
 import { expandContainerSpec, templateContext } from '../templates.ts';
+import { EPOCH_LABEL, RECORD_LABEL } from '../volume-guard.ts';
+import { MODE_LABEL, parseMode, VOLUME_MODES } from '../volumes.ts';
 import {
   invalid,
   malformedSpan,
@@ -145,11 +147,26 @@ function* imageProblems(path: Path, image: string): Problems {
 
 function* mountProblems(path: Path, mounts: readonly Mount[]): Problems {
   const targets = new Set<string>();
-  for (const [index, { target }] of mounts.entries()) {
+  for (const [index, { target, volumeOptions }] of mounts.entries()) {
     if (targets.has(target)) {
       yield invalid([...path, index], `ContainerSpec: duplicate mount point: ${target}`);
     }
     targets.add(target);
+    yield* volumeLabelProblems([...path, index], volumeOptions?.labels ?? {});
+  }
+}
+
+function* volumeLabelProblems(path: Path, labels: Readonly<Record<string, string>>): Problems {
+  const mode = labels[MODE_LABEL];
+  if (mode !== undefined && parseMode(mode) === undefined) {
+    yield invalid(
+      path,
+      `volume label ${MODE_LABEL}: ${goQuote(mode)} is not a mode; use one of ${VOLUME_MODES.join(', ')}`,
+    );
+  }
+  for (const label of [RECORD_LABEL, EPOCH_LABEL]) {
+    if (Object.hasOwn(labels, label))
+      yield invalid(path, `volume label ${label} is reserved for the leader; remove it`);
   }
 }
 

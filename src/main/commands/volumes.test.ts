@@ -1,0 +1,174 @@
+/** `skein volume`, and what other commands report about volumes. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
+import {
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
+import type { Init } from '../../shared/wire/runtime.ts';
+import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
+import { volumeRecords } from '../volumes/records.ts';
+import { fails, lines, run, socket, specOf, useCluster } from './testing/typed.ts';
+
+const UP = { nodeId: 'node1', hostname: 'm1' };
+const DOWN = { nodeId: 'node2', hostname: 'w1' };
+
+function addRecord(id: string, name: string, init: Init<VolumeRecord> = {}): Promise<void> {
+  const defaults = {
+    name,
+    source: name,
+    mode: VolumeMode.FOLLOW,
+    state: VolumeRecordState.BOUND,
+    epoch: 1,
+    home: UP,
+  };
+  return socket.store.update((tx) =>
+    volumeRecords.create(tx, id, VolumeRecord.create({ ...defaults, ...init })),
+  );
+}
+
+const file = (volume: string, deploy = '{}'): FakeTerminal =>
+  new FakeTerminal({
+    input: `services: { db: { image: postgres, command: [x], volumes: ["data:/data"], deploy: ${deploy} } }\nvolumes: { data: ${volume} }`,
+  });
+const deploy = (stack: string): readonly string[] => [
+  '-d',
+  '--resolve-image',
+  'never',
+  '-c',
+  '-',
+  stack,
+];
+const listed = (name: string): Promise<readonly string[]> =>
+  lines(
+    'volume:ls',
+    '-f',
+    `name=${name}`,
+    '--format',
+    '{{.Name}},{{.Node}},{{.Mode}},{{.UsedBy}},{{.State}}',
+  );
+
+describe('volume commands', () => {
+  useCluster();
+
+  test('VAPI8: ls shows records, volumes without one, and unused modes', async () => {
+    await run('stack:deploy', deploy('ls'), file('{}'));
+    await addRecord('r1', 'ls_down', { home: DOWN });
+    await run('volume:update', ['--mode', 'pinned', 'ls_later']);
+    assert.deepEqual(await listed('ls_'), [
+      'ls_data,,per-node,ls_db,untracked',
+      'ls_down,w1,follow,,node-down',
+      'ls_later,,pinned,,new',
+    ]);
+    await fails('volume:reset', ['--yes', 'ls_data'], /does not track where its data is/);
+    await fails('volume:rm', ['--yes', 'ls_data'], /mounted by service ls_db/);
+    await fails('volume:update', ['--mode', 'follow', 'a/b'], /is not a volume name/);
+    await run('volume:rm', ['ls_later']);
+    await fails('volume:inspect', ['ls_later'], /volume "ls_later" not found/);
+  });
+
+  test('VAPI6: namesakes are selected by node, and changes need confirmation', async () => {
+    await addRecord('r2', 'twin');
+    await addRecord('r3', 'twin', { home: DOWN });
+    assert.deepEqual(await lines('volume:ls', '-q', '-f', 'name=twin'), ['twin@m1', 'twin@w1']);
+    await fails('volume:inspect', ['twin'], /ambiguous; use one of twin@m1, twin@w1/);
+    await fails('volume:reset', ['twin@w1'], /Add --yes/);
+    await fails('volume:rm', ['twin@w1'], /Add --yes/);
+    await fails('volume:adopt', ['twin@w1', 'm1'], /Add --yes/);
+    await run('volume:reset', ['--yes', 'twin@w1']);
+    await run('volume:adopt', ['--yes', 'r3', 'w1']);
+    assert.deepEqual(await lines('volume:inspect', '--format', '{{.Node}} {{.Epoch}}', 'twin@w1'), [
+      'w1 3',
+    ]);
+    assert.deepEqual(await lines('complete', '--', 'volume', 'rm', 'tw'), ['twin@m1', 'twin@w1']);
+    assert.deepEqual(await lines('complete', '--', 'volume', 'adopt', '--yes', 'twin@m1', 'w'), [
+      'w1',
+    ]);
+  });
+
+  test('VAPI11: rm says when the data stays, and how to delete it', async () => {
+    await addRecord('r4', 'kept', { home: DOWN });
+    const { stderr } = await run('volume:rm', ['--yes', 'kept']);
+    assert.match(
+      stderr,
+      /stays on node w1: the node is down\. To delete it, run "docker volume rm kept" there/,
+    );
+    assert.deepEqual(await listed('kept'), ['']);
+  });
+
+  test('VAPI13: a mode in a file is planned, applied, and changes no service', async () => {
+    await run('stack:deploy', deploy('mode'), file('{}'));
+    const before = specOf('mode_db');
+    const pinned = '{ x-skein: { mode: pinned } }';
+    const diff = async (): Promise<string> =>
+      (await run('stack:diff', deploy('mode').slice(1), file(pinned))).stdout;
+    await run('stack:deploy', ['--dry-run', ...deploy('mode')], file(pinned));
+    assert.equal(await diff(), 'update volume mode_data\n    mode: default -> pinned\n');
+    await run('stack:deploy', deploy('mode'), file(pinned));
+    assert.match(await diff(), /^nothing to change/);
+    assert.deepEqual(specOf('mode_db'), before);
+  });
+
+  test('VAPI13: under an older leader only the commands and a written mode are refused', async () => {
+    const managers = [ManagerFeatures.create({ name: 'old', leader: true })];
+    await using old = await openControlSocket({
+      hasVolumes: false,
+      operations: { ListFeatures: () => ({ managers }) },
+    });
+    const reason = /cannot use volume records: the leader, old, runs an older version/;
+    await assert.rejects(run('volume:ls', [], undefined, old), reason);
+    await assert.rejects(
+      run('stack:deploy', deploy('old'), file('{ x-skein: { mode: follow } }'), old),
+      reason,
+    );
+    assert.equal(
+      old.store.view((view) => view.services.size),
+      0,
+    );
+    await run('stack:deploy', deploy('old'), file('{}'), old);
+    assert.equal(
+      old.store.view((view) => view.services.size),
+      1,
+    );
+  });
+
+  test('VAPI14: a loose volume is pointed out until the user chooses a mode', async () => {
+    const users = [{ service: 'loose_db', slot: 1 }];
+    await addRecord('r5', 'loose_data', {
+      mode: VolumeMode.LOOSE,
+      leftBehind: true,
+      formerHomes: [DOWN],
+      users,
+    });
+    const left =
+      /started on node m1 without the data of volume loose_data, which is on node w1 \(mode loose\)/;
+    const hint = /skein volume update --mode follow loose_data/;
+    const { stderr } = await run('stack:deploy', deploy('loose'), file('{}'));
+    assert.match(stderr, left);
+    assert.match(stderr, hint);
+    assert.match((await run('service:ps', ['loose_db'])).stderr, left);
+    assert.match((await run('volume:ls', [])).stderr, hint);
+    await run('volume:update', ['--mode', 'loose', 'loose_data']);
+    assert.doesNotMatch((await run('volume:ls', [])).stderr, hint);
+  });
+
+  test('VAPI14: start-first, scaling past one and a drain are warned about', async () => {
+    await addRecord('r6', 'warn_data', { users: [{ service: 'warn_db', slot: 1 }] });
+    const deployed = await run(
+      'stack:deploy',
+      deploy('warn'),
+      file('{}', '{ update_config: { order: start-first } }'),
+    );
+    assert.match(deployed.stderr, /write to volume warn_data at the same time/);
+    assert.match(
+      (await run('service:scale', ['-d', 'warn_db=2'])).stderr,
+      /only one replica of service warn_db/,
+    );
+    await run('volume:update', ['--mode', 'follow', 'warn_data']);
+    assert.equal((await run('service:scale', ['-d', 'warn_db=3'])).stderr, '');
+    const { stderr } = await run('node:update', ['--availability', 'drain', 'm1']);
+    assert.match(stderr, /service warn_db stops and waits until node m1 is active again/);
+  });
+});

@@ -1,0 +1,114 @@
+/** The Docker executor's checks on named volumes, on a real engine. */
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import {
+  EPOCH_LABEL,
+  GUARD_OPTION,
+  missingVolumeText,
+  RECORD_LABEL,
+} from '../../../../shared/model/volume-guard.ts';
+import { Task } from '../../../../shared/wire/gen/objects.ts';
+import { type Mount, MountType } from '../../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
+import { DependencyStore } from '../../core/dependencies.ts';
+import { Cancellation } from '../cancellation.ts';
+import type { Controller, Executor } from '../executor.ts';
+import { dockerExecutor } from './executor.ts';
+import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
+
+const LOG = { info: () => undefined, warn: () => undefined };
+
+const tracked = (source: string, epoch: number, isGuarded: boolean): Init<Mount> => ({
+  source,
+  volumeOptions: {
+    labels: { [RECORD_LABEL]: 'record1', [EPOCH_LABEL]: String(epoch) },
+    ...(isGuarded && { driverConfig: { name: 'local', options: { [GUARD_OPTION]: 'true' } } }),
+  },
+});
+
+async function start(controller: Controller): Promise<Controller> {
+  await controller.prepare(new Cancellation());
+  await controller.start(new Cancellation());
+  return controller;
+}
+
+describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
+  let engine: OwnEngine;
+  let executor: Executor;
+  const ending = new Set<string>();
+
+  before(async () => {
+    engine = await OwnEngine.start();
+    const options = {
+      socketPath: engine.socketPath,
+      pull: 'missing',
+      labels: {},
+      markersDir: join(engine.directory, 'markers'),
+      endingAmong: (ids: readonly string[]) => Promise.resolve(ids.filter((id) => ending.has(id))),
+    } as const;
+    executor = dockerExecutor({ nodeId: 'node1', hostname: 'a' }, options, LOG);
+  });
+  after(async () => {
+    await executor.close();
+    await engine.stop();
+  });
+
+  function controllerOf(id: string, mount: Init<Mount>): Controller {
+    const mounts = [{ type: MountType.VOLUME, target: '/data', ...mount }];
+    const value = { image: IMAGE, command: ['sleep', '999'], stopSignal: 'SIGKILL', mounts };
+    const spec = { runtime: { case: 'container', value } } as const;
+    const task = Task.create({
+      id,
+      nodeId: 'node1',
+      slot: 1,
+      serviceAnnotations: { name: 'db' },
+      spec,
+    });
+    return executor.controller(task, new DependencyStore().viewFor(task));
+  }
+
+  const runOnce = async (id: string, mount: Init<Mount>): Promise<void> =>
+    (await start(controllerOf(id, mount))).remove();
+
+  test('VAPI15: a guarded volume that is gone, or was created again, rejects the task', async () => {
+    const missing = { name: 'FatalError', message: missingVolumeText('data', 'a') };
+    const marker = (): Promise<string> =>
+      readFile(join(engine.directory, 'data/volumes/data/skein.json'), 'utf8');
+    await runOnce('first', tracked('data', 1, false));
+    assert.deepEqual(JSON.parse(await marker()), { record: 'record1', epoch: 1 });
+    assert.deepEqual({ ...(await engine.docker.getVolume('data').inspect()).Labels }, {});
+    await runOnce('second', tracked('data', 1, true));
+
+    await engine.docker.getVolume('data').remove();
+    await assert.rejects(
+      controllerOf('third', tracked('data', 1, true)).prepare(new Cancellation()),
+      missing,
+    );
+    await assert.rejects(engine.docker.getVolume('data').inspect(), /no such volume/);
+    await engine.docker.createVolume({ Name: 'data' });
+    await assert.rejects(
+      controllerOf('fourth', tracked('data', 1, true)).prepare(new Cancellation()),
+      missing,
+    );
+    assert.deepEqual(await executor.leftovers(), []);
+
+    await runOnce('adopted', tracked('data', 2, true));
+    await runOnce('restored', tracked('data', 1, true));
+    assert.deepEqual(JSON.parse(await marker()), { record: 'record1', epoch: 2 });
+  });
+
+  test('VAPI16: a writer waits for a writer that is ending, and for no other task', async () => {
+    const old = await start(controllerOf('old', { source: 'shared' }));
+    await runOnce('beside', { source: 'shared' });
+    ending.add('old').add('reader');
+    const reader = await start(controllerOf('reader', { source: 'shared', readonly: true }));
+    const next = controllerOf('next', { source: 'shared' });
+    const message = 'waiting for task old to stop: it still writes to volume shared';
+    await assert.rejects(start(next), { name: 'TemporaryError', message });
+    await old.shutdown(new Cancellation());
+    await start(next);
+    await Promise.all([old, reader, next].map((controller) => controller.remove()));
+  });
+});
