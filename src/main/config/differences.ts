@@ -51,7 +51,7 @@ function* itemsBetween(
 ): Generator<string, void> {
   const gone = before.filter((item) => !after.some((other) => deepEqual(item, other)));
   const come = after.filter((item) => !before.some((other) => deepEqual(item, other)));
-  if (gone.length === come.length && gone.every(isFields)) {
+  if (gone.length > 0 && gone.length === come.length && gone.every(isFields)) {
     for (const [at, item] of gone.entries()) yield* differences(name, item, come[at] ?? null);
     return;
   }

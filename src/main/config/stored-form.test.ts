@@ -5,14 +5,18 @@ import { withDefaults } from '../../shared/model/service-defaults.ts';
 import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { withCluster } from '../cli/connection.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
-import { containerOf } from '../spec/edit.ts';
+import { containerOf, withContainer } from '../spec/edit.ts';
 import { Application } from './apply.ts';
+import { differencesOf } from './differences.ts';
 import { readCompose, withFiles } from './testing/compose.ts';
 
 const file = (health = '', deploy = '{}'): string => `
 services:
   web:
     image: nginx
+    cap_add: [SYS_TIME, NET_ADMIN]
+    extra_hosts: { z: 10.0.0.1, a: 10.0.0.2 }
+    ports: ["81:80/udp", "81:80"]
     healthcheck: { test: [CMD, "true"], interval: 2s${health} }
     volumes: [{ type: tmpfs, target: /t, tmpfs: { size: 1000000 } }]
     deploy: ${deploy}
@@ -24,6 +28,8 @@ function asDocker28(spec: ServiceSpec): ServiceSpec {
   const container = containerOf({ ...spec, task });
   const value = {
     ...container,
+    capabilityAdd: container.capabilityAdd.toSorted(),
+    hosts: container.hosts.toReversed(),
     healthcheck: { ...container.healthcheck, startInterval: {} },
     mounts: container.mounts.map((mount) => ({
       ...mount,
@@ -33,6 +39,7 @@ function asDocker28(spec: ServiceSpec): ServiceSpec {
   const resources = { limits: {}, reservations: {} };
   return ServiceSpec.create({
     ...spec,
+    endpoint: { ...spec.endpoint, ports: spec.endpoint?.ports.toReversed() ?? [] },
     task: { ...task, resources, runtime: { case: 'container', value } },
   });
 }
@@ -63,4 +70,10 @@ test('[TKO6] a deploy keeps the form in which Docker stored a task, until the ta
     const changed = (await deploy(file(', start_interval: 1s'))).service.spec;
     assert.equal(containerOf(changed).healthcheck?.startInterval?.seconds, 1);
   });
+});
+
+test('a plan names a list whose order alone has changed', () => {
+  const [spec = assert.fail()] = readCompose([file()], withFiles({})).services;
+  const reordered = withContainer(spec, { hosts: containerOf(spec).hosts.toReversed() });
+  assert.deepEqual(differencesOf(spec, reordered), ['hosts: in another order']);
 });
