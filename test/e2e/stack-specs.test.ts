@@ -74,8 +74,8 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? whyNoStacks() ?? fals
     );
   }
 
-  /** Brings the files with Docker's client and removes them, then with Skein. */
-  async function sameOfBoth(paths: readonly string[], profiles: readonly string[]): Promise<void> {
+  /** Deploys the files with Docker's client, checks that Skein would change nothing, and removes them. */
+  async function unchangedAfterDocker(paths: readonly string[], profiles: readonly string[]) {
     const outside = await stored();
     const variables = Object.entries(VARIABLES).map(([name, value]) => `${name}=${value}`);
     const client = ['docker', `--host=unix://${engine.socketPath}`, 'stack', 'deploy', '--detach'];
@@ -96,6 +96,12 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? whyNoStacks() ?? fals
     assert.deepEqual(over, [], 'what Docker has brought is as the files say');
     await engine.docker('stack', 'rm', NAME);
     await until('the stack is gone', 30_000, async () => isSame(await stored(), outside));
+    return { outside, byDocker, changes };
+  }
+
+  /** Then deploys them with Skein, which must store the same. */
+  async function sameOfBoth(paths: readonly string[], profiles: readonly string[]): Promise<void> {
+    const { outside, byDocker, changes } = await unchangedAfterDocker(paths, profiles);
     await changes();
     const bySkein = await stored();
     await removeStack(swarm.control, NAME);
@@ -126,6 +132,13 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? whyNoStacks() ?? fals
     writeFileSync(join(folder, 'every-key.env'), 'C=3\nD=x y\n');
     await sameOfBoth([path], []);
   });
+
+  test('[TKO6] recent keys and sparse settings', async () => {
+    await unchangedAfterDocker(
+      [join(import.meta.dirname, '..', 'support', 'recent-keys.yaml')],
+      [],
+    );
+  });
 });
 
 /** Docker forgets what a service waits for. */
@@ -137,4 +150,9 @@ const isSame = (one: unknown, other: unknown): boolean =>
 /** Ids, and the labels by which Skein knows versions and what a service waits for. */
 const OWN = /^(?:secretId|configId|com\.skein\..*)$/;
 
-const withoutOwn = (key: string, value: unknown): unknown => (OWN.test(key) ? undefined : value);
+/** What Docker 25 and later store for an absent key; a deploy takes it for absent (TKO6). */
+function withoutOwn(key: string, value: unknown): unknown {
+  if (key === 'startInterval' && value === '0s') return null;
+  if (key === 'options' && value === 'null') return '';
+  return OWN.test(key) ? undefined : value;
+}
