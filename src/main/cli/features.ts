@@ -6,10 +6,12 @@ import {
   type FeatureName,
   type FeatureNeed,
   FEATURES,
+  serviceNeeds,
   UNANNOUNCED_FEATURES,
 } from '../../shared/model/features.ts';
 import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
+import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Codec, Init } from '../../shared/wire/runtime.ts';
 import { unless } from '../operations/ask-features.ts';
 import { FeatureGate } from '../operations/feature-gate.ts';
@@ -71,9 +73,25 @@ function gateOf(clients: Clients, managers = () => managerFeatures(clients)): Fe
   });
 }
 
-/** Checks the needs of several requests before the first is sent. @throws RpcError FailedPrecondition */
-export const requireNeeds = (clients: Clients, needs: readonly FeatureNeed[]): Promise<void> =>
-  gateOf(clients).require(needs);
+/**
+ * Checks the new settings of several services at once, so that a stack is not refused half deployed.
+ *
+ * @throws RpcError FailedPrecondition with the reason and the fix
+ */
+export async function requireFeaturesOf(
+  clients: Clients,
+  specs: readonly ServiceSpec[],
+): Promise<void> {
+  const using = specs.filter((spec) => serviceNeeds(spec).length > 0);
+  if (using.length === 0) return;
+  const { services } = await clients.control.ListServices({});
+  const stored = new Map(services.map(({ spec }) => [spec.annotations.name, spec]));
+  // Whether an update changes a service's tasks is known only once its references are resolved.
+  const needs = using
+    .flatMap((spec) => serviceNeeds(spec, stored.get(spec.annotations.name)))
+    .filter(({ of }) => of === 'managers');
+  await gateOf(clients).require(needs);
+}
 
 /**
  * For a command that calls an RPC service which older managers neither implement nor relay.

@@ -1,0 +1,57 @@
+/** The CLI's own feature check, against a manager that checks nothing. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FEATURE_NAMES, UNANNOUNCED_FEATURES } from '../../shared/model/features.ts';
+import { withNeeds } from '../../shared/model/depends-on.ts';
+import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
+import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
+import { withCluster } from './connection.ts';
+import { requireFeature, requireFeaturesOf } from './features.ts';
+import { openControlSocket } from './testing/control-socket.ts';
+
+const manager = (name: string, features: readonly string[], leader = false): ManagerFeatures =>
+  ManagerFeatures.create({ nodeId: name, name, features, leader });
+
+const WEB = ServiceSpec.create({
+  annotations: { name: 'web', labels: withNeeds({}, [{ name: 'db', condition: 'started' }]) },
+  task: { runtime: { case: 'container', value: { image: 'nginx' } } },
+  mode: { case: 'replicated', value: { replicas: 1n } },
+});
+
+test('[OPS9] the CLI refuses a new setting before it sends it, and still scales a service that has it', async () => {
+  let managers = [manager('a', [], true)];
+  await using socket = await openControlSocket({
+    operations: { ListFeatures: () => ({ managers }) },
+  });
+  await withCluster(socket.path, async (cluster) => {
+    const { control } = cluster;
+    const refusal = /cannot use service dependencies .*: the leader, a, runs an older version/;
+    await assert.rejects(control.CreateService({ spec: WEB }), refusal);
+    await assert.rejects(requireFeaturesOf(cluster, [WEB]), refusal);
+    assert.deepEqual((await control.ListServices({})).services, []);
+
+    managers = [manager('a', FEATURE_NAMES, true)];
+    const { service = assert.fail() } = await control.CreateService({ spec: WEB });
+    managers = [manager('a', [], true)];
+    await requireFeaturesOf(cluster, [WEB]);
+    const spec = { ...WEB, mode: { case: 'replicated', value: { replicas: 2n } } } as const;
+    await control.UpdateService({
+      serviceId: service.id,
+      serviceVersion: service.meta.version,
+      spec,
+    });
+  });
+});
+
+test('[OPS9] a new RPC service needs the leader and the manager at the socket', async () => {
+  let managers = [manager('a', UNANNOUNCED_FEATURES), manager('b', FEATURE_NAMES, true)];
+  await using socket = await openControlSocket({
+    operations: { ListFeatures: () => ({ managers }) },
+  });
+  await withCluster(socket.path, async (cluster) => {
+    await assert.rejects(requireFeature(cluster, 'volumes'), /this manager, a, runs an older/);
+    managers = managers.toReversed();
+    await requireFeature(cluster, 'volumes');
+    await assert.rejects(requireFeature(cluster, 'volumes', 'managers'), /manager a runs an older/);
+  });
+});
