@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { OUTAGE_BUGS } from './leader/outage-bugs.ts';
 import { LEADER_BUGS } from './leader/planted.ts';
 import { type Bug, BUGS, spoil } from './planted.ts';
+import { VOLUME_BUGS } from './volumes/planted.ts';
 
 const TOOL = new URL('../../tools/sim.ts', import.meta.url).pathname;
 
@@ -44,12 +45,17 @@ for (const [name, bug] of Object.entries(OUTAGE_BUGS)) {
   test(`a bug planted in outages is found: ${bug.what}`, (t) => find(t, '--outages', name, bug));
 }
 
+for (const [name, bug] of Object.entries(VOLUME_BUGS)) {
+  test(`a bug planted in volumes is found: ${bug.what}`, (t) => find(t, '--volumes', name, bug));
+}
+
 test('the documentation names every bug, and the seed that finds it', async () => {
   const page = await readFile(new URL('../../docs/simulation.md', import.meta.url), 'utf8');
   for (const [name, { what, seed }] of Object.entries({
     ...BUGS,
     ...LEADER_BUGS,
     ...OUTAGE_BUGS,
+    ...VOLUME_BUGS,
   })) {
     const row = `| \`${name}\` | ${what} | ${seed} |`;
     assert.ok(page.includes(row), `docs/simulation.md has no ${row}`);

@@ -4,6 +4,7 @@
  */
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { UNFIT_MESSAGE } from '../../../shared/model/unfit.ts';
+import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
 import { isSticky, localVolumesOf, writesLocalVolume } from '../../../shared/model/volumes.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -14,7 +15,7 @@ import { bindingsOf, claimantOf, claimantOfSlot, writtenNamesOf } from '../../vo
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import type { Mark } from '../controller.ts';
 import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
-import { hasEnded, isWanted } from '../services/core/tasks.ts';
+import { hasEnded, isWanted, lastHeardMs } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 import { pinOf } from './pin.ts';
 
@@ -56,6 +57,7 @@ export class StartGate {
         if (isBlocked) this.#await(ANY, key());
         return isBlocked;
       },
+      isRepaired: (row) => this.#isRepaired(view, row, key),
       waitOf: (row, beside) => {
         if (!writesLocalVolume(row.shared().spec)) return undefined;
         // Its slot is reconciled again when it has prepared.
@@ -65,6 +67,16 @@ export class StartGate {
         );
       },
     };
+  }
+
+  #isRepaired(view: View, row: TaskRow, key: () => string): boolean {
+    const missing = missingVolumeOf(row.err);
+    if (missing === undefined) return false;
+    const { record } = bindingsOf(view, claimantOf(row)).find(({ name }) => name === missing) ?? {};
+    if (record === undefined) return false;
+    this.#await(record.id, key());
+    const { state, since } = record.value;
+    return state !== VolumeRecordState.MISSING && millisOf(since) > lastHeardMs(row);
   }
 
   #waitForRecord(view: View, row: TaskRow, key: string): VolumeWait | undefined {

@@ -4,6 +4,7 @@
  * same question, and a new leader gives the same answer.
  */
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
+import { missingVolumeOf } from '../../../../shared/model/volume-guard.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
@@ -158,7 +159,8 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   );
   if (!next.again && isDue) return { ...STILL, steps: ended, isDue };
   if (!next.again) return { ...STILL, steps: [...ended, ...tellEnd(newest, next)], isOver: true };
-  if (next.createAtMs <= nowMs) return replace(sorted);
+  const isRepaired = newest !== undefined && sorted.volumes?.isRepaired(newest) === true;
+  if (next.createAtMs <= nowMs || isRepaired) return replace(sorted);
   return { ...STILL, steps: tellPause(over, next), againMs: next.createAtMs, isDue };
 }
 
@@ -259,7 +261,9 @@ function startTime(
   const [last] = before;
   if (last === undefined) return 0;
   const isAlike = rules.isFresh(last, nodeOf(last)) === isFresh;
-  const startAtMs = isAlike ? restartOf(before, rules).startAtMs : 0;
+  // A task that could prepare after that one has its volume, and no reason to back off.
+  const startAtMs =
+    isAlike && missingVolumeOf(last.err) === undefined ? restartOf(before, rules).startAtMs : 0;
   const mayRun = (row: TaskRow): boolean =>
     row.state >= TaskState.ASSIGNED && !hasEnded(row) && !isDead(nodeOf(row));
   return before.some(mayRun) ? Math.max(sinceMs, startAtMs) + PATIENCE_MS : startAtMs;

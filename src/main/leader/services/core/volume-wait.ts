@@ -16,6 +16,8 @@ export type VolumeWait = {
 export type SlotVolumes = {
   /** Whether a new task could not be placed now, because of where its data is. */
   readonly blocksPlacement: () => boolean;
+  /** Whether a task was rejected for a missing volume that a user has since reset or adopted. */
+  readonly isRepaired: (row: TaskRow) => boolean;
   /** Why a task must not start yet, if it must not. `beside` may keep running (start-first). */
   readonly waitOf: (row: TaskRow, beside: TaskRow | undefined) => VolumeWait | undefined;
 };

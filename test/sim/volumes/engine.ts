@@ -1,0 +1,220 @@
+/**
+ * A Docker Engine as a swarm worker, with its disk. It does what its assignments say and checks nothing
+ * itself, so every guarantee has to come from the leader.
+ */
+import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { StoreError } from '../../../src/main/store/transaction.ts';
+import { durationMs, timestampOf } from '../../../src/shared/model/time.ts';
+import {
+  AssignmentChangeAssignmentAction,
+  type AssignmentsMessage,
+  AssignmentsMessageType,
+} from '../../../src/shared/wire/gen/dispatcher.ts';
+import type { Task } from '../../../src/shared/wire/gen/objects.ts';
+import { type Mount, TaskState, TaskStatus } from '../../../src/shared/wire/gen/types.ts';
+import type { SimulatedLeader } from '../leader/leader.ts';
+import type { World } from '../world.ts';
+
+export type Container = {
+  task: Task;
+  status: TaskStatus;
+  isRunning: boolean;
+  isBusy: boolean;
+  /** The task is no longer assigned to this node. */
+  isRemoved: boolean;
+};
+
+type Surroundings = {
+  readonly world: World;
+  readonly leader: () => SimulatedLeader;
+  readonly onStart: (engine: SimulatedEngine, container: Container) => void;
+};
+
+const STEP_MS = 50;
+
+export function mountsOf({ spec: { runtime }, slot }: Task): readonly Mount[] {
+  const mounts = runtime?.case === 'container' ? runtime.value.mounts : [];
+  return mounts.map((mount) => ({
+    ...mount,
+    source: mount.source.replace('{{.Task.Slot}}', String(slot)),
+  }));
+}
+
+export class SimulatedEngine {
+  readonly id: string;
+  /** The identity of the data in each volume. A copy has the identity of its original. */
+  readonly volumes = new Map<string, string>();
+  readonly containers = new Map<string, Container>();
+  isCutOff = false;
+  /** How long a container takes to stop. */
+  stopMs = 3000;
+  readonly #around: Surroundings;
+  #created = 0;
+  #report: (container: Container) => void = () => undefined;
+
+  constructor(id: string, around: Surroundings) {
+    this.id = id;
+    this.#around = around;
+  }
+
+  get running(): Container[] {
+    return [...this.containers.values()].filter(({ isRunning }) => isRunning);
+  }
+
+  start(): void {
+    const { world } = this.#around;
+    const again = (): void => void world.after(200 + world.upTo(3000), () => this.start());
+    if (this.isCutOff) return again();
+    this.#session()
+      .catch((error: unknown) => {
+        if (!(error instanceof RpcError) && !(error instanceof StoreError)) world.fail(error);
+      })
+      .then(again, world.fail);
+  }
+
+  crash(container: Container): void {
+    container.isRunning = false;
+    this.#set(container, TaskState.FAILED, 'task: non-zero exit (137)');
+  }
+
+  /** Deletes a volume and the containers that have not started, as `docker system prune` does. */
+  prune(name: string): boolean {
+    const users = [...this.containers.values()].filter(({ task }) =>
+      mountsOf(task).some(({ source }) => source === name),
+    );
+    if (users.some(({ isRunning }) => isRunning)) return false;
+    for (const container of users.filter(({ status }) => status.state === TaskState.READY)) {
+      this.#set(container, TaskState.FAILED, 'container destroyed');
+    }
+    return this.volumes.delete(name);
+  }
+
+  async #session(): Promise<void> {
+    const { world, leader } = this.#around;
+    const { calls } = leader();
+    const description = { hostname: this.id, engine: { engineVersion: '28' } };
+    const session = calls.open(this.id, 'Session', { description });
+    const { sessionId } = await session.next();
+    const assignments = calls.open(this.id, 'Assignments', { sessionId });
+    const broken = Promise.withResolvers<void>();
+    let isOver = false;
+    const isConnected = (): boolean => !isOver && !this.isCutOff;
+    this.#report = ({ task, status }) => {
+      if (!isConnected()) return broken.resolve();
+      const updates = [{ taskId: task.id, status }];
+      calls.ask(this.id, 'UpdateTaskStatus', { sessionId, updates }).catch(broken.reject);
+    };
+    const follow = async (): Promise<void> => {
+      for (;;) {
+        const message = await assignments.next();
+        await world.pause(world.upTo(STEP_MS));
+        if (!isConnected()) return;
+        this.#apply(message);
+      }
+    };
+    const beat = async (): Promise<void> => {
+      while (isConnected()) {
+        const { period } = await calls.ask(this.id, 'Heartbeat', { sessionId });
+        await world.pause(durationMs(period));
+      }
+    };
+    for (const container of this.containers.values()) this.#report(container);
+    try {
+      await Promise.race([broken.promise, session.ended, follow(), beat()]);
+    } finally {
+      isOver = true;
+      this.#report = () => undefined;
+      void session.cancel();
+      void assignments.cancel();
+    }
+  }
+
+  #apply({ type, changes }: AssignmentsMessage): void {
+    const removed = new Set(type === AssignmentsMessageType.COMPLETE ? this.containers.keys() : []);
+    for (const { assignment, action } of changes) {
+      if (assignment?.item?.case !== 'task') continue;
+      const task = assignment.item.value;
+      if (action === AssignmentChangeAssignmentAction.REMOVE) {
+        removed.add(task.id);
+        continue;
+      }
+      removed.delete(task.id);
+      const known = this.containers.get(task.id);
+      const fresh = {
+        task,
+        status: task.status,
+        isRunning: false,
+        isBusy: false,
+        isRemoved: false,
+      };
+      this.containers.set(task.id, Object.assign(known ?? fresh, { task }));
+    }
+    for (const container of this.containers.values()) {
+      container.isRemoved ||= removed.has(container.task.id);
+      this.#advance(container);
+    }
+  }
+
+  #advance(container: Container): void {
+    const step = container.isBusy ? undefined : this.#nextStep(container);
+    if (step === undefined) return;
+    const { world } = this.#around;
+    container.isBusy = true;
+    world.after(container.isRunning ? this.stopMs : world.upTo(STEP_MS), () => {
+      container.isBusy = false;
+      this.#nextStep(container)?.();
+      this.#advance(container);
+    });
+  }
+
+  #nextStep(container: Container): (() => void) | undefined {
+    const { task, status, isRemoved } = container;
+    if (status.state > TaskState.RUNNING) {
+      if (isRemoved) this.containers.delete(task.id);
+      return undefined;
+    }
+    if (isRemoved || task.desiredState >= TaskState.SHUTDOWN) {
+      return () => {
+        container.isRunning = false;
+        this.#set(container, TaskState.SHUTDOWN);
+      };
+    }
+    if (status.state < TaskState.READY) return () => this.#prepare(container);
+    if (status.state > TaskState.READY || task.desiredState === TaskState.READY) return undefined;
+    return () => {
+      this.#around.onStart(this, container);
+      container.isRunning = true;
+      this.#set(container, TaskState.RUNNING);
+    };
+  }
+
+  #prepare(container: Container): void {
+    const { runtime } = container.task.spec;
+    if (runtime?.case === 'container' && runtime.value.image === 'missing') {
+      return this.#set(container, TaskState.REJECTED, 'No such image: missing');
+    }
+    for (const { source, volumeOptions } of mountsOf(container.task)) {
+      if (this.volumes.has(source)) continue;
+      const [option] = Object.keys(volumeOptions?.driverConfig?.options ?? {});
+      if (option !== undefined) {
+        const err = `create ${source}: invalid option: "${option}"`;
+        return this.#set(container, TaskState.REJECTED, err);
+      }
+      this.volumes.set(source, `${this.id}#${(this.#created += 1)}`);
+    }
+    this.#set(container, TaskState.READY);
+  }
+
+  #set(container: Container, state: TaskState, err = ''): void {
+    const { world } = this.#around;
+    const { task, status } = container;
+    world.note(`${this.id}: ${task.id} is ${state} ${err}`);
+    const runtimeStatus =
+      state === TaskState.RUNNING
+        ? ({ case: 'container', value: { containerId: task.id } } as const)
+        : status.runtimeStatus;
+    const timestamp = timestampOf(world.time.nowMs());
+    container.status = TaskStatus.create({ state, err, timestamp, runtimeStatus });
+    this.#report(container);
+  }
+}

@@ -1,0 +1,184 @@
+/** One random run of services with named volumes: first with faults, then until all run on their data. */
+import assert from 'node:assert/strict';
+import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { StoreError } from '../../../src/main/store/transaction.ts';
+import { adopt, reset } from '../../../src/main/volumes/operations.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import { VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
+import { alone } from '../leader/alone.ts';
+import { GroupStage } from '../leader/group.ts';
+import { Luck } from '../leader/luck.ts';
+import { linesOf } from '../leader/print.ts';
+import type { RunResult } from '../leader/simulation.ts';
+import type { Listen } from '../trace.ts';
+import { EPOCH_MS, errorOf, World } from '../world.ts';
+import { type Options, VolumeCluster } from './cluster.ts';
+import { checkSingleWriter, SameData } from './invariants.ts';
+
+const GROUP_EVERY = 10n;
+const EVENTS = 40;
+const PAUSES_MS = [0, 30, 300, 4000, 30_000] as const;
+const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
+
+/** Two services share `data`; the global one is not tracked, but has one writer at a time too. */
+const SERVICES: Readonly<Record<string, { volume: string; replicas: Options['replicas'][] }>> = {
+  db: { volume: 'data', replicas: [1, 1, 1, 0] },
+  backup: { volume: 'data', replicas: [1, 0] },
+  queue: { volume: 'queue-{{.Task.Slot}}', replicas: [0, 1, 2, 3] },
+  agent: { volume: 'spool', replicas: ['global'] },
+};
+const TRACKED = ['data', 'queue-1', 'queue-2', 'queue-3'];
+
+export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult> {
+  const world = new World(seed, listen, EPOCH_MS);
+  const stage = seed % GROUP_EVERY === 0n ? new GroupStage(world) : alone(world);
+  const luck = new Luck(~seed);
+  const run = new Run(new VolumeCluster(world, stage, 2 + luck.below(3)), luck);
+  let failure: Error | null = null;
+  try {
+    await run.play();
+  } catch (error) {
+    failure = errorOf(error);
+    world.note(`FAILED: ${failure.message}`);
+    for (const line of stage.store.view(linesOf)) world.note(line);
+  }
+  return { seed, digest: world.digest(), counts: run.counts, failure };
+}
+
+class Run {
+  readonly counts: Record<string, number> = {};
+  readonly #cluster: VolumeCluster;
+  readonly #luck: Luck;
+
+  constructor(cluster: VolumeCluster, luck: Luck) {
+    this.#cluster = cluster;
+    this.#luck = luck;
+    const sameData = new SameData(cluster);
+    cluster.onStart = (engine, container) => {
+      this.#count('a container starts');
+      checkSingleWriter(engine, container);
+      sameData.check(engine, container);
+    };
+  }
+
+  async play(): Promise<void> {
+    const cluster = this.#cluster;
+    const luck = this.#luck;
+    await cluster.open(luck.pick([0, 1, 5]));
+    for (let i = 0; i < EVENTS; i += 1) {
+      await cluster.world.pass(luck.pick(PAUSES_MS));
+      if (!cluster.stage.leader().isLeading) cluster.stage.begin();
+      for (const engine of cluster.engines) if (luck.chance(20)) engine.isCutOff = false;
+      await this.#happen().catch((error: unknown) => {
+        if (!(error instanceof RpcError) && !(error instanceof StoreError)) throw error;
+        cluster.world.note(`refused: ${error.message}`);
+      });
+    }
+    await this.#checkReasons();
+    await this.#checkRest();
+  }
+
+  #count(what: string): void {
+    this.counts[what] = (this.counts[what] ?? 0) + 1;
+  }
+
+  async #happen(): Promise<void> {
+    const cluster = this.#cluster;
+    const { stage, world } = cluster;
+    const luck = this.#luck;
+    const engine = luck.pick(cluster.engines);
+    const service = luck.pick(Object.keys(SERVICES));
+    const volume = luck.pick(['data', ...TRACKED]);
+    const [record] = cluster.records(volume);
+    const events: Readonly<Record<string, () => unknown>> = {
+      'a service is deployed': () => this.#deploy(service),
+      'a service is removed and deployed again': async () => {
+        await cluster.remove(service);
+        await this.#deploy(service);
+      },
+      'a node is cut off': () => (engine.isCutOff = true),
+      'a container crashes': () =>
+        engine.running.length > 0 && engine.crash(luck.pick(engine.running)),
+      'containers stop slowly': () => (engine.stopMs = luck.pick([100, 9000, 90_000])),
+      'a node is drained or activated': () =>
+        cluster.setNode(engine.id, { availability: luck.pick([ACTIVE, ACTIVE, PAUSE, DRAIN]) }),
+      'a volume is pruned': () => engine.prune(volume),
+      'another manager leads': () => stage.begin(),
+      'placement dies': () => stage.leader().breakThread('placement'),
+      'commits take longer': () => stage.delayCommits(luck.pick([0, 5, 300])),
+      'a volume is reset': () =>
+        record && cluster.write((tx) => reset(tx, record.id, stage.nowMs())),
+      'a volume is copied and adopted': async () => {
+        const home = cluster.engines.find(({ id }) => id === record?.home?.nodeId);
+        const data = home?.volumes.get(volume);
+        if (record === undefined || data === undefined) return;
+        engine.volumes.set(volume, data);
+        await cluster.write((tx) => adopt(tx, record.id, engine.id, stage.nowMs()));
+      },
+    };
+    const event = luck.chance(25) ? 'a service is deployed' : luck.pick(Object.keys(events));
+    this.#count(event);
+    world.note(`${event} (${engine.id}, ${volume})`);
+    await events[event]?.();
+  }
+
+  #deploy(name: string, image = this.#luck.pick(['a', 'b', 'c', 'missing'])): Promise<void> {
+    const { volume = '', replicas = [] } = SERVICES[name] ?? {};
+    return this.#cluster.deploy(name, { volume, image, replicas: this.#luck.pick(replicas) ?? 1 });
+  }
+
+  /** While faults last, a task that waits for the node of its volume says so. */
+  async #checkReasons(): Promise<void> {
+    const cluster = this.#cluster;
+    if (!cluster.stage.leader().isLeading) cluster.stage.begin();
+    await cluster.world.pass(200_000);
+    for (const name of ['db', 'backup']) {
+      if (cluster.records()[0]?.home === undefined) continue;
+      for (const { id, status } of cluster.wanted(name)) {
+        if (status.state !== TaskState.PENDING) continue;
+        this.#count('a task waits for its volume');
+        assert.match(
+          status.err,
+          /^waiting for volume data, which is on node/,
+          `${id}: ${status.err}`,
+        );
+      }
+    }
+  }
+
+  /** Without faults, and with lost volumes reset, every service runs and nothing more is written. */
+  async #checkRest(): Promise<void> {
+    const cluster = this.#cluster;
+    const { stage, world } = cluster;
+    world.note('no more faults');
+    stage.delayCommits(0);
+    for (const engine of cluster.engines) Object.assign(engine, { isCutOff: false, stopMs: 100 });
+    await world.pass(120_000);
+    await cluster.untilLed();
+    for (const { id } of cluster.engines) await cluster.setNode(id, { availability: ACTIVE });
+    await world.pass(10_000);
+    const sizes = { db: 1, backup: 1, queue: 3, agent: 'global' } as const;
+    for (const [name, replicas] of Object.entries(sizes)) {
+      const { volume = '' } = SERVICES[name] ?? {};
+      // An update goes on past the slots whose volume is missing.
+      const update = { parallelism: 0, failureAction: 1 } as const;
+      await cluster.deploy(name, { volume, image: 'last', replicas, update });
+    }
+    await world.pass(180_000);
+    for (const { id, state } of TRACKED.flatMap((name) => cluster.records(name))) {
+      if (state !== VolumeRecordState.MISSING) continue;
+      this.#count('a volume is missing');
+      await cluster.write((tx) => reset(tx, id, stage.nowMs()));
+    }
+    await world.pass(180_000);
+    for (const [name, replicas] of Object.entries(sizes)) {
+      const count = replicas === 'global' ? cluster.engines.length : replicas;
+      assert.equal(cluster.runsOn(name).length, count, `containers of ${name}`);
+    }
+    for (const name of TRACKED) assert.equal(cluster.records(name).length, 1, `records of ${name}`);
+    const index = stage.store.appliedIndex;
+    await world.pass(120_000);
+    assert.equal(stage.store.appliedIndex, index, 'something is written at rest');
+  }
+}
