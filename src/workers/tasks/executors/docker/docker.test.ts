@@ -19,6 +19,7 @@ import { CancelledError, TemporaryError } from '../errors.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { dockerExecutor } from './executor.ts';
 import { machineResolvers } from './resolvers.ts';
+import { defaultEngineVersion } from './testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
 
 const sh = promisify(execFile);
@@ -488,11 +489,13 @@ describe('docker', { skip: skip ?? false }, () => {
   });
 
   test('[DOC7] the host’s network, none of it, and ingress which is left out', async () => {
+    // Docker 28 stores the default network under its name.
+    const byDefault = defaultEngineVersion() === '28' ? 'bridge' : 'default';
     for (const [networks, mode] of [
       [[predefined('host')], 'host'],
       [[predefined('none')], 'none'],
-      [[network('ingress1', { ingress: true })], 'default'],
-      [[], 'default'],
+      [[network('ingress1', { ingress: true })], byDefault],
+      [[], byDefault],
     ] as const) {
       await using controller = make(taskOf({ command: ['true'] }, { networks }));
       await controller.prepare(go());
