@@ -139,6 +139,22 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     await reaches('one', web, 'db', db);
   });
 
+  test('[TUN1] a service on two networks is reached from another machine on both', async () => {
+    const left = await network({ annotations: { name: 'left' } });
+    const right = await network({ annotations: { name: 'right' } });
+    const [middle, west, east] = await Promise.all([
+      serve('middle', 'one', [left, right]),
+      serve('west', 'two', [left]),
+      serve('east', 'two', [right]),
+    ]);
+    await Promise.all([
+      reaches('two', west, 'middle', middle),
+      reaches('two', east, 'middle', middle),
+      reaches('one', middle, 'west', west),
+      reaches('one', middle, 'east', east),
+    ]);
+  });
+
   test('[TUN3] an internal network spans machines; an encrypted one does not', async () => {
     const front = await network({ annotations: { name: 'front' } });
     const internal = await network({ annotations: { name: 'back' }, internal: true });
