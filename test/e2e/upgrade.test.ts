@@ -1,14 +1,13 @@
 /** A cluster of an older version becomes one of this version, node by node, and its backup opens here. */
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
+import { oldVersion } from '../support/old-version.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { filesTelling } from '../support/telling.ts';
@@ -20,22 +19,6 @@ const ROOT = join(import.meta.dirname, '../..');
 const SKEIN = join(ROOT, 'bin/skein.ts');
 const CALL = { timeoutMs: 10_000 } as const;
 const DATA = Buffer.from('kept through every version');
-
-/** That version as it was, in a folder of its own; undefined where the history does not reach back so far. */
-function oldVersion(commit: string, undo: Undo): string | undefined {
-  const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
-  if (status !== 0) return undefined;
-  const folder = mkdtempSync(join(tmpdir(), 'skein-old-'));
-  undo.add(`remove ${folder}`, () => rmSync(folder, { recursive: true, force: true }));
-  const parts = ['bin', 'src', 'proto', 'package.json'];
-  const archive = execFileSync('git', ['archive', commit, ...parts], {
-    cwd: ROOT,
-    maxBuffer: 1 << 28,
-  });
-  execFileSync('tar', ['-x', '-C', folder], { input: archive });
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  return join(folder, 'bin/skein.ts');
-}
 
 const byId = <T extends { id: string }>(list: readonly T[]): readonly T[] =>
   list.toSorted((a, b) => a.id.localeCompare(b.id));

@@ -6,7 +6,7 @@ import { missingCommands, run } from './run.ts';
 import type { Namespace } from './lab-network.ts';
 
 /** Nothing that `from` sends arrives at `to`. */
-export type Cut = { readonly from: Namespace; readonly to: Namespace };
+export type Cut = { readonly from: Pick<Namespace, 'address'>; readonly to: Namespace };
 
 /** Why nothing can be cut here; undefined when it can. */
 export function whyNoCuts(): string | undefined {

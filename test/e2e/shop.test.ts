@@ -1,0 +1,179 @@
+/**
+ * `examples/shop` on three hosts with Docker 28, while customers place orders and one thing after another
+ * fails. After each step `Shop.step` checks that no acknowledged order is lost and that `service ps`
+ * explained every outage; the steps assert what is specific to them.
+ */
+import assert from 'node:assert/strict';
+import { appendFileSync, cpSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Host } from '../support/hosts.ts';
+import { eventually, Shop, SHOP_DIRECTORY, whyNoShop } from '../support/shop/shop.ts';
+import { isServing } from '../support/shop/status.ts';
+import { Undo } from '../support/undo.ts';
+
+/** Longer than the manager waits for the heartbeats of a node that gave no notice. */
+const WORKER_RESTART_MS = 20_000;
+const MANAGER_PARTITION_MS = 40_000;
+
+type NodeRow = { readonly hostname: string; readonly status: string; readonly message: string };
+
+async function nodeRow({ hosts }: Shop, { name }: Host): Promise<NodeRow> {
+  const rows = await hosts.list<NodeRow>('node', 'ls');
+  return rows.find(({ hostname }) => hostname === name) ?? assert.fail(`${name} is not listed`);
+}
+
+/** Postgres runs on this host, and no other host has created its volume. */
+async function assertDatabaseOn(shop: Shop, home: Host): Promise<void> {
+  await eventually('Postgres runs', () => shop.database());
+  assert.equal((await shop.database()).host.name, home.name);
+  for (const host of shop.hosts.all) {
+    const volumes = (await host.engine.docker('volume', 'ls', '--quiet')).split('\n');
+    assert.equal(volumes.includes('shop_pgdata'), host === home, `the volume on ${host.name}`);
+  }
+}
+
+function databaseReplaced(shop: Shop, containerId: string): Promise<boolean> {
+  return eventually('a new Postgres container runs', async () => {
+    return (await shop.database()).containerId !== containerId;
+  });
+}
+
+async function assertNoOrderFails({ customers }: Shop, action: () => Promise<void>): Promise<void> {
+  const before = customers.failures.length;
+  await action();
+  assert.deepEqual(customers.failures.slice(before), []);
+}
+
+async function updateWeb(shop: Shop): Promise<void> {
+  await shop.hosts.skein('service', 'update', '--force', '--timeout=5m', 'shop_web');
+  const nodes = (await shop.tasks('shop_web')).filter(isServing).map(({ node }) => node);
+  assert.ok(nodes.includes(shop.hosts.manager.name), 'the manager runs a replica too');
+}
+
+async function killPostgres(shop: Shop): Promise<void> {
+  const { host, containerId } = await shop.database();
+  await host.engine.docker('kill', containerId);
+  await databaseReplaced(shop, containerId);
+  await assertDatabaseOn(shop, host);
+  const killed = (await shop.tasks('shop_db')).find((task) => task.containerId === containerId);
+  assert.match(killed?.error ?? '', /137/);
+}
+
+async function restartNode({ hosts }: Shop, host: Host, downMs: number): Promise<void> {
+  await hosts.stopNode(host);
+  await sleep(downMs);
+  await hosts.startNode(host);
+}
+
+async function restartDockerd(shop: Shop): Promise<void> {
+  const { host, containerId } = await shop.database();
+  await host.engine.restart();
+  await databaseReplaced(shop, containerId);
+  await assertDatabaseOn(shop, host);
+}
+
+async function stopDockerd(shop: Shop, host: Host): Promise<void> {
+  const others = shop.hosts.all.filter((other) => other !== host);
+  assert.notDeepEqual(await shop.hosts.containers([host]), [], 'the host has tasks to replace');
+  await host.engine.stop();
+  await eventually('node ls names the engine', async () =>
+    /engine|docker/i.test((await nodeRow(shop, host)).message),
+  );
+  for (const other of others) assert.equal((await nodeRow(shop, other)).status, 'ready');
+  // All replicas run on the other two hosts while dockerd is still down.
+  await shop.healthy(others);
+  await host.engine.restart();
+  await eventually('the node is ready again', async () => {
+    const { status, message } = await nodeRow(shop, host);
+    return status === 'ready' && !/engine|docker/i.test(message);
+  });
+}
+
+async function isolateDatabase(shop: Shop): Promise<void> {
+  const { host } = await shop.database();
+  const reconnect = shop.hosts.isolate(host);
+  const waits = new RegExp(`volume shop_pgdata.* node ${host.name}`);
+  await eventually('service ps names the volume and its node', async () =>
+    (await shop.tasks('shop_db')).some(({ error }) => waits.test(error)),
+  );
+  await eventually('the other services have left the node', async () => {
+    const web = (await shop.tasks('shop_web')).filter(isServing);
+    const redis = (await shop.tasks('shop_redis')).filter(isServing);
+    return web.length === 3 && redis.length === 1;
+  });
+  assert.deepEqual((await shop.tasks('shop_db')).filter(isServing), []);
+  reconnect();
+  await assertDatabaseOn(shop, host);
+}
+
+async function isolateManager(shop: Shop): Promise<void> {
+  const { hosts, customers } = shop;
+  const reconnect = hosts.isolate(hosts.manager);
+  await sleep(MANAGER_PARTITION_MS / 2);
+  const before = customers.acknowledged.length;
+  await sleep(MANAGER_PARTITION_MS / 2);
+  const acknowledged = customers.acknowledged.length - before;
+  reconnect();
+  assert.ok(acknowledged > 0, 'the workers take orders without their manager');
+}
+
+async function deployBrokenRelease(shop: Shop): Promise<void> {
+  const { hosts } = shop;
+  const release = join(hosts.directory, 'broken-release');
+  cpSync(SHOP_DIRECTORY, release, { recursive: true });
+  appendFileSync(join(release, 'app/server.ts'), "throw new Error('broken release');\n");
+  const deploy = ['stack', 'deploy', '--prune', '--timeout=5m', 'shop'];
+  const { code, stdout, stderr } = await hosts.try(...deploy, '-c', join(release, 'compose.yaml'));
+  assert.notEqual(code, 0);
+  assert.match(stdout + stderr, /rolled back/);
+  assert.match(stdout + stderr, /Error: broken release/);
+
+  // A replica that starts after the rollback needs the previous release's config.
+  const replica = (await shop.tasks('shop_web')).find(isServing);
+  const host = hosts.all.find(({ name }) => name === replica?.node);
+  assert.ok(host !== undefined && replica?.containerId);
+  await host.engine.docker('stop', replica.containerId);
+}
+
+test('the shop loses no order in its first week', { skip: whyNoShop() ?? false }, async (t) => {
+  using undo = new Undo();
+  await using shop = await Shop.prepare({ undo });
+  const { hosts } = shop;
+  const { manager } = hosts;
+
+  // Keep Postgres off the manager, so that their partitions are two different steps.
+  await hosts.skein('node', 'update', '--availability=pause', manager.name);
+  await shop.open();
+  await hosts.skein('node', 'update', '--availability=active', manager.name);
+  const { host: home } = await shop.database();
+  const otherWorker = hosts.workers.find((host) => host !== home) ?? assert.fail();
+
+  await shop.step(t, 'nginx follows a rolling update, and no order fails', () =>
+    assertNoOrderFails(shop, () => updateWeb(shop)),
+  );
+  await shop.step(t, 'Postgres is killed, and restarts on its node', () => killPostgres(shop));
+  await shop.quietStep(t, 'the worker with Postgres restarts slowly, and no container does', () =>
+    restartNode(shop, home, WORKER_RESTART_MS),
+  );
+  await shop.quietStep(t, 'the other worker restarts, and no container does', () =>
+    restartNode(shop, otherWorker, 0),
+  );
+  await shop.quietStep(t, 'the manager restarts, and no container does', () =>
+    restartNode(shop, manager, 0),
+  );
+  await shop.step(t, 'dockerd restarts under Postgres, which returns on its node', () =>
+    restartDockerd(shop),
+  );
+  await shop.step(t, 'a dockerd stays down: node ls reports it, and its tasks are replaced', () =>
+    stopDockerd(shop, otherWorker),
+  );
+  await shop.step(t, 'the node with Postgres is cut off: the task waits for its volume', () =>
+    isolateDatabase(shop),
+  );
+  await shop.quietStep(t, 'the manager is cut off for 40 s, and evicts nothing', () =>
+    isolateManager(shop),
+  );
+  await shop.step(t, 'a broken release is rolled back', () => deployBrokenRelease(shop));
+});

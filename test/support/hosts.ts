@@ -1,0 +1,202 @@
+/**
+ * A cluster as users run it: each host is a network namespace with a Docker Engine and a Skein node, and
+ * is operated through the command line. The first host is the manager, and runs tasks too.
+ */
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { EngineVersion } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import { cut } from './cuts.ts';
+import { Daemon } from './daemon.ts';
+import { DockerEngine } from './dockerd.ts';
+import { loadImages } from './images.ts';
+import { LabNetwork, type Namespace } from './lab-network.ts';
+import { type Finished, run, tryRun } from './run.ts';
+import { Swarm } from './swarm.ts';
+import type { Undo } from './undo.ts';
+import { until } from './until.ts';
+
+const SKEIN = join(import.meta.dirname, '../../bin/skein.ts');
+
+/** How long any one condition may take on a busy machine. */
+export const WAIT_MS = 180_000;
+
+export type Host = {
+  readonly name: string;
+  readonly namespace: Namespace;
+  readonly engine: DockerEngine;
+};
+
+export type HostsOptions = {
+  readonly undo: Undo;
+  readonly names: readonly string[];
+  readonly docker?: EngineVersion;
+  /** `bin/skein.ts` of the version that the cluster starts with. Default: this checkout. */
+  readonly entry?: string;
+};
+
+export class Hosts {
+  /** For temporary files of the test. */
+  readonly directory = mkdtempSync(join(tmpdir(), 'skein-hosts-'));
+  /** The manager's API, for polling: each command line call costs a process. */
+  readonly swarm = new Swarm(this.#socket);
+  readonly #undo: Undo;
+  readonly #network: LabNetwork;
+  readonly #nodes = new Map<Host, Daemon>();
+  #all: readonly Host[] = [];
+  #joinToken = '';
+  /** The version of the command line, and of every node that starts from now on. */
+  entry: string;
+
+  private constructor({ undo, entry = SKEIN }: HostsOptions) {
+    this.#undo = undo;
+    this.entry = entry;
+    undo.add('remove the files', () => rmSync(this.directory, { recursive: true }));
+    undo.add('close the client', () => this.swarm[Symbol.dispose]());
+    this.#network = new LabNetwork(undo);
+  }
+
+  /** Resolves when every node is ready and every engine has the images of `images.ts`. */
+  static async start(options: HostsOptions): Promise<Hosts> {
+    const hosts = new Hosts(options);
+    hosts.#all = await Promise.all(options.names.map((name) => hosts.#addHost(name, options)));
+    await hosts.startNode(hosts.manager);
+    hosts.#joinToken = (await hosts.swarm.cluster()).rootCa.joinTokens.worker;
+    await Promise.all(hosts.workers.map((host) => hosts.startNode(host)));
+    return hosts;
+  }
+
+  get all(): readonly Host[] {
+    return this.#all;
+  }
+
+  get manager(): Host {
+    const [first] = this.#all;
+    if (first === undefined) throw new Error('there are no hosts');
+    return first;
+  }
+
+  get workers(): readonly Host[] {
+    return this.#all.slice(1);
+  }
+
+  get #socket(): string {
+    return join(this.directory, 'control.sock');
+  }
+
+  async #addHost(name: string, { docker }: HostsOptions): Promise<Host> {
+    const namespace = this.#network.namespace();
+    // Without a default route, image pulls and DNS queries cannot leave the test's network.
+    run('ip', '-n', namespace.name, 'route', 'del', 'default');
+    const directory = join(this.directory, name);
+    mkdirSync(directory);
+    const engine = await DockerEngine.start({
+      directory,
+      undo: this.#undo,
+      prefix: namespace.prefix,
+      flags: ['--bip=172.31.255.1/24'],
+      ...(docker && { version: docker }),
+    });
+    await loadImages(engine);
+    return { name, namespace, engine };
+  }
+
+  /** Starts the host's Skein process, and resolves when the manager lists the node as ready. */
+  async startNode(host: Host): Promise<void> {
+    const { name, namespace, engine } = host;
+    const address = `${this.manager.namespace.address}:2377`;
+    const role =
+      host === this.manager
+        ? ['manager', `--listen-remote-api=${address}`, `--listen-control-api=${this.#socket}`]
+        : ['worker', `--join-addr=${address}`, `--join-token=${this.#joinToken}`];
+    const daemon = new Daemon({
+      name: `skein on ${name}`,
+      args: [
+        ...role,
+        `--hostname=${name}`,
+        `--state-dir=${join(this.directory, name, 'state')}`,
+        `--engine-addr=unix://${engine.socketPath}`,
+      ],
+      prefix: namespace.prefix,
+      logFile: join(this.directory, name, 'skein.log'),
+      entry: this.entry,
+      undo: this.#undo,
+    });
+    this.#nodes.set(host, daemon);
+    daemon.start();
+    if (host === this.manager) await until('the manager leads', WAIT_MS, () => this.swarm.leads());
+    await this.swarm.readyNode(name, WAIT_MS);
+  }
+
+  /** Stops the host's Skein process with SIGTERM, as systemd does. */
+  async stopNode(host: Host): Promise<void> {
+    const ended = await this.#nodes.get(host)?.stop();
+    if (ended?.code === 0) return;
+    throw new Error(`skein on ${host.name} did not exit cleanly: ${JSON.stringify(ended)}`);
+  }
+
+  /** Makes this checkout the version of the command line, and of nodes when they next start. */
+  useCurrentVersion(): void {
+    this.entry = SKEIN;
+  }
+
+  /** Drops all packets between a host and both its peers and clients. Returns the function that ends it. */
+  isolate({ namespace }: Host): () => void {
+    const peers = this.#all.map((host) => host.namespace).filter((peer) => peer !== namespace);
+    return cut([
+      { from: this.#network, to: namespace },
+      ...peers.flatMap((peer) => [
+        { from: peer, to: namespace },
+        { from: namespace, to: peer },
+      ]),
+    ]);
+  }
+
+  /** Runs `skein ...` on the manager, whatever its exit code. */
+  try(...args: readonly string[]): Promise<Finished> {
+    const { engine, namespace } = this.manager;
+    const env = [`SKEIN_SOCKET=${this.#socket}`, `DOCKER_HOST=unix://${engine.socketPath}`];
+    return tryRun('env', ...env, ...namespace.prefix, process.execPath, this.entry, ...args);
+  }
+
+  /** What `skein ...` prints. @throws Error if it fails. */
+  async skein(...args: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.try(...args);
+    if (code === 0) return stdout;
+    throw new Error(`skein ${args.join(' ')}: exit code ${code}\n${stdout}${stderr}`);
+  }
+
+  /** The rows of a list command, in its JSON format. */
+  async list<Row>(...args: readonly string[]): Promise<Row[]> {
+    const lines = (await this.skein(...args, '--format=json')).split('\n').filter(Boolean);
+    return lines.map((line): Row => JSON.parse(line));
+  }
+
+  /** Host, name and start time of each running container, sorted. A restart changes its line. */
+  async containers(hosts: readonly Host[] = this.#all): Promise<string[]> {
+    const lists = await Promise.all(
+      hosts.map(async ({ name, engine }) => {
+        const ids = (await engine.docker('ps', '--quiet')).split('\n').filter(Boolean);
+        if (ids.length === 0) return [];
+        const format = `--format=${name} {{.Name}} {{.State.StartedAt}}`;
+        return (await engine.docker('inspect', format, ...ids)).split('\n');
+      }),
+    );
+    return lists.flat().toSorted();
+  }
+
+  /** Each host's containers and the end of its logs, for the message of a failure. */
+  async describe(): Promise<string> {
+    const parts = this.#all.map(async (host) => {
+      const format = '--format={{.Names}}: {{.Status}}';
+      const { stdout, stderr } = await host.engine.try('ps', '--all', format);
+      return [
+        `-- containers on ${host.name}:\n${stdout}${stderr}`,
+        this.#nodes.get(host)?.tail(),
+        `-- dockerd on ${host.name}:`,
+        ...host.engine.log().trimEnd().split('\n').slice(-5),
+      ].join('\n');
+    });
+    return (await Promise.all(parts)).join('\n');
+  }
+}

@@ -1,0 +1,24 @@
+/** Older versions of Skein, from this checkout's history. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Undo } from './undo.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+
+/** Extracts a commit and returns its `bin/skein.ts`, or undefined if the history lacks the commit. */
+export function oldVersion(commit: string, undo: Undo): string | undefined {
+  const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
+  if (status !== 0) return undefined;
+  const folder = mkdtempSync(join(tmpdir(), 'skein-old-'));
+  undo.add(`remove ${folder}`, () => rmSync(folder, { recursive: true, force: true }));
+  const parts = ['bin', 'src', 'proto', 'package.json'];
+  const archive = execFileSync('git', ['archive', commit, ...parts], {
+    cwd: ROOT,
+    maxBuffer: 1 << 28,
+  });
+  execFileSync('tar', ['-x', '-C', folder], { input: archive });
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  return join(folder, 'bin/skein.ts');
+}
