@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { type Cluster, withCluster } from '../../cli/connection.ts';
+import { requireFeaturesOf } from '../../cli/features.ts';
 import { lastLinesOf } from '../../cli/last-lines.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
@@ -54,6 +55,7 @@ export class StackDeployCommand extends ClientCommand {
       const { control } = cluster;
       const services = await withDigests(control, specs, { which: flags['resolve-image'], warn });
       const wish = { ...written, services };
+      await requireFeaturesOf(cluster, wish.services);
       await refuseCommandless(control, wish.services);
       this.terminal.err(await openPorts(cluster, wish.services));
       for (const line of socketNotes(wish.services)) this.terminal.err(`${line}\n`);
