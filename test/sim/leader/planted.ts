@@ -9,13 +9,13 @@ const LEDGER = `${SERVICES}/core/ledger.ts`;
 export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'rejected-replaced-at-once': {
     what: 'what can’t be prepared is tried again without a pause',
-    seed: 1,
+    seed: 2,
     file: RESTART,
     changes: [{ right: 'const ownMs = pauseMs(rows, delayMs);', wrong: 'const ownMs = 0;' }],
   },
   'start-first-never-completes': {
     what: 'an update whose new tasks run does not end',
-    seed: 1,
+    seed: 2,
     file: PLAN,
     changes: [
       {
@@ -61,7 +61,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'paused-node-loses-its-task': {
     what: 'an update ends the task of a paused node, which gets no other',
-    seed: 3,
+    seed: 13,
     file: `${SERVICES}/core/survey.ts`,
     changes: [
       {
@@ -72,7 +72,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'rollback-tries-for-ever': {
     what: 'a rollback to what fails too begins its slots anew without end',
-    seed: 13,
+    seed: 14,
     file: `${SERVICES}/core/rules.ts`,
     changes: [
       {
@@ -84,7 +84,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'where there is not room for all tasks of a service the rest keeps the old version',
-    seed: 40,
+    seed: 42,
     file: LEDGER,
     changes: [
       {
@@ -95,7 +95,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-waits-for-restarts': {
     what: 'a slot whose new task fails holds its permit until one runs',
-    seed: 4,
+    seed: 5,
     file: LEDGER,
     changes: [
       {
@@ -106,7 +106,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'each-retry-counts-as-a-failure': {
     what: 'an update counts every try of a slot that fails',
-    seed: 4,
+    seed: 13,
     file: LEDGER,
     changes: [
       { right: 'tries.findLast(endedByItself)', wrong: 'tries.find(endedByItself)' },
@@ -146,7 +146,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'drains-use-up-attempts': {
     what: 'a task that was drained from its node counts as an attempt',
-    seed: 5,
+    seed: 21,
     file: RESTART,
     changes: [{ right: 'sameVersion(rows).filter(endedByItself);', wrong: 'sameVersion(rows);' }],
   },
@@ -210,7 +210,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'stall-not-reported': {
     what: 'an update that cannot proceed does not report why',
-    seed: 4,
+    seed: 5,
     file: `${SERVICES}/core/stall.ts`,
     changes: [{ right: 'if (!live.every(isWanted))', wrong: 'if (live.length > 0)' }],
   },
