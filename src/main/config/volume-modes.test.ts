@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { VolumeMode } from '../../shared/wire/gen/volume_records.ts';
 import { containerOf } from '../spec/edit.ts';
 import { fileKind } from './compose/kind.ts';
+import { wholeFile } from './compose/whole-file.ts';
 import type { ClusterWish } from './cluster-file.ts';
 import { one, readCompose, withFiles } from './testing/compose.ts';
 import { problemsOf, read } from './testing/surroundings.ts';
@@ -48,6 +49,10 @@ test('VAPI13: a cluster file sets modes under volumes', () => {
   const text = `workers: 1\n${SERVICE}volumes: { data: { mode: per-node } }`;
   assert.equal(fileKind({ path: 'a.yaml', bytes: Buffer.from(text) }), 'cluster');
   assert.deepEqual(read(text).volumes, [{ name: 'data', mode: VolumeMode.PER_NODE }]);
+  const converted = wholeFile([{ path: 'a.yaml', bytes: Buffer.from(text) }], withFiles({}), {
+    profiles: [],
+  });
+  assert.deepEqual(readCompose([converted], withFiles({})).volumes, read(text).volumes);
   assert.match(
     problemsOf(`${SERVICE}volumes: { ./data: { mode: follow } }`),
     /is not a volume name/,
