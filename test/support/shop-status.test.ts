@@ -7,6 +7,7 @@ const task = (service: string, fields: Partial<TaskRow> = {}): TaskRow => ({
   service,
   node: 'h2',
   nodeState: 'ready',
+  nodeMessage: '',
   desiredState: 'running',
   state: 'running',
   error: '',
@@ -32,7 +33,10 @@ test('an outage is explained by a needed service whose task starts, waits or is 
     { state: 'starting' },
     { state: 'pending', error: 'waiting for a volume' },
     { nodeState: 'down' },
+    { nodeState: 'unknown', nodeMessage: 'Docker Engine is down: connection refused' },
+    { desiredState: 'ready', state: 'ready' },
   ]) {
-    assert.equal(reasonsIn([task('shop_web'), task('shop_db', fields)]).length, 1);
+    const tasks = [task('shop_web'), task('shop_db', fields), task('shop_db', failed)];
+    assert.equal(reasonsIn(tasks).length, 1);
   }
 });

@@ -12,6 +12,7 @@ export type TaskRow = {
   readonly service: string;
   readonly node: string | null;
   readonly nodeState: string | null;
+  readonly nodeMessage: string | null;
   readonly desiredState: string;
   readonly state: string;
   readonly error: string;
@@ -27,21 +28,28 @@ export const isServing = (task: TaskRow): boolean =>
 const isCurrent = ({ desiredState }: TaskRow): boolean =>
   desiredState === 'running' || desiredState === 'ready';
 
+/** Why a current task does not serve, if its row or that of its predecessor shows it. */
+function reasonOf(task: TaskRow, previous: TaskRow | undefined): string | undefined {
+  if (task.error !== '') return task.error;
+  if (task.nodeState === 'down') return 'node down';
+  const { nodeMessage } = task;
+  if (nodeMessage !== null && /engine is down|restarting/i.test(nodeMessage)) return nodeMessage;
+  if (task.state === 'starting') return 'not healthy yet';
+  const isInRestartDelay = task.desiredState === 'ready' && previous?.name === task.name;
+  return isInRestartDelay && previous.error !== '' ? `after ${previous.error}` : undefined;
+}
+
 /**
  * The reasons for an outage that the rows give. Only a service without any serving task explains one, and
- * only by a task that is starting, has an error, or is on a node that is down. Orders do not need Redis.
+ * Redis never does, because orders do not need it. Rows of a slot are listed newest first.
  */
 export function reasonsIn(tasks: readonly TaskRow[]): string[] {
-  return [...Map.groupBy(tasks, ({ service }) => service).values()]
-    .filter((rows) => rows[0]?.service !== 'shop_redis')
-    .filter((rows) => !rows.some(isServing))
-    .flatMap((rows) => rows.filter(isCurrent))
-    .filter(
-      ({ state, error, nodeState }) => state === 'starting' || error !== '' || nodeState === 'down',
-    )
-    .map(({ name, state, node, nodeState, error }) =>
-      `${name} is ${state} on ${node ?? 'no node'} (${nodeState ?? 'unassigned'}) ${error}`.trim(),
-    );
+  const serving = new Set(tasks.filter(isServing).map(({ service }) => service));
+  return tasks.flatMap((task, index) => {
+    if (task.service === 'shop_redis' || serving.has(task.service) || !isCurrent(task)) return [];
+    const reason = reasonOf(task, tasks[index + 1]);
+    return reason === undefined ? [] : [`${task.name} is ${task.state}: ${reason}`];
+  });
 }
 
 export type Outages = {
