@@ -229,7 +229,10 @@ test('[VOL6] an update waits for a paused home with its old task running', async
   const [old] = cluster.wanted('db');
   await cluster.setNode(home.id, { availability: PAUSE });
   await deploy('db', { image: 'next' });
+  await pass(60);
   assert.equal(home.running[0]?.task.id, old?.id);
+  const stalled = cluster.service('db')?.updateStatus?.message ?? '';
+  assert.match(stalled, /waiting for volume data.*\(paused\).*skein volume adopt data NODE$/);
   await cluster.setNode(home.id, { availability: ACTIVE });
   await pass(20);
   assert.deepEqual(where(), [home.id]);

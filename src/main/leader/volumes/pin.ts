@@ -9,6 +9,7 @@ import type { View } from '../../store/view.ts';
 import { bindingsOf, type Claimant } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
 import { isAvailable } from '../placement/facts.ts';
+import { VOLUME_WAIT } from '../services/core/volume-wait.ts';
 
 export type Pin = {
   /** The only nodes that may get the task; undefined for any. */
@@ -37,7 +38,7 @@ export function pinOf(view: View, claimant: Claimant): Pin {
     return preferred === undefined ? NO_PIN : { ...NO_PIN, preferred };
   }
   const nodes = nodesOfMachine(view, first.home.nodeId);
-  const lead = `waiting for volume ${first.name}, which is on node ${hostnameOf(view, first)}`;
+  const lead = `${VOLUME_WAIT}${first.name}, which is on node ${hostnameOf(view, first)}`;
   const apart = others.find(({ home }) => nodes.every(({ id }) => id !== home.nodeId));
   if (apart !== undefined && nodes.length > 0) {
     const problem =
