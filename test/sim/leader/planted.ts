@@ -152,7 +152,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'device-gone-task-stays': {
     what: 'a task goes on whose device its node no longer offers',
-    seed: 79,
+    seed: 246,
     file: 'src/main/leader/constraints/core/violators.ts',
     changes: [
       {
