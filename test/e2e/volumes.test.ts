@@ -99,6 +99,8 @@ async function survivesCut(home: Host, other: Host): Promise<void> {
   home.namespace.unplug();
   await reports(service, new RegExp(`volume ${volume}`));
   assert.match((await lab.skein('node', 'rm', home.nodeId)).stderr, /only copy of volume/);
+  // Otherwise the task that is cut off would simply be kept.
+  await skein('service', 'update', '--force', '-d', `${home.name}_db`);
   home.namespace.plugIn();
   await runsOn(service, home);
   const turns = await until('the new task writes', LIMIT_MS, () => {
@@ -154,11 +156,11 @@ describe('named volumes', { skip: whyNoEngine() ?? false }, () => {
   test('a task waits for a Docker Engine that is cut off, and returns as the only writer', () =>
     survivesCut(stock, worker));
 
-  test('VAPI4: a task does not start on a deleted volume until it is reset', async () => {
+  test('[VAPI4] a task does not start on a deleted volume until it is reset', async () => {
     await Promise.all([noticesDeletion(worker, stock), noticesDeletion(stock, worker)]);
   });
 
-  test('VAPI3: adopt moves the task to the node that has the data', async () => {
+  test('[VAPI3] adopt moves the task to the node that has the data', async () => {
     await Promise.all(
       [worker, stock].map(async (host) => {
         await host.engine.docker('volume', 'create', volumeOf(host));
@@ -172,7 +174,7 @@ describe('named volumes', { skip: whyNoEngine() ?? false }, () => {
     assert.match((await lab.skein('leave', socket)).stderr, /only copy of volume skein_data/);
   });
 
-  test('VAPI9: a new service goes to the worker that already has its volume', async () => {
+  test('[VAPI9] a new service goes to the worker that already has its volume', async () => {
     // Without the worker's report, the task would go to the only active node.
     const flags = [
       '--name=finder',
@@ -192,7 +194,7 @@ describe('named volumes', { skip: whyNoEngine() ?? false }, () => {
     assert.equal(await listed(), 'worker follow\n');
   });
 
-  test('VAPI11: rm deletes the data on a Skein worker, and says that it stays on a Docker Engine', async () => {
+  test('[VAPI11] rm deletes the data on a Skein worker, and says that it stays on a Docker Engine', async () => {
     await skein('service', 'rm', 'skein_db', 'engine_db');
     const output = await skein('volume', 'rm', '--yes', volumeOf(worker), volumeOf(stock));
     assert.equal(existsSync(logPath(worker, volumeOf(worker))), false);

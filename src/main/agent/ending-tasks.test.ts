@@ -4,7 +4,7 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import { endingAmong } from './ending-tasks.ts';
 
-test('VAPI16: a task is ending if it is to stop, has ended, or is no longer assigned', () => {
+test('[VAPI16] a task is ending if it is to stop, has ended, or is no longer assigned', () => {
   const { RUNNING, SHUTDOWN, FAILED } = TaskState;
   const rows = [
     ['wanted', RUNNING, RUNNING],

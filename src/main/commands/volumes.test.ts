@@ -53,7 +53,7 @@ const listed = (name: string): Promise<readonly string[]> =>
 describe('volume commands', () => {
   useCluster();
 
-  test('VAPI8: ls shows records, volumes without one, and unused modes', async () => {
+  test('[VAPI8] ls shows records, volumes without one, and unused modes', async () => {
     await run('stack:deploy', deploy('ls'), file('{}'));
     await addRecord('r1', 'ls_down', { home: DOWN });
     await run('volume:update', ['--mode', 'pinned', 'ls_later']);
@@ -69,7 +69,7 @@ describe('volume commands', () => {
     await fails('volume:inspect', ['ls_later'], /volume "ls_later" not found/);
   });
 
-  test('VAPI6: namesakes are selected by node, and changes need confirmation', async () => {
+  test('[VAPI6] namesakes are selected by node, and changes need confirmation', async () => {
     await addRecord('r2', 'twin');
     await addRecord('r3', 'twin', { home: DOWN });
     assert.deepEqual(await lines('volume:ls', '-q', '-f', 'name=twin'), ['twin@m1', 'twin@w1']);
@@ -88,7 +88,7 @@ describe('volume commands', () => {
     ]);
   });
 
-  test('VAPI11: rm says when the data stays, and how to delete it', async () => {
+  test('[VAPI11] rm says when the data stays, and how to delete it', async () => {
     await addRecord('r4', 'kept', { home: DOWN });
     const { stderr } = await run('volume:rm', ['--yes', 'kept']);
     assert.match(
@@ -98,7 +98,7 @@ describe('volume commands', () => {
     assert.deepEqual(await listed('kept'), ['']);
   });
 
-  test('VAPI13: a mode in a file is planned, applied, and changes no service', async () => {
+  test('[VAPI13] a mode in a file is planned, applied, and changes no service', async () => {
     await run('stack:deploy', deploy('mode'), file('{}'));
     const before = specOf('mode_db');
     const pinned = '{ x-skein: { mode: pinned } }';
@@ -111,7 +111,7 @@ describe('volume commands', () => {
     assert.deepEqual(specOf('mode_db'), before);
   });
 
-  test('VAPI13: under an older leader only the commands and a written mode are refused', async () => {
+  test('[VAPI13] under an older leader only the commands and a written mode are refused', async () => {
     const managers = [ManagerFeatures.create({ name: 'old', leader: true })];
     await using old = await openControlSocket({
       hasVolumes: false,
@@ -134,7 +134,7 @@ describe('volume commands', () => {
     );
   });
 
-  test('VAPI14: a loose volume is pointed out until the user chooses a mode', async () => {
+  test('[VAPI14] a loose volume is pointed out until the user chooses a mode', async () => {
     const users = [{ service: 'loose_db', slot: 1 }];
     await addRecord('r5', 'loose_data', {
       mode: VolumeMode.LOOSE,
@@ -154,7 +154,7 @@ describe('volume commands', () => {
     assert.doesNotMatch((await run('volume:ls', [])).stderr, hint);
   });
 
-  test('VAPI14: start-first, scaling past one and a drain are warned about', async () => {
+  test('[VAPI14] start-first, scaling past one and a drain are warned about', async () => {
     await addRecord('r6', 'warn_data', { users: [{ service: 'warn_db', slot: 1 }] });
     const deployed = await run(
       'stack:deploy',

@@ -13,7 +13,7 @@ const SERVICE = 'services: { db: { image: postgres, volumes: ["data:/data"] } }\
 const compose = (volume: string): ClusterWish =>
   readCompose([`${SERVICE}volumes: { data: ${volume} }`], withFiles({}));
 
-test('VAPI13: x-skein.mode is kept apart from the services, whose mounts have the label of the stack', () => {
+test('[VAPI13] x-skein.mode is kept apart from the services, whose mounts have the label of the stack', () => {
   const wish = compose('{ x-skein: { mode: pinned } }');
   assert.deepEqual(wish.volumes, [{ name: 'shop_data', mode: VolumeMode.PINNED }]);
   assert.deepEqual(wish.services, compose('{}').services);
@@ -25,7 +25,7 @@ test('VAPI13: x-skein.mode is kept apart from the services, whose mounts have th
   ]);
 });
 
-test('VAPI13: unknown keys, modes and labels are errors', () => {
+test('[VAPI13] unknown keys, modes and labels are errors', () => {
   assert.throws(() => compose('{ x-skein: { backup: {} } }'), /unknown key "backup"/);
   assert.throws(
     () => compose('{ x-skein: { mode: sticky } }'),
@@ -39,13 +39,13 @@ test('VAPI13: unknown keys, modes and labels are errors', () => {
   assert.throws(() => compose('{ labels: { com.skein.volume.epoch: "9" } }'), /is reserved/);
 });
 
-test('VAPI13: a mode on a volume that is never tracked is reported', () => {
+test('[VAPI13] a mode on a volume that is never tracked is reported', () => {
   const { volumes, notes } = compose('{ driver_opts: { type: nfs }, x-skein: { mode: follow } }');
   assert.deepEqual(volumes, []);
   assert.match(notes[0]?.text ?? '', /"x-skein" has no effect/);
 });
 
-test('VAPI13: a cluster file sets modes under volumes', () => {
+test('[VAPI13] a cluster file sets modes under volumes', () => {
   const text = `workers: 1\n${SERVICE}volumes: { data: { mode: per-node } }`;
   assert.equal(fileKind({ path: 'a.yaml', bytes: Buffer.from(text) }), 'cluster');
   assert.deepEqual(read(text).volumes, [{ name: 'data', mode: VolumeMode.PER_NODE }]);

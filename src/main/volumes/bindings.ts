@@ -5,6 +5,7 @@ import {
   localVolumesOf,
   MODE_LABEL,
   parseMode,
+  type VolumeName,
   volumeNameOf,
   type VolumeOwner,
 } from '../../shared/model/volumes.ts';
@@ -12,6 +13,7 @@ import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../shared/wire/gen/specs.ts';
 import { type Mount, TaskState } from '../../shared/wire/gen/types.ts';
 import { VolumeMode, type VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
+import { WeakCache } from '../kit/weak-cache.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import { policyModeOf, volumeRecords } from './records.ts';
@@ -30,6 +32,20 @@ export const claimantOfSlot = ({ id, spec }: Service, slot: number): Claimant =>
   serviceId: id,
   slot,
 });
+
+/** By the annotations of a service version, then by slot and template. */
+const expanded = new WeakCache<object, Map<string, VolumeName>>();
+
+/** `volumeNameOf` with a cache: a template is needed many times in a task's life. */
+export function nameOf(source: string, owner: VolumeOwner): VolumeName {
+  if (!source.includes('{{')) return volumeNameOf(source, owner);
+  let names = expanded.get(owner.serviceAnnotations);
+  if (names === undefined) expanded.set(owner.serviceAnnotations, (names = new Map()));
+  const key = `${owner.serviceId} ${owner.slot} ${source}`;
+  const name = names.get(key) ?? volumeNameOf(source, owner);
+  names.set(key, name);
+  return name;
+}
 
 /** A mount whose volume has a record, or should get one. */
 export type Binding = {
@@ -68,7 +84,7 @@ function bindingOf(
   claimant: Claimant,
   mount: Mount,
 ): Binding | undefined {
-  const { name, scope } = volumeNameOf(mount.source, claimant);
+  const { name, scope } = nameOf(mount.source, claimant);
   if (scope === 'node' || scope === 'task') return undefined;
   const written =
     policyModeOf(view, name, mount.source) ?? parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
@@ -124,7 +140,7 @@ function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): 
 export function writtenNamesOf(row: TaskRow): string[] {
   const mounts = localVolumesOf(row.shared().spec).filter(({ readonly }) => !readonly);
   return mounts.flatMap(({ source }) => {
-    const { name, scope } = volumeNameOf(source, claimantOf(row));
+    const { name, scope } = nameOf(source, claimantOf(row));
     return scope === 'task' ? [] : [name];
   });
 }
@@ -132,7 +148,7 @@ export function writtenNamesOf(row: TaskRow): string[] {
 /** The slots of a service that keep a volume which its other slots do not have. */
 export function holderSlotsOf(view: View, service: Service): ReadonlySet<number> {
   const slots = localVolumesOf(service.spec.task).flatMap(({ source }) => {
-    const { name, scope } = volumeNameOf(source, claimantOfSlot(service, 1));
+    const { name, scope } = nameOf(source, claimantOfSlot(service, 1));
     if (scope !== 'service') return [];
     return volumeRecords.find(view, name).flatMap(({ value }) => userSlotOf(value, service) ?? []);
   });

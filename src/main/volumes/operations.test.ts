@@ -99,7 +99,7 @@ class World extends Bench {
     this.write((tx) => setMode(tx, name, mode, this.context.env.newId));
 }
 
-test('VAPI1: a mode is stored as a policy and in the records, and an unchanged one writes nothing', async () => {
+test('[VAPI1] a mode is stored as a policy and in the records, and an unchanged one writes nothing', async () => {
   const world = await World.create();
   assert.deepEqual(await world.setMode('data', PINNED), { isChange: true, previous: FOLLOW });
   await world.setMode('later', LOOSE);
@@ -113,7 +113,7 @@ test('VAPI1: a mode is stored as a policy and in the records, and an unchanged o
   assert.equal(world.context.store.appliedIndex, index);
 });
 
-test('VAPI1: the mode of a template applies to its records, unless one has its own', async () => {
+test('[VAPI1] the mode of a template applies to its records, unless one has its own', async () => {
   const source = 'data-{{.Task.Slot}}';
   const world = await World.create({ name: 'data-1', source });
   await world.addRecord('r2', { name: 'data-2', source });
@@ -122,7 +122,7 @@ test('VAPI1: the mode of a template applies to its records, unless one has its o
   assert.deepEqual([world.record()?.mode, world.record('r2')?.mode], [LOOSE, PINNED]);
 });
 
-test('VAPI2: follow clears left_behind, per-node removes the record', async () => {
+test('[VAPI2] follow clears left_behind, per-node removes the record', async () => {
   const world = await World.create({ mode: LOOSE, leftBehind: true });
   await world.run('db', ['c', 'c2']);
   await world.setMode('data', FOLLOW);
@@ -131,7 +131,7 @@ test('VAPI2: follow clears left_behind, per-node removes the record', async () =
   assert.equal(world.record(), undefined);
 });
 
-test('VAPI2: follow is refused while writers run on several hosts, with or without a record', async () => {
+test('[VAPI2] follow is refused while writers run on several hosts, with or without a record', async () => {
   const world = await World.create({ mode: LOOSE });
   await world.run('db', ['a', 'b']);
   await world.run('web', ['a', 'b'], 'cache');
@@ -154,7 +154,7 @@ test("VAPI3: adopt moves the record and stops its users' tasks on other hosts", 
   );
 });
 
-test('VAPI4: reset is refused while the data is available, and otherwise stops the placed tasks', async () => {
+test('[VAPI4] reset is refused while the data is available, and otherwise stops the placed tasks', async () => {
   const world = await World.create();
   await world.run('db', ['a']);
   await assert.rejects(
@@ -167,7 +167,7 @@ test('VAPI4: reset is refused while the data is available, and otherwise stops t
   assert.equal(world.desired('db-a'), SHUTDOWN);
 });
 
-test('VAPI5: only an unmounted volume is removed, and the policy stays for its namesake', async () => {
+test('[VAPI5] only an unmounted volume is removed, and the policy stays for its namesake', async () => {
   const world = await World.create();
   await world.addRecord('r2', { home: { nodeId: 'b' }, users: [{ service: 'other' }] });
   await world.setMode('data', PINNED);
@@ -185,7 +185,7 @@ test('VAPI5: only an unmounted volume is removed, and the policy stays for its n
   assert.deepEqual([world.record(), world.policies()], [undefined, []]);
 });
 
-test('VAPI7: a node with the only data is removed only by force; a node on the same engine inherits', async () => {
+test('[VAPI7] a node with the only data is removed only by force; a node on the same engine inherits', async () => {
   const world = await World.create();
   await world.addRecord('r2', { name: 'logs', home: { nodeId: 'c' } });
   await world.addRecord('r3', { name: 'cache', mode: LOOSE, home: { nodeId: 'b' } });
@@ -218,7 +218,7 @@ test("VAPI9: a report replaces the node's previous one, and is dropped with the 
   assert.deepEqual(nodes.holders('data'), []);
 });
 
-test('VAPI10: an equal marker counts once the home is gone, and never on a former home', async () => {
+test('[VAPI10] an equal marker counts once the home is gone, and never on a former home', async () => {
   for (const hasLeft of [true, false]) {
     const world = await World.create({ formerHomes: [{ nodeId: 'c', hostname: 'c' }] });
     const nodes = leaderOf(world);
@@ -233,7 +233,7 @@ test('VAPI10: an equal marker counts once the home is gone, and never on a forme
   }
 });
 
-test('VAPI10: a higher epoch is believed, and a lower one is ignored', async () => {
+test('[VAPI10] a higher epoch is believed, and a lower one is ignored', async () => {
   const world = await World.create({ epoch: 2 });
   const nodes = leaderOf(world);
   await nodes.report('b', marked(4));

@@ -45,7 +45,7 @@ export class Slots {
   readonly leading: Leading;
   readonly records = new Records();
   readonly canaries = new Canaries();
-  readonly startGate = new StartGate();
+  readonly startGate: StartGate;
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
   #ledSinceMs: number | undefined;
@@ -53,6 +53,7 @@ export class Slots {
   constructor(leading: Leading, waits: Waits) {
     this.leading = leading;
     this.#waits = waits;
+    this.startGate = new StartGate(leading.store);
   }
 
   /** The time of the first look: by then the leader's clock is past all that is stored. */

@@ -3,38 +3,45 @@
  * its slot when what it waits for has changed.
  */
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
-import { UNFIT_MESSAGE } from '../../../shared/model/unfit.ts';
 import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
 import { isSticky, localVolumesOf, writesLocalVolume } from '../../../shared/model/volumes.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
-import type { Change } from '../../store/transaction.ts';
+import type { Change, Store } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf, claimantOfSlot, writtenNamesOf } from '../../volumes/bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import type { Mark } from '../controller.ts';
 import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
-import { hasEnded, isWanted, lastHeardMs } from '../services/core/tasks.ts';
+import { lastHeardMs } from '../services/core/tasks.ts';
+import { rowsOf } from '../services/rows.ts';
 import { hasStarted } from './evidence.ts';
 import { pinOf } from './pin.ts';
+import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';
 
 /** An engine's grace period where the spec has none. */
 const STOP_GRACE_MS = 10_000;
 /** For a node to learn that it must stop a task, and for the kill after the grace period. */
 const STOP_MARGIN_MS = 5000;
 
-/** What a slot can wait for besides one task or record: any change of a node or record. */
+/** What a slot can wait for besides one object: any change of a node or record. */
 const ANY = '';
 
 export class StartGate {
-  /** Keys of slots, by the id of the task or record that they wait for. */
+  /** Keys of slots, by the id of the task, node or record that they wait for. */
   readonly #waiting = new Map<string, Set<string>>();
+  readonly #stopping: StoppingWriters;
+
+  constructor(store: Store) {
+    this.#stopping = new StoppingWriters(store);
+  }
 
   /** Marks the slots that wait for what has changed. */
   onChange(change: Change, mark: Mark): void {
+    this.#stopping.onChange(change);
     if (this.#waiting.size === 0) return;
-    if (change.kind === 'task' || change.kind === 'resource') this.#wake(change.object.id, mark);
+    this.#wake(change.object.id, mark);
     if (change.kind === 'node' || change.kind === 'resource') this.#wake(ANY, mark);
   }
 
@@ -100,53 +107,51 @@ export class StartGate {
     beside: TaskRow | undefined,
     key: string,
   ): VolumeWait | undefined {
-    const nearby = nodesOfMachine(view, row.nodeId)
-      .flatMap(({ id }) => view.tasks.byNode(id))
-      .filter((other) => other.id !== row.id && other.id !== beside?.id);
-    const suspects = nearby.filter(
-      (other) => isStopping(view, other, row) || isPresumedEnded(other),
-    );
     let latest: VolumeWait | undefined;
     for (const name of writtenNamesOf(row)) {
-      const writes = (other: TaskRow): boolean => writtenNamesOf(other).includes(name);
-      for (const other of suspects.filter(writes)) {
+      for (const other of this.#rivals(view, row, name)) {
+        if (other.id === row.id || other.id === beside?.id) continue;
         const text = waitText(view, other, name);
-        if (!hasEnded(other)) {
+        if (mayRun(other)) {
           this.#await(other.id, key);
-          this.#await(ANY, key);
+          this.#await(other.nodeId, key);
           return { ...SILENT, text };
         }
-        // A task that started there since has waited for it already.
-        const isSettled = nearby.some(
-          (each) =>
-            each.createdAtMs > other.createdAtMs &&
-            isSameSlot(each, other) &&
-            !isPresumedEnded(each) &&
-            hasStarted(each),
-        );
-        const untilMs = isSettled ? 0 : surelyStoppedAtMs(view, other);
+        if (!isPresumedEnded(other) || isFollowed(view, other)) continue;
+        const untilMs = surelyStoppedAtMs(view, other);
         if (untilMs > (latest?.untilMs ?? 0)) latest = { ...SILENT, text, untilMs };
       }
     }
     return latest;
   }
+
+  /** Writers on the task's machine: of its own slot, even if they are only about to be stopped, and of others. */
+  *#rivals(view: View, row: TaskRow, name: string): Iterable<TaskRow> {
+    for (const other of slotRowsOf(view, row)) {
+      const isRival =
+        other.desiredState > TaskState.READY &&
+        isSameMachine(view, row.nodeId, other.nodeId) &&
+        writtenNamesOf(other).includes(name);
+      if (isRival) yield other;
+    }
+    for (const { id } of nodesOfMachine(view, row.nodeId)) yield* this.#stopping.of(view, name, id);
+  }
 }
 
 const SILENT: VolumeWait = { text: '', untilMs: Infinity, isMisplaced: false };
 
-const isSameSlot = (a: TaskRow, b: TaskRow): boolean =>
-  a.serviceId === b.serviceId && a.slot === b.slot && (a.slot !== 0 || a.nodeId === b.nodeId);
+const slotRowsOf = (view: View, { serviceId, slot, nodeId }: TaskRow): readonly TaskRow[] =>
+  rowsOf(view, serviceId, slot === 0 ? nodeId : slot);
 
-/** Whether a task may still run although it should not, or is about to be replaced by `row`. */
-function isStopping(view: View, other: TaskRow, row: TaskRow): boolean {
-  if (other.state < TaskState.ASSIGNED || hasEnded(other) || other.serviceId === '') return false;
-  if (!isWanted(other) || view.services.get(other.serviceId) === undefined) return true;
-  return isSameSlot(other, row) && other.desiredState > TaskState.READY;
-}
-
-/** Whether the leader wrote its end. Its node then never reports when the container has stopped. */
-const isPresumedEnded = ({ state, message }: TaskRow): boolean =>
-  state === TaskState.ORPHANED || (state === TaskState.REJECTED && message === UNFIT_MESSAGE);
+/** Whether a later task of its slot has started on its node, and so has waited for it already. */
+const isFollowed = (view: View, row: TaskRow): boolean =>
+  slotRowsOf(view, row).some(
+    (later) =>
+      later.createdAtMs > row.createdAtMs &&
+      isSameMachine(view, row.nodeId, later.nodeId) &&
+      !isPresumedEnded(later) &&
+      hasStarted(later),
+  );
 
 /** One grace period after the task was given up and its node, which was written then, came back. */
 function surelyStoppedAtMs(view: View, row: TaskRow): number {

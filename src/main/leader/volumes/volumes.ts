@@ -1,12 +1,18 @@
 /** Keeps the records of volumes in step with the tasks that use them. Placement creates most records. */
 import { millisOf } from '../../../shared/model/time.ts';
-import { localVolumesOf, volumeNameOf } from '../../../shared/model/volumes.ts';
+import { localVolumesOf, type VolumeName } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { claimantOf, writtenNamesOf } from '../../volumes/bindings.ts';
-import { nodesOfMachine } from '../../volumes/machines.ts';
+import {
+  type Claimant,
+  claimantOf,
+  claimantOfSlot,
+  nameOf,
+  writtenNamesOf,
+} from '../../volumes/bindings.ts';
+import { isSameMachine } from '../../volumes/machines.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
 import type { Controller, Leading, Look, Mark } from '../controller.ts';
 import { hasEnded, isWanted, lastHeardMs } from '../services/core/tasks.ts';
@@ -14,10 +20,10 @@ import { eachTask, type Part } from '../services/rows.ts';
 import { hasPrepared } from './evidence.ts';
 import { type Edit, nextEdit } from './observe.ts';
 
-/** The key for all tentative records. Any other key is the id of a service. */
-const TENTATIVE = 'tentative';
+/** Precedes the id of a tentative record in a key. Any other key is the id of a service. */
+const TENTATIVE = 'tentative ';
 
-/** Slots or records that are read before other controllers get their turn. */
+/** Slots that are read before other controllers get their turn. */
 const AT_ONCE = 50;
 
 export class Volumes implements Controller {
@@ -25,8 +31,8 @@ export class Volumes implements Controller {
   readonly #leading: Leading;
   /** Services that mount a local volume, with the slots whose tasks have changed; undefined for all. */
   readonly #services = new Map<string, Set<number> | undefined>();
-  /** Ids of records in state NEW. */
-  readonly #tentative = new Set<string>();
+  /** Ids of the records in state NEW, by volume name. */
+  readonly #tentative = new Map<string, Set<string>>();
 
   constructor(leading: Leading) {
     this.#leading = leading;
@@ -41,20 +47,27 @@ export class Volumes implements Controller {
     }
   }
 
-  #onTask({ serviceId, slot, state, desiredState }: TaskRow, mark: Mark): void {
+  #onTask(row: TaskRow, mark: Mark): void {
+    const { serviceId, slot, state, desiredState } = row;
     if (!this.#services.has(serviceId)) return;
     if (state < TaskState.READY && desiredState <= TaskState.COMPLETE) return;
     // A slot that goes away may leave a single one, whose volume is tracked from then on.
     if (desiredState === TaskState.REMOVE) this.#services.set(serviceId, undefined);
     this.#services.get(serviceId)?.add(slot);
     mark(serviceId);
-    if (this.#tentative.size > 0) mark(TENTATIVE);
+    if (this.#tentative.size === 0) return;
+    const claimant = claimantOf(row);
+    for (const { source } of localVolumesOf(claimant.spec)) {
+      for (const id of this.#tentative.get(nameOf(source, claimant).name) ?? [])
+        mark(TENTATIVE + id);
+    }
   }
 
   #onService({ action, object }: Extract<Change, { readonly kind: 'service' }>, mark: Mark): void {
     const { id, spec } = object;
     if (action === 'remove') {
-      if (this.#services.delete(id)) mark(TENTATIVE);
+      if (!this.#services.delete(id)) return;
+      for (const ids of this.#tentative.values()) for (const each of ids) mark(TENTATIVE + each);
       return;
     }
     const isNumbered = spec.mode?.case === 'replicated' || spec.mode?.case === 'replicatedJob';
@@ -65,9 +78,15 @@ export class Volumes implements Controller {
 
   #onResource(change: Change, mark: Mark): void {
     const record = volumeRecords.of(change);
-    if (record?.value.state === VolumeRecordState.NEW && change.action !== 'remove') {
-      this.#tentative.add(record.id);
-      mark(TENTATIVE);
+    if (record !== undefined) {
+      const { id, value } = record;
+      // A new leader may be told of a record after its later changes, so the store decides.
+      const stored = this.#leading.store.view((view) => volumeRecords.get(view, id));
+      const ids = this.#tentative.get(value.name) ?? new Set<string>();
+      if (stored?.value.state === VolumeRecordState.NEW) {
+        this.#tentative.set(value.name, ids.add(id));
+        mark(TENTATIVE + id);
+      } else if (ids.delete(id) && ids.size === 0) this.#tentative.delete(value.name);
     }
     if (volumePolicies.of(change) === undefined) return;
     for (const id of this.#services.keys()) {
@@ -77,7 +96,8 @@ export class Volumes implements Controller {
   }
 
   *look(key: string): Look {
-    yield* key === TENTATIVE ? this.#releaseUnused() : this.#observe(key);
+    if (key.startsWith(TENTATIVE)) yield* this.#releaseUnused(key.slice(TENTATIVE.length));
+    else yield* this.#observe(key);
     return undefined;
   }
 
@@ -129,47 +149,38 @@ export class Volumes implements Controller {
     log.warn(fields, 'a task started without the data of its volume, which is on another node');
   }
 
-  /** Frees the tasks of volumes that nothing has written to from their tentative home. */
-  *#releaseUnused(): Part {
+  /** Frees the tasks of a volume that nothing has written to from its tentative home. */
+  *#releaseUnused(id: string): Part {
     const { store } = this.#leading;
-    let read = 0;
-    for (const id of this.#tentative) {
-      if ((read += 1) % AT_ONCE === 0) yield undefined;
-      const record = store.head((view) => volumeRecords.get(view, id))?.value;
-      if (record?.state !== VolumeRecordState.NEW || record.home === undefined) {
-        // It is added again with its next change. One that is only proposed may yet be undone.
-        const committed = store.view((view) => volumeRecords.get(view, id))?.value;
-        if (committed?.state !== VolumeRecordState.NEW) this.#tentative.delete(id);
-      } else if (!store.head((view) => isInUse(view, record))) {
-        yield (tx) => {
-          // After a reset the record must stay, or the old tasks would bind the volume again.
-          if (record.epoch > 1) volumeRecords.update(tx, id, { ...record, home: undefined });
-          else volumeRecords.remove(tx, id);
-        };
-      }
-    }
+    const record = store.head((view) => volumeRecords.get(view, id))?.value;
+    if (record?.state !== VolumeRecordState.NEW || record.home === undefined) return;
+    if (store.head((view) => isInUse(view, record))) return;
+    yield (tx) => {
+      // After a reset the record must stay, or the old tasks would bind the volume again.
+      if (record.epoch > 1) volumeRecords.update(tx, id, { ...record, home: undefined });
+      else volumeRecords.remove(tx, id);
+    };
   }
 }
 
 /** Whether a task on the home is about to use the volume, or has created it. */
-function isInUse(view: View, { name, home, since }: VolumeRecord): boolean {
-  const mounts = (row: TaskRow): boolean =>
-    localVolumesOf(row.shared().spec).some(
-      ({ source }) => volumeNameOf(source, claimantOf(row)).name === name,
-    );
+function isInUse(view: View, { name, home, since, users }: VolumeRecord): boolean {
+  const mountsOf = (claimant: Claimant): VolumeName[] =>
+    localVolumesOf(claimant.spec)
+      .map(({ source }) => nameOf(source, claimant))
+      .filter((each) => each.name === name);
   const hasCreated = (row: TaskRow): boolean =>
     hasPrepared(row) && lastHeardMs(row) >= millisOf(since) && writtenNamesOf(row).includes(name);
-  const isNumbered = ({ serviceId }: TaskRow): boolean => {
-    const mode = view.services.get(serviceId)?.spec.mode?.case;
-    return mode === 'replicated' || mode === 'replicatedJob';
-  };
-  return nodesOfMachine(view, home?.nodeId ?? '')
-    .flatMap(({ id }) => view.tasks.byNode(id))
-    .some(
-      (row) =>
-        mounts(row) &&
-        isNumbered(row) &&
-        row.desiredState < TaskState.REMOVE &&
-        ((isWanted(row) && !hasEnded(row)) || hasCreated(row)),
-    );
+  const uses = (row: TaskRow): boolean =>
+    row.desiredState < TaskState.REMOVE &&
+    isSameMachine(view, home?.nodeId ?? '', row.nodeId) &&
+    mountsOf(claimantOf(row)).length > 0 &&
+    ((isWanted(row) && !hasEnded(row)) || hasCreated(row));
+  return users.some((user) => {
+    const service = view.services.byName(user.service);
+    if (service === undefined) return false;
+    if (view.tasks.bySlot(service.id, user.slot).some(uses)) return true;
+    const isShared = mountsOf(claimantOfSlot(service, user.slot)).some((m) => m.scope !== 'slot');
+    return isShared && view.tasks.byService(service.id).some(uses);
+  });
 }

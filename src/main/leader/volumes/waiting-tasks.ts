@@ -1,9 +1,9 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { localVolumesOf, volumeNameOf } from '../../../shared/model/volumes.ts';
+import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import type { Change, Store } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
-import { claimantOf } from '../../volumes/bindings.ts';
+import { claimantOf, nameOf } from '../../volumes/bindings.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
 import { NO_PIN, type Pin, pinOf } from './pin.ts';
 
@@ -27,7 +27,7 @@ export class WaitingTasks {
     const mounts = localVolumesOf(row.shared().spec);
     if (mounts.length === 0) return NO_PIN;
     const claimant = claimantOf(row);
-    const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
+    const names = mounts.flatMap(({ source }) => [source, nameOf(source, claimant).name]);
     const pin = this.#store.view((view) => pinOf(view, claimant));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, pin });
     return pin;

@@ -65,7 +65,7 @@ async function mockEngine(t: TestContext) {
   };
 }
 
-test('VAPI9, VAPI11: a worker reports changes, and deletes only the data of the removed record', async (t) => {
+test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of the removed record', async (t) => {
   const { agent, add, names } = await mockEngine(t);
   await using socket = await openControlSocket({
     nodes: [Node.create({ id: 'manager', status: { state: NodeStatusState.READY } })],
@@ -101,7 +101,7 @@ test('VAPI9, VAPI11: a worker reports changes, and deletes only the data of the 
   await following;
 });
 
-test('VAPI7, VAPI9: an older leader is not asked again; without a leader, marked volumes count as held', async (t) => {
+test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, marked volumes count as held', async (t) => {
   const { agent, add } = await mockEngine(t);
   add('data', 'record');
   assert.deepEqual(await agent.held(), ['data']);

@@ -72,7 +72,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
   const runOnce = async (id: string, mount: Init<Mount>): Promise<void> =>
     (await start(controllerOf(id, mount))).remove();
 
-  test('VAPI15: a guarded volume that is gone, or was created again, rejects the task', async () => {
+  test('[VAPI15] a guarded volume that is gone, or was created again, rejects the task', async () => {
     const missing = { name: 'FatalError', message: missingVolumeText('data', 'a') };
     const marker = (): Promise<string> =>
       readFile(join(engine.directory, 'data/volumes/data/skein.json'), 'utf8');
@@ -99,7 +99,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     assert.deepEqual(JSON.parse(await marker()), { record: 'record1', epoch: 2 });
   });
 
-  test('VAPI16: a writer waits for a writer that is ending, and for no other task', async () => {
+  test('[VAPI16] a writer waits for a writer that is ending, and for no other task', async () => {
     const old = await start(controllerOf('old', { source: 'shared' }));
     await runOnce('beside', { source: 'shared' });
     ending.add('old').add('reader');
