@@ -103,9 +103,10 @@ test('[SVC40] the advice fits the cause, and follows it when it changes', async 
 test('[SVC40] a stalled rollback keeps its cause in the message, and stays a rollback', async () => {
   const spec = specOf(STOP_FIRST);
   const fleet = await running(spec);
-  void fleet.apply('crash 2000', spec);
+  void fleet.apply('b', spec);
   await fleet.pass(1000);
   fleet.roomPerNode = 0;
+  fleet.endTask(fleet.wanted[0] ?? assert.fail(), TaskState.FAILED);
   await fleet.pass(200_000);
   assert.equal(fleet.service?.updateStatus?.state, ROLLBACK_STARTED, fleet.print());
   assert.match(
