@@ -140,7 +140,7 @@ test('[VAPI2] follow is refused while writers run on several hosts, with or with
   assert.deepEqual(world.policies(), []);
 });
 
-test("VAPI3: adopt moves the record and stops its users' tasks on other hosts", async () => {
+test("[VAPI3] adopt moves the record and stops its users' tasks on other hosts", async () => {
   const world = await World.create({ state: VolumeRecordState.MISSING });
   await world.run('db', ['a', 'c2']);
   await world.run('agent', ['a']);
@@ -206,7 +206,7 @@ function leaderOf({ context }: World): NodeVolumes {
 const marked = (epoch: number): ReportVolumesRequest =>
   ReportVolumesRequest.create({ volumes: [{ name: 'data', isLocal: true, recordId: 'r', epoch }] });
 
-test("VAPI9: a report replaces the node's previous one, and is dropped with the node", async () => {
+test("[VAPI9] a report replaces the node's previous one, and is dropped with the node", async () => {
   const world = await World.create();
   const nodes = leaderOf(world);
   for (const id of ['a', 'b', 'c']) await nodes.report(id, marked(1));
@@ -242,7 +242,7 @@ test('[VAPI10] a higher epoch is believed, and a lower one is ignored', async ()
   assert.deepEqual(world.where(), ['b', 4, VolumeRecordState.BOUND]);
 });
 
-test("VAPI12: clients can read Skein's own records but not write them", async () => {
+test("[VAPI12] clients can read Skein's own records but not write them", async () => {
   const world = await World.create();
   const { resource } = await world.call('GetResource', { resourceId: 'r' });
   const kind = resource?.kind ?? assert.fail('the record is a resource');
