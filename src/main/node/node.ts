@@ -388,7 +388,11 @@ export class Node {
     const bare = await this.#startControllers(executor, database, dependencies);
     const controllers = mesh?.guard(bare) ?? bare;
     if (executor?.kind === 'docker')
-      this.#volumes = new VolumeAgent(new EngineVolumes(executor.socketPath), log);
+      this.#volumes = new VolumeAgent(
+        new EngineVolumes(executor.socketPath),
+        this.#markersDir,
+        log,
+      );
     const agent = new Agent({
       env,
       log,
@@ -435,6 +439,10 @@ export class Node {
     return mesh;
   }
 
+  get #markersDir(): string {
+    return join(this.#options.stateDir, 'worker', 'volumes');
+  }
+
   async #startControllers(
     executor: ExecutorChoice | undefined,
     database: TaskDatabase,
@@ -456,7 +464,7 @@ export class Node {
       },
     };
     if (executor === undefined) return noControllers({ env, ...events });
-    const markersDir = join(this.#options.stateDir, 'worker', 'volumes');
+    const markersDir = this.#markersDir;
     const controllers = new TaskThreads({
       nodeId: this.nodeId,
       hostname,

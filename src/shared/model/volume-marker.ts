@@ -2,6 +2,9 @@
 
 export const MARKER_FILE = 'skein.json';
 
+/** The file in which a worker remembers the marker that it has written for a volume. */
+export const memoryFileOf = (volume: string): string => encodeURIComponent(volume);
+
 export type VolumeMarker = { readonly record: string; readonly epoch: number };
 
 export const markerText = ({ record, epoch }: VolumeMarker): string =>

@@ -22,7 +22,9 @@ import { VolumeAgent } from './volume-agent.ts';
 async function mockEngine(t: TestContext) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-volumes-'));
   const root = join(directory, 'volumes');
+  const markersDir = join(directory, 'markers');
   mkdirSync(root);
+  mkdirSync(markersDir);
   const watchers: ServerResponse[] = [];
   const refused = new Set<string>();
   const server = createServer(({ method, url = '' }, response) => {
@@ -56,17 +58,19 @@ async function mockEngine(t: TestContext) {
     mkdirSync(join(root, name, '_data'), { recursive: true });
     writeFileSync(join(root, name, '_data', 'file'), Buffer.alloc(8192, 1));
     writeFileSync(join(root, name, MARKER_FILE), markerText({ record, epoch: 1 }));
+    writeFileSync(join(markersDir, name), markerText({ record, epoch: 1 }));
     for (const watcher of watchers) watcher.write('{}\n');
   };
   return {
-    agent: new VolumeAgent(new EngineVolumes(socketPath), silentLog),
+    agent: new VolumeAgent(new EngineVolumes(socketPath), markersDir, silentLog),
     add,
+    unmark: (name: string) => rmSync(join(root, name, MARKER_FILE)),
     names: () => readdirSync(root),
   };
 }
 
 test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of the removed record', async (t) => {
-  const { agent, add, names } = await mockEngine(t);
+  const { agent, add, unmark, names } = await mockEngine(t);
   await using socket = await openControlSocket({
     nodes: [Node.create({ id: 'manager', status: { state: NodeStatusState.READY } })],
   });
@@ -78,6 +82,7 @@ test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of th
   for (const [name, marker] of [
     ['mine', 'mine'],
     ['taken', 'another'],
+    ['replaced', 'replaced'],
   ] as const) {
     const record = VolumeRecord.create({
       name,
@@ -96,7 +101,12 @@ test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of th
     keptBecause: 'the volume there belongs to another record',
     failed: true,
   });
-  assert.deepEqual(names(), ['taken']);
+  unmark('replaced');
+  assert.deepEqual(await volumes.Remove({ id: 'replaced' }), {
+    keptBecause: 'the volume there was deleted and created again, and may hold other data',
+    failed: true,
+  });
+  assert.deepEqual(names().toSorted(), ['replaced', 'taken']);
   session.abort();
   await following;
 });

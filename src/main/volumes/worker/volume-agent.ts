@@ -13,7 +13,7 @@ import type { Channel, ServiceClient } from '../../rpc/client.ts';
 import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
 import { REPORTED_VOLUMES_MAX } from '../report-limits.ts';
 import { type EngineVolume, type EngineVolumes, VolumeInUseError } from './engine-volumes.ts';
-import { measure, readMarker } from './volume-files.ts';
+import { measure, readMarker, rememberedMarker } from './volume-files.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;
 type MarkedVolume = EngineVolume & { readonly marker: VolumeMarker | undefined };
@@ -29,12 +29,15 @@ const HELD_TIMEOUT_MS = 2000;
 
 export class VolumeAgent {
   readonly #engine: EngineVolumes;
+  readonly #markersDir: string;
   readonly #log: Log;
   /** By volume name; undefined for a volume that is too large to measure. */
   readonly #sizes = new Map<string, number | undefined>();
   #leader: Leader | undefined;
 
-  constructor(engine: EngineVolumes, log: Log) {
+  /** @param markersDir where the executor remembers the markers that it has written */
+  constructor(engine: EngineVolumes, markersDir: string, log: Log) {
+    this.#markersDir = markersDir;
     this.#engine = engine;
     this.#log = log;
   }
@@ -166,6 +169,10 @@ export class VolumeAgent {
       if (!volume.isLocal) throw new Error('the volume there has another driver or driver options');
       if (volume.marker !== undefined && volume.marker.record !== recordId) {
         throw new Error('the volume there belongs to another record');
+      }
+      const remembered = await rememberedMarker(this.#markersDir, name);
+      if (volume.marker === undefined && remembered?.record === recordId) {
+        throw new Error('the volume there was deleted and created again, and may hold other data');
       }
       try {
         await this.#engine.remove(name, signal);

@@ -3,6 +3,7 @@ import { lstat, opendir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import {
   MARKER_FILE,
+  memoryFileOf,
   parseMarker,
   type VolumeMarker,
 } from '../../../shared/model/volume-marker.ts';
@@ -14,9 +15,18 @@ const isFileError = (error: unknown): error is Error & { readonly code: unknown 
   error instanceof Error && 'code' in error;
 
 /** Undefined if there is none, or the directory is out of reach. */
-export async function readMarker(dataPath: string): Promise<VolumeMarker | undefined> {
+export const readMarker = (dataPath: string): Promise<VolumeMarker | undefined> =>
+  markerIn(join(dirname(dataPath), MARKER_FILE));
+
+/** The marker that this worker last wrote for a volume of this name. */
+export const rememberedMarker = (
+  markersDir: string,
+  name: string,
+): Promise<VolumeMarker | undefined> => markerIn(join(markersDir, memoryFileOf(name)));
+
+async function markerIn(file: string): Promise<VolumeMarker | undefined> {
   try {
-    return parseMarker(await readFile(join(dirname(dataPath), MARKER_FILE), 'utf8'));
+    return parseMarker(await readFile(file, 'utf8'));
   } catch (error) {
     if (isFileError(error)) return undefined;
     throw error;

@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import {
   MARKER_FILE,
   markerText,
+  memoryFileOf,
   parseMarker,
   type VolumeMarker,
 } from '../../../../shared/model/volume-marker.ts';
@@ -95,6 +96,6 @@ export class VolumeMarkers {
   }
 
   #memoryOf(name: string): string {
-    return join(this.#directory, encodeURIComponent(name));
+    return join(this.#directory, memoryFileOf(name));
   }
 }
