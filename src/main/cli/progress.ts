@@ -99,8 +99,7 @@ class Bars implements Progress {
     if (shown.length < this.#services.size) {
       lines.push(`${this.#ready} of ${this.#services.size} services are ready`);
     }
-    const up = this.#drawn === 0 ? '' : `\u001B[${this.#drawn}A\u001B[0J`;
-    this.#terminal.err(`${up}${lines.join('\n')}\n`);
+    this.#terminal.redraw(this.#drawn, `${lines.join('\n')}\n`);
     this.#drawn = lines.length;
   }
 

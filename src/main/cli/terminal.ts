@@ -5,8 +5,10 @@ import { harmless } from './log-lines.ts';
 export type Terminal = {
   /** Results: what a script reads. */
   readonly out: (text: string) => void;
-  /** Everything else: progress, warnings. */
+  /** Everything else: progress, warnings. Control characters, except for colours, are shown as text. */
   readonly err: (text: string) => void;
+  /** Erases so many lines that `err` has written last, and writes the text in their place. */
+  readonly redraw: (lines: number, text: string) => void;
   /**
    * Lines that others wrote: the same bytes in a pipe, harmless ones on a terminal. Resolves when there is room
    * for more.
@@ -41,12 +43,16 @@ async function pour(to: 'out' | 'err', line: Buffer): Promise<void> {
   });
 }
 
+/** Moves the cursor up by so many lines, and clears the screen from there. */
+export const erase = (lines: number): string => (lines === 0 ? '' : `\u001B[${lines}A\u001B[0J`);
+
 /** This process's own; colours only on a terminal, and never when NO_COLOR is set (https://no-color.org). */
 export function processTerminal(): Terminal {
   const noColor = (process.env['NO_COLOR'] ?? '') !== '';
   return {
-    out: (text) => void process.stdout.write(text),
-    err: (text) => void process.stderr.write(text),
+    out: (text) => void process.stdout.write(process.stdout.isTTY ? harmless(text) : text),
+    err: (text) => void process.stderr.write(harmless(text)),
+    redraw: (lines, text) => void process.stderr.write(`${erase(lines)}${harmless(text)}`),
     pour,
     live: process.stderr.isTTY && process.env['TERM'] !== 'dumb',
     color: process.stderr.isTTY && !noColor && process.env['TERM'] !== 'dumb',

@@ -2,6 +2,7 @@
 import { Errors, run } from '@oclif/core';
 import { RpcError } from '../rpc/errors.ts';
 import { CommandError } from '../cli/command-error.ts';
+import { harmless } from '../cli/log-lines.ts';
 import { whyOf } from '../kit/why.ts';
 import { configuration } from './configuration.ts';
 import { commandWords } from './typed-words.ts';
@@ -48,7 +49,7 @@ export async function main(argv: string[]): Promise<number> {
   } catch (error) {
     if (error instanceof Errors.ExitError) return error.oclif.exit ?? 0;
     const { text, code } = describe(error);
-    if (text !== '') process.stderr.write(`Error: ${text}\n`);
+    if (text !== '') process.stderr.write(harmless(`Error: ${text}\n`));
     if (process.env['SKEIN_DEBUG'] !== undefined && error instanceof Error) {
       process.stderr.write(`${error.stack}\n`);
     }

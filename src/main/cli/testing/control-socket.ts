@@ -3,7 +3,7 @@ import { NO_AUTHORITIES } from '../../ca/testing/no-authorities.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Terminal } from '../terminal.ts';
+import { erase, type Terminal } from '../terminal.ts';
 import { testCluster } from '../../ca/testing/identities.ts';
 import { newJoinToken } from '../../ca/tokens.ts';
 import { controlHandlers } from '../../control/control.ts';
@@ -142,6 +142,7 @@ export class FakeTerminal implements Terminal {
 
   readonly out = (text: string): void => void (this.stdout += text);
   readonly err = (text: string): void => void (this.stderr += text);
+  readonly redraw = (lines: number, text: string): void => this.err(`${erase(lines)}${text}`);
   readonly read = (): Promise<Buffer> => Promise.resolve(Buffer.from(this.#input));
   readonly pour = (to: 'out' | 'err', line: Buffer): Promise<void> => {
     this[to](line.toString());
