@@ -41,6 +41,8 @@ const deploy = (stack: string): readonly string[] => [
   '-',
   stack,
 ];
+const deployNfs = async (volume: string): Promise<string> =>
+  (await run('stack:deploy', deploy('nfs'), file(volume))).stderr;
 const listed = (name: string): Promise<readonly string[]> =>
   lines(
     'volume:ls',
@@ -65,6 +67,7 @@ describe('volume commands', () => {
     await fails('volume:reset', ['--yes', 'ls_data'], /does not track where its data is/);
     await fails('volume:rm', ['--yes', 'ls_data'], /mounted by service ls_db/);
     await fails('volume:update', ['--mode', 'follow', 'a/b'], /is not a volume name/);
+    await fails('volume:update', ['--mode', 'follow', '{{.Nope'], /is not a valid template/);
     await run('volume:rm', ['ls_later']);
     await fails('volume:inspect', ['ls_later'], /volume "ls_later" not found/);
   });
@@ -152,6 +155,26 @@ describe('volume commands', () => {
     assert.match((await run('volume:ls', [])).stderr, hint);
     await run('volume:update', ['--mode', 'loose', 'loose_data']);
     assert.doesNotMatch((await run('volume:ls', [])).stderr, hint);
+  });
+
+  test('[VAPI14] a change of driver options is warned about, because existing volumes ignore it', async () => {
+    const warning = /driver options of volume nfs_data do not apply on nodes that already have it/;
+    assert.doesNotMatch(await deployNfs('{}'), warning);
+    assert.doesNotMatch(await deployNfs('{ driver: local }'), warning);
+    assert.match(await deployNfs('{ driver_opts: { type: nfs, device: ":/a" } }'), warning);
+    assert.match(await deployNfs('{ driver_opts: { type: nfs, device: ":/b" } }'), warning);
+    assert.doesNotMatch(await deployNfs('{ name: nfs_new }'), /driver options/);
+    const mount = 'type=volume,src=nfs_new,dst=/data,volume-opt=type=nfs';
+    const { stderr } = await run('service:update', ['-d', '--mount-add', mount, 'nfs_db']);
+    assert.match(stderr, /driver options of volume nfs_new/);
+  });
+
+  test('[VAPI14] replicas that only read all stay with the data, and cause no warning', async () => {
+    await addRecord('r7', 'assets', { users: [{ service: 'reader', slot: 1 }] });
+    const mount = 'type=volume,src=assets,dst=/assets,readonly';
+    const flags = ['-d', '--resolve-image', 'never', '--replicas', '2', '--mount', mount];
+    const { stderr } = await run('service:create', [...flags, '--name', 'reader', 'nginx', 'x']);
+    assert.doesNotMatch(stderr, /only one replica/);
   });
 
   test('[VAPI14] start-first, scaling past one and a drain are warned about', async () => {

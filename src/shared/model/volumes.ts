@@ -76,11 +76,24 @@ export function volumeNameOf(source: string, owner: VolumeOwner): VolumeName {
   }
 }
 
-/** As Docker Engine checks it. A template is checked by the engine once it is expanded. */
-export const volumeNameProblem = (name: string): string | undefined =>
-  name.length <= 255 && (name.includes('{{') || /^[a-z0-9][\w.-]*$/i.test(name))
+/** As Docker Engine checks it. The engine checks what a template expands to. */
+export function volumeNameProblem(name: string): string | undefined {
+  if (name.length <= 255 && name.includes('{{')) return templateProblem(name);
+  return name.length <= 255 && /^[a-z0-9][\w.-]*$/i.test(name)
     ? undefined
     : `${JSON.stringify(name)} is not a volume name; use up to 255 letters, digits, "_", "." and "-"`;
+}
+
+function templateProblem(source: string): string | undefined {
+  const node = { hostname: '', platform: { architecture: '', os: '' } };
+  try {
+    expandTemplate(source, templateContext(Task.create({ slot: 1 }), node));
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof TemplateError)) throw error;
+    return `${JSON.stringify(source)} is not a valid template: ${error.message}`;
+  }
+}
 
 /** The error for removing a volume that these services mount. */
 export const mountedText = (name: string, services: readonly string[]): string =>

@@ -10,6 +10,7 @@ import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../service/port-mesh.ts';
 import { hasOnlyProcesses, refuseCommandless } from '../service/runnable.ts';
 import type { Terminal } from '../terminal.ts';
+import { driverChangesIn } from '../volume/driver-changes.ts';
 import { deployNotes } from '../volume/notes.ts';
 import { NotConverged, waitForServices } from '../wait.ts';
 import { withImages } from './images.ts';
@@ -41,6 +42,7 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
   const warn = (text: string): void => terminal.err(text);
   const wish = await withImages(control, fitted, { engineAddress, warn });
   await refuseCommandless(control, wish.services);
+  terminal.err(await driverChangesIn(control, wish.services));
   const application = new Application(control, wish, true);
   const applied = await withVolumeModes(ways, { volumes: wish.volumes, dryRun: false }, () =>
     application.run(),

@@ -63,11 +63,15 @@ export const looseHint = ({ name, mode, writtenMode }: NamedVolume): string | un
       `To keep the task with its data: skein volume update --mode follow ${name}`
     : undefined;
 
+const writes = ({ task }: ServiceSpec, volume: string | undefined): boolean =>
+  localVolumesOf(task).some(({ source, readonly }) => source === volume && !readonly);
+
 const scaledPastOne: Note = ({ name, hostname, mode, writtenMode, record }, spec) => {
   const replicas = spec.mode?.case === 'replicated' ? spec.mode.value.replicas : 1;
-  // A template gives each slot a volume of its own.
+  // A template gives each slot a volume of its own, and all readers stay with the data.
   if (
     replicas <= 1 ||
+    !writes(spec, name) ||
     !isSticky(mode) ||
     writtenMode !== VolumeMode.UNSET ||
     record?.source !== name
@@ -80,14 +84,12 @@ const scaledPastOne: Note = ({ name, hostname, mode, writtenMode, record }, spec
   );
 };
 
-const startFirst: Note = ({ name, record }, { annotations, task, update, rollback }) => {
-  const writes = localVolumesOf(task).some(
-    ({ source, readonly }) => source === record?.source && !readonly,
-  );
+const startFirst: Note = ({ name, record }, spec) => {
+  const { annotations, update, rollback } = spec;
   const overlaps = [update, rollback].some(
     (config) => config?.order === UpdateConfigUpdateOrder.START_FIRST,
   );
-  if (!writes || !overlaps) return undefined;
+  if (!writes(spec, record?.source) || !overlaps) return undefined;
   return (
     `Warning: service ${annotations.name} has order start-first, so the old and the new task write to ` +
     `volume ${name} at the same time during an update. Use stop-first for a database`

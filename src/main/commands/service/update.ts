@@ -18,6 +18,7 @@ import { networksByName, withNetworkNames, withReferences } from '../../cli/serv
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../spec/syntax/words.ts';
+import { driverChangeNotes } from '../../cli/volume/driver-changes.ts';
 import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 
@@ -75,6 +76,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
         this.terminal.err(await meshWarnings(cluster, [id]));
       }
+      this.terminal.err(driverChangeNotes([service.spec], [spec]));
       if (!flags.rollback) this.terminal.err(await deployNotes(cluster, [spec]));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);

@@ -13,6 +13,7 @@ import { withLogins } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../cli/service/runnable.ts';
 import { openPorts, socketNotes } from '../../cli/stack-cautions.ts';
 import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
+import { driverChangesIn } from '../../cli/volume/driver-changes.ts';
 import { deployNotes } from '../../cli/volume/notes.ts';
 import { NotConverged, timeoutMsOf, waitForServices, type WaitOptions } from '../../cli/wait.ts';
 import { Application } from '../../config/apply.ts';
@@ -59,6 +60,7 @@ export class StackDeployCommand extends ClientCommand {
       await refuseCommandless(control, wish.services);
       this.terminal.err(await openPorts(cluster, wish.services));
       for (const line of socketNotes(wish.services)) this.terminal.err(`${line}\n`);
+      this.terminal.err(await driverChangesIn(control, wish.services));
       const rehearsal = new Application(await rehearsalOf(control), wish, flags.prune);
       const { volumes } = wish;
       const plan = planOf(
