@@ -4,6 +4,7 @@
  * the output; `SKEIN_SEED` gives it back the places, if not the files' contents.
  */
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
@@ -25,6 +26,15 @@ function* damagesOf(directory: string, file: string, random: Random): Generator<
   const bytes = readFileSync(join(directory, file));
   for (const length of [0, random.below(bytes.length)]) {
     yield { file, what: `cut to ${length} bytes`, bytes: bytes.subarray(0, length) };
+  }
+  if (file.endsWith('swarm-root-ca.crt')) {
+    const der = Buffer.from(new X509Certificate(bytes).raw);
+    der[der.lastIndexOf('swarm-ca')]! ^= 1;
+    yield {
+      file,
+      what: 'its subject changed',
+      bytes: Buffer.from(new X509Certificate(der).toString()),
+    };
   }
   // Most of the journal was never written.
   const end = bytes.findLastIndex((byte) => byte !== 0) + 1;

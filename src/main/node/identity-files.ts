@@ -1,5 +1,12 @@
 /** The identity in a state directory: whether there is one, and which of its files is damaged. */
-import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from 'node:crypto';
+import {
+  createPrivateKey,
+  createPublicKey,
+  randomBytes,
+  sign,
+  verify,
+  type X509Certificate,
+} from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -122,6 +129,18 @@ async function checkKey(security: SecurityContext, keys: KeyStore): Promise<void
   if (problem !== undefined) throw new CertificateError(problem);
 }
 
+/** Whether a root's key has signed the certificate, but not the root as it is now: its name is damaged. */
+function isRenamed({ roots }: RootCa, readCertificate: () => string): boolean {
+  let last: X509Certificate | undefined;
+  try {
+    last = parseCertificates(readCertificate()).at(-1);
+  } catch {
+    return false; // The certificate itself is the suspect.
+  }
+  const signers = roots.filter((one) => last?.verify(one.publicKey) === true);
+  return signers.length > 0 && signers.every((one) => !one.verify(one.publicKey));
+}
+
 /** Which file cannot stand beside the others. */
 function suspectIn(stateDir: string, nowMs: number): keyof typeof FILES {
   const read = (file: keyof typeof FILES): string =>
@@ -140,6 +159,6 @@ function suspectIn(stateDir: string, nowMs: number): keyof typeof FILES {
     root.verify(chain, Math.min(nowMs, notAfterMs));
     return 'key';
   } catch {
-    return 'certificate';
+    return isRenamed(root, () => read('certificate')) ? 'root' : 'certificate';
   }
 }
