@@ -38,5 +38,7 @@ export function withEngineOutage(
   return { ...description, engine: { ...engine, plugins } };
 }
 
-export const outageMessage = ({ reason }: EngineOutage): string =>
-  `Docker Engine is down: ${reason}`;
+/** How a node's status message begins during an outage. It is stored, so it must not change. */
+export const OUTAGE_PREFIX = 'Docker Engine is down: ';
+
+export const outageMessage = ({ reason }: EngineOutage): string => OUTAGE_PREFIX + reason;

@@ -45,6 +45,6 @@ export const OUTAGE_BUGS: Readonly<Record<string, Bug>> = {
     what: 'a task is stopped although its replacement has no node',
     seed: 2,
     file: 'src/main/leader/services/core/unreachable.ts',
-    changes: [{ right: 'return isTimedOut(node) &&', wrong: 'return false &&' }],
+    changes: [{ right: 'return isUnresponsive(node) &&', wrong: 'return false &&' }],
   },
 };

@@ -193,6 +193,10 @@ test('a task that is kept on a node that is away says why', () => {
   const { DOWN, DISCONNECTED } = NodeStatusState;
   assert.match(error(RUNNING, DOWN, NODE_MESSAGE.heldWithMost), /most nodes became unreachable/);
   assert.match(error(RUNNING, DOWN, NODE_MESSAGE.lost), /kept until its replacement has a node/);
+  assert.match(
+    error(RUNNING, DOWN, 'Docker Engine is down: x'),
+    /Engine is down; the task is kept/,
+  );
   assert.match(error(RUNNING, DISCONNECTED, NODE_MESSAGE.restarting), /restarting/);
   assert.equal(error(SHUTDOWN, DOWN, NODE_MESSAGE.lost), '');
 });

@@ -2,7 +2,12 @@
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { taskName } from '../../../shared/model/names.ts';
-import { isHeld, isRestarting, isTimedOut } from '../../../shared/model/node-status.ts';
+import {
+  isHeld,
+  isRestarting,
+  isTimedOut,
+  isUnresponsive,
+} from '../../../shared/model/node-status.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,
@@ -84,8 +89,10 @@ function doubtOf({ task, node }: TaskRow): string | undefined {
 function errorText({ task, node }: TaskRow): string {
   const error = taskError(task);
   if (error !== '' || isOver(task) || task.status.state > TaskState.RUNNING) return error;
-  if (isTimedOut(node))
-    return 'node is unreachable; the task is kept until its replacement has a node';
+  if (isUnresponsive(node)) {
+    const cause = isTimedOut(node) ? 'node is unreachable' : 'Docker Engine is down';
+    return `${cause}; the task is kept until its replacement has a node`;
+  }
   return isHeld(node) || isRestarting(node) ? `node: ${node?.status.message}` : '';
 }
 

@@ -2,7 +2,7 @@
  * Keeps services and jobs at what their specs say: as many tasks as they ask for, each as its service wants it.
  * Nothing else makes their tasks, or tells them to end.
  */
-import { isTimedOut } from '../../../shared/model/node-status.ts';
+import { isUnresponsive } from '../../../shared/model/node-status.ts';
 import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { type Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -57,7 +57,7 @@ export class Services implements Controller {
       this.#slots.startGate.onChange(change, mark);
       if (change.kind === 'service') this.#hearService(change, mark);
       if (change.kind === 'node' && concernsSlots(change)) {
-        const isBack = change.action === 'update' && isTimedOut(change.old);
+        const isBack = change.action === 'update' && isUnresponsive(change.old);
         mark((isBack ? backKey : nodeKey)(change.object.id));
       }
       if (change.kind !== 'task' || change.object.serviceId === '') continue;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { outageMessage } from '../../../shared/model/engine-outage.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -18,12 +19,12 @@ const desired = (w: World): readonly TaskState[] =>
     .map((task) => task.desired)
     .toSorted((a, b) => a - b);
 
-/** One replica whose node has timed out. */
-async function timedOut(): Promise<World> {
+/** One replica whose node is down for this reason. */
+async function givenUp(message: string): Promise<World> {
   const w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
-  await setStatus(w, NodeStatusState.DOWN, NODE_MESSAGE.lost);
+  await setStatus(w, NodeStatusState.DOWN, message);
   assert.deepEqual(desired(w), [READY, RUNNING]);
   return w;
 }
@@ -52,27 +53,29 @@ test('[LIVE8] draining a held node replaces its tasks', async () => {
   assert.deepEqual(desired(w), [RUNNING, SHUTDOWN]);
 });
 
-test('[LIVE9] the task of a node that timed out ends once its replacement has a node', async () => {
-  using w = await timedOut();
-  const other = await w.node();
-  await w.run(() => other);
-  assert.deepEqual(
-    w.running().map((task) => task.nodeId),
-    [other],
-  );
-});
+for (const message of [NODE_MESSAGE.lost, outageMessage({ reason: 'no response', isLost: true })]) {
+  test(`[LIVE9] the task of a node that is down ends once its replacement has a node (${message})`, async () => {
+    using w = await givenUp(message);
+    const other = await w.node();
+    await w.run(() => other);
+    assert.deepEqual(
+      w.running().map((task) => task.nodeId),
+      [other],
+    );
+  });
 
-test('[LIVE9] a replacement without a node is withdrawn when the node is back, and the restart delay still applies', async () => {
-  using w = await timedOut();
-  const [kept] = w.running();
-  w.stop();
-  w.lead();
-  await w.pass(1000);
-  assert.deepEqual(desired(w), [READY, RUNNING]);
-  await setStatus(w, NodeStatusState.READY, '');
-  await w.pass(1000);
-  assert.deepEqual(w.tasks(), [kept]);
-  await w.end(kept?.id ?? '');
-  await w.run();
-  assert.deepEqual(desired(w), [READY, SHUTDOWN]);
-});
+  test(`[LIVE9] a replacement without a node is withdrawn when the node is back, and the restart delay still applies (${message})`, async () => {
+    using w = await givenUp(message);
+    const [kept] = w.running();
+    w.stop();
+    w.lead();
+    await w.pass(1000);
+    assert.deepEqual(desired(w), [READY, RUNNING]);
+    await setStatus(w, NodeStatusState.READY, '');
+    await w.pass(1000);
+    assert.deepEqual(w.tasks(), [kept]);
+    await w.end(kept?.id ?? '');
+    await w.run();
+    assert.deepEqual(desired(w), [READY, SHUTDOWN]);
+  });
+}

@@ -185,6 +185,7 @@ test('[LIVE9] a task that is kept on a node that timed out is not healthy until 
     [DOWN, NODE_MESSAGE.heldWithMost, true],
     [DOWN, NODE_MESSAGE.lost, false],
     [READY, '', true],
+    [DOWN, 'Docker Engine is down: no response', false],
   ] as const) {
     await store.update((tx) => {
       const node = tx.nodes.get('n3') ?? assert.fail();

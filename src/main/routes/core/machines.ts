@@ -7,7 +7,7 @@ import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
 import { tunnelAddress } from '../../../shared/model/engines.ts';
 import { namedPlaces } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
-import { isTimedOut } from '../../../shared/model/node-status.ts';
+import { isUnresponsive } from '../../../shared/model/node-status.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NetworkChanges, type NeighbourTask } from '../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -18,8 +18,8 @@ import type { TaskRow, View } from '../../store/view.ts';
 type Seat = {
   readonly host: string;
   readonly address: string;
-  /** It has timed out: its tasks may be kept, but DNS does not return them. */
-  readonly isTimedOut: boolean;
+  /** It or its engine does not respond: its tasks may be kept, but DNS does not return them. */
+  readonly isUnresponsive: boolean;
 };
 
 /** The tasks of one machine on one network. */
@@ -101,7 +101,7 @@ export class MachineBook {
     const before = this.#seats.get(id);
     const now = node === undefined ? undefined : seatOf(node);
     const hasMoved = before?.host !== now?.host || before?.address !== now?.address;
-    if (!hasMoved && before?.isTimedOut === now?.isTimedOut) return;
+    if (!hasMoved && before?.isUnresponsive === now?.isUnresponsive) return;
     const rows = view.tasks.byNode(id).filter(({ attached }) => attached);
     if (before !== undefined && hasMoved) for (const row of rows) this.#task(before, row, true);
     if (now === undefined) this.#seats.delete(id);
@@ -113,7 +113,7 @@ export class MachineBook {
     const { id, state, desiredState } = row;
     const isThere = !isGone && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
     const healthy =
-      state === TaskState.RUNNING && desiredState === TaskState.RUNNING && !seat.isTimedOut;
+      state === TaskState.RUNNING && desiredState === TaskState.RUNNING && !seat.isUnresponsive;
     const networks = this.#networks.get(seat.host) ?? new Set<string>();
     const known = [...networks].filter((network) => this.#site(network, seat).tasks.has(id));
     if (!isThere) {
@@ -166,7 +166,7 @@ function seatOf(node: Node): Seat | undefined {
   const address = tunnelAddress(node);
   return host === undefined || address === undefined
     ? undefined
-    : { host, address, isTimedOut: isTimedOut(node) };
+    : { host, address, isUnresponsive: isUnresponsive(node) };
 }
 
 /** Where others find the task, on networks that may cross from one machine to another. */

@@ -1,9 +1,9 @@
 /**
- * A running task whose node has timed out. Its container may be healthy, and a desired state cannot be taken back,
- * so the task is told to stop only once its replacement has a node. Until then the replacement is desired READY,
- * and it is withdrawn if the node returns first.
+ * A running task whose node has timed out or lost its Docker Engine. Its container may be healthy, and a desired state
+ * cannot be taken back, so the task is told to stop only once its replacement has a node. Until then the replacement
+ * is desired READY, and it is withdrawn if the node returns first.
  */
-import { isTimedOut } from '../../../../shared/model/node-status.ts';
+import { isUnresponsive } from '../../../../shared/model/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -14,7 +14,7 @@ import type { Rules } from './rules.ts';
 export function isKeptUntilReplaced(row: TaskRow, node: Node | undefined, rules: Rules): boolean {
   if (rules.isGlobal || rules.isJob || row.state !== TaskState.RUNNING) return false;
   const isDrained = node?.spec.availability === NodeSpecAvailability.DRAIN;
-  return isTimedOut(node) && !isDrained && rules.isFresh(row, node);
+  return isUnresponsive(node) && !isDrained && rules.isFresh(row, node);
 }
 
 /** Whether a task was created to replace `running`, a task of the same spec whose node is back. */
