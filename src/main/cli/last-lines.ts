@@ -1,32 +1,21 @@
 /** What failed tasks wrote last: there the reason mostly stands. */
 import type { LogMessage } from '../../shared/wire/gen/logbroker.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../shared/wire/gen/types.ts';
 import { RpcError } from '../rpc/errors.ts';
 import type { Cluster } from './connection.ts';
 import { type Line, LogLines } from './log-lines.ts';
 import { slotName } from './present/tasks.ts';
-import type { Waited } from './wait.ts';
 
 const LINES = 10;
 /** A node that is gone does not answer. */
 const TIMEOUT_MS = 5000;
 
-/** The last lines of the newest failed task of each service, as text for people; empty where none has failed. */
-export async function lastLinesOf(cluster: Cluster, services: readonly Waited[]): Promise<string> {
+/** The last lines of each failed task, as text for people. */
+export async function lastLinesOf(cluster: Cluster, tasks: readonly Task[]): Promise<string> {
   const parts: string[] = [];
-  for (const { id } of services) {
-    const { tasks } = await cluster.control.ListTasks({ filters: { serviceIds: [id] } });
-    const failed = newest(tasks.filter(({ status }) => status.state === TaskState.FAILED));
-    if (failed !== undefined) parts.push(await lastLines(cluster, failed));
-  }
+  for (const task of tasks) parts.push(await lastLines(cluster, task));
   return parts.join('');
 }
-
-const secondsOf = ({ status }: Task): number => status.timestamp?.seconds ?? 0;
-
-const newest = (tasks: readonly Task[]): Task | undefined =>
-  tasks.toSorted((a, b) => secondsOf(b) - secondsOf(a)).at(0);
 
 async function lastLines({ logs }: Cluster, task: Task): Promise<string> {
   const name = slotName(task);

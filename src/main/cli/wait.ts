@@ -13,7 +13,7 @@ import {
 } from './core/convergence.ts';
 import { isGone, Outage } from './outage.ts';
 import type { Progress } from './progress.ts';
-import type { Node } from '../../shared/wire/gen/objects.ts';
+import type { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { durationMs } from '../../shared/model/time.ts';
@@ -225,15 +225,22 @@ async function pause(signal: AbortSignal): Promise<void> {
 /** Services that are not as asked, each with its reason; the exit code is that of the first. */
 export class NotConverged extends CommandError {
   readonly services: readonly Waited[];
+  /** The failed tasks that caused it, at most one for each service. */
+  readonly failedTasks: readonly Task[];
 
   constructor(failures: readonly Failure[]) {
     const texts = failures.map(({ error }) => error.message);
     super(texts.join('\n'), failures[0]?.error.exitCode);
     this.services = failures.map(({ service }) => service);
+    this.failedTasks = failures.flatMap(({ task }) => task ?? []);
   }
 }
 
-type Failure = { readonly service: Waited; readonly error: CommandError };
+type Failure = {
+  readonly service: Waited;
+  readonly error: CommandError;
+  readonly task: Task | undefined;
+};
 
 function failureOf({ name }: Waited, judgement: Judgement): CommandError | undefined {
   const { outcome, ready, wanted, older, problem } = judgement;
@@ -281,7 +288,7 @@ export async function waitForServices(
     const failures = services.flatMap((service): Failure[] => {
       const judgement = ends.get(service.id);
       const error = judgement && failureOf(service, judgement);
-      return error === undefined ? [] : [{ service, error }];
+      return error === undefined ? [] : [{ service, error, task: judgement?.failedTask }];
     });
     if (failures.length > 0) throw new NotConverged(failures);
   } catch (error) {

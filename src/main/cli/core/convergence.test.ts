@@ -405,3 +405,26 @@ test('a task that is kept on a node that is down is not ready', () => {
   assert.deepEqual([outcome, ready], ['waiting', 1]);
   assert.match(problem, /web\.2.*node is down: heartbeat failure/);
 });
+
+const blamed = (seen: Observation): string | undefined =>
+  new Convergence().observe(seen, 0).failedTask?.id;
+
+test('the task whose output is shown failed in this version or this update, not in an earlier one', () => {
+  const exited = { state: FAILED, desired: SHUTDOWN, err: 'exit 1' };
+  const earlier = { ...exited, id: 'earlier', old: true };
+  assert.equal(blamed(look([earlier, { id: 'new', state: READY, err: 'waits' }])), undefined);
+  assert.equal(blamed(look([{ ...exited, id: 'new' }, earlier])), 'new');
+
+  const rolledBack = (tasks: readonly Seen[]): Observation => ({
+    ...look(tasks),
+    service: Service.create({
+      updateStatus: {
+        state: UpdateStatusUpdateState.ROLLBACK_COMPLETED,
+        startedAt: timestampOf(5000),
+      },
+    }),
+  });
+  assert.equal(blamed(rolledBack([{ ...earlier, id: 'tried', madeMs: 6000 }, earlier])), 'tried');
+  const rejected = { ...earlier, id: 'tried', state: REJECTED, madeMs: 6000 };
+  assert.equal(blamed(rolledBack([rejected, { ...exited, id: 'crash' }])), undefined);
+});

@@ -52,6 +52,8 @@ export type Judgement = {
   readonly older: number;
   /** What stands in the way: of a task, with its error; or of the update. Empty when nothing does. */
   readonly problem: string;
+  /** The failed task that is the problem. Tasks of earlier versions of the service do not count. */
+  readonly failedTask?: Task | undefined;
   readonly transitions: readonly Transition[];
 };
 
@@ -117,7 +119,8 @@ export class Convergence {
     const count = isIdle ? NOTHING_ASKED : counted(seen, current);
     const problem = problemOf(current) || nodeProblemOf(seen, current);
     const { ready, wanted } = count;
-    const base = { ready, wanted, older: runningOlder(seen), problem, transitions };
+    const failedTask = failedTaskOf(current);
+    const base = { ready, wanted, older: runningOlder(seen), problem, failedTask, transitions };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // An update comes to an end by itself, and that says more: it may be rolled back.
@@ -303,8 +306,8 @@ function nodeProblemOf({ downNodes }: Observation, current: readonly Task[]): st
     : `${shortName(task)}: node is down: ${downNodes.get(task.nodeId)}`;
 }
 
-/** The newest words about a task that does not run. */
-function problemOf(current: readonly Task[]): string {
+/** The task that most recently reported why it does not run. */
+function newestWithError(current: readonly Task[]): Task | undefined {
   let newest: Task | undefined;
   for (const task of current) {
     const { state, err } = task.status;
@@ -312,8 +315,16 @@ function problemOf(current: readonly Task[]): string {
     const at = task.status.timestamp?.seconds ?? 0;
     if (newest === undefined || at >= (newest.status.timestamp?.seconds ?? 0)) newest = task;
   }
-  return newest === undefined ? '' : `${shortName(newest)}: ${taskError(newest)}`;
+  return newest;
 }
+
+function problemOf(tasks: readonly Task[]): string {
+  const task = newestWithError(tasks);
+  return task === undefined ? '' : `${shortName(task)}: ${taskError(task)}`;
+}
+
+const failedTaskOf = (tasks: readonly Task[]): Task | undefined =>
+  newestWithError(tasks.filter(({ status }) => status.state === TaskState.FAILED));
 
 function isUpdating(service: Service): boolean {
   // SwarmKit, and earlier versions, leave a job that was rolled back as started for ever.
@@ -326,22 +337,26 @@ function isUpdating(service: Service): boolean {
 function endOfUpdate(
   seen: Observation,
   { acceptsRollback = false }: ConvergenceOptions,
-): { readonly outcome: Outcome; readonly problem: string } | undefined {
+): Pick<Judgement, 'outcome' | 'problem' | 'failedTask'> | undefined {
   const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
   const state = seen.service.updateStatus?.state;
   const stall = stallOf(seen.service.updateStatus);
   if (stall !== undefined) return { outcome: 'stalled', problem: stall };
   if (state === PAUSED || state === ROLLBACK_PAUSED)
-    return { outcome: 'paused', problem: whyEnded(seen) };
+    return { outcome: 'paused', ...whyEnded(seen) };
   if (state !== ROLLBACK_COMPLETED || acceptsRollback) return undefined;
-  return { outcome: 'rolled-back', problem: whyEnded(seen) };
+  return { outcome: 'rolled-back', ...whyEnded(seen) };
 }
 
 /** The status names a task at most: what went wrong is for the tasks of the update to say. */
-function whyEnded({ service: { updateStatus }, tasks }: Observation): string {
+function whyEnded({
+  service: { updateStatus },
+  tasks,
+}: Observation): Pick<Judgement, 'problem' | 'failedTask'> {
   const sinceMs = millisOf(updateStatus?.startedAt);
   const failed = tasks.filter(
     (task) => hasFailed(task) && millisOf(task.meta.createdAt) >= sinceMs,
   );
-  return [updateStatus?.message ?? '', problemOf(failed)].filter((text) => text !== '').join('; ');
+  const texts = [updateStatus?.message ?? '', problemOf(failed)].filter((text) => text !== '');
+  return { problem: texts.join('; '), failedTask: failedTaskOf(failed) };
 }

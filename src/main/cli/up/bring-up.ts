@@ -55,7 +55,7 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
     await waitForServices(control, applied.services, { timeoutMs, progress, signal });
   } catch (error) {
     if (!(error instanceof NotConverged)) throw error;
-    terminal.err(await lastLinesOf(ways, error.services));
+    terminal.err(await lastLinesOf(ways, error.failedTasks));
     if (isWhole || error.services.length === applied.services.length) throw error;
     missing.push(...error.message.split('\n').map(needIn));
   }

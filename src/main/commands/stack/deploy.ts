@@ -96,7 +96,7 @@ export class StackDeployCommand extends ClientCommand {
       await waitForServices(cluster.control, services, options);
     } catch (error) {
       if (error instanceof NotConverged) {
-        this.terminal.err(await lastLinesOf(cluster, error.services));
+        this.terminal.err(await lastLinesOf(cluster, error.failedTasks));
       }
       throw error;
     }
