@@ -8,6 +8,7 @@ import type {
   Service,
   Task,
 } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { CommandError } from './command-error.ts';
 import type { Cluster, Control } from './connection.ts';
 import { inOrder, slotName } from './present/tasks.ts';
@@ -42,6 +43,14 @@ export const findService = (control: Control, reference: string): Promise<Servic
 
 export const findNode = (control: Control, reference: string): Promise<Node> =>
   find('node', reference, async (filters) => (await control.ListNodes({ filters })).nodes);
+
+/** Like `findNode`, but a host name that several nodes have, as after a rejoin, means the one that is not down. */
+export const findLiveNode = (control: Control, reference: string): Promise<Node> =>
+  find('node', reference, async (filters) => {
+    const { nodes } = await control.ListNodes({ filters });
+    const live = nodes.filter(({ status }) => status.state !== NodeStatusState.DOWN);
+    return filters.names !== undefined && live.length > 0 ? live : nodes;
+  });
 
 /** A node, or with `self` the manager that answers, as with Docker. */
 export async function findNodeOrSelf(

@@ -1,7 +1,9 @@
 /** `skein volume`, and what other commands report about volumes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { Node } from '../../shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeRecord,
@@ -10,7 +12,7 @@ import {
 import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { volumeRecords } from '../volumes/records.ts';
-import { fails, lines, run, socket, specOf, useCluster } from './testing/typed.ts';
+import { fails, lines, ready, run, socket, specOf, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };
 const DOWN = { nodeId: 'node2', hostname: 'w1' };
@@ -89,6 +91,21 @@ describe('volume commands', () => {
     assert.deepEqual(await lines('complete', '--', 'volume', 'adopt', '--yes', 'twin@m1', 'w'), [
       'w1',
     ]);
+  });
+
+  test('[VAPI6] adopt takes the host name of a node that has joined again', async () => {
+    const description = { hostname: 'again' };
+    await socket.store.update((tx) => {
+      tx.nodes.create(
+        Node.create({ id: 'left', description, status: { state: NodeStatusState.DOWN } }),
+      );
+      tx.nodes.create(Node.create({ id: 'joined', description, status: ready }));
+    });
+    await addRecord('rejoin', 'rejoined', { home: { nodeId: 'left', ...description } });
+    await run('volume:adopt', ['--yes', 'rejoined', 'again']);
+    const record = socket.store.view((view) => volumeRecords.get(view, 'rejoin'));
+    assert.equal(record?.value.home?.nodeId, 'joined');
+    await fails('node:rm', ['--force', 'again'], /ambiguous/);
   });
 
   test('[VAPI11] rm says when the data stays, and how to delete it', async () => {

@@ -3,13 +3,13 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { findNode } from '../../cli/lookup.ts';
+import { findLiveNode } from '../../cli/lookup.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 
 export class VolumeAdoptCommand extends ClientCommand {
   static override summary = "Use the copy of a volume on another node as the volume's data";
   static override description =
-    'Run it after you have copied or restored the data to that node. Nothing is copied or deleted. Tasks that ' +
+    'Run it after you have copied or restored the data to that node. Nothing is copied, checked or deleted. Tasks that ' +
     'use the volume on other nodes are stopped and replaced on that node.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data worker-2'];
@@ -28,7 +28,7 @@ export class VolumeAdoptCommand extends ClientCommand {
         args.volume,
         'adopt',
       );
-      const node = await findNode(cluster.control, args.node);
+      const node = await findLiveNode(cluster.control, args.node);
       const isMove = hostname !== '' && !nodeIds.includes(node.id);
       const unused = isMove ? ` The data on node ${hostname} is kept but no longer used.` : '';
       await confirm(flags, `Tasks will use volume ${name} as it is on node ${args.node}.${unused}`);
