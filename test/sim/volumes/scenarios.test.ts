@@ -135,7 +135,7 @@ test('[VOL3] so does the task of a service that was removed while its node was c
 });
 
 test('[VOL3] after its task was orphaned, a node gets a grace period to stop it', async () => {
-  const { cluster, pass, home } = await withDb();
+  const { cluster, pass, home, errorOf } = await withDb();
   const [first] = cluster.wanted('db');
   Object.assign(home, { isCutOff: true, stopMs: 9000 });
   await pass(600);
@@ -143,7 +143,9 @@ test('[VOL3] after its task was orphaned, a node gets a grace period to stop it'
   await cluster.write((tx) => tx.tasks.patch(first!.id, { state: TaskState.ORPHANED }));
   await pass(600);
   home.isCutOff = false;
-  await pass(120);
+  await pass(10);
+  assert.match(errorOf(), /may still be writing.*the wait ends after its stop grace period$/);
+  await pass(110);
   assert.deepEqual(
     home.running.map(({ task }) => task.id),
     [cluster.wanted('db')[0]?.id],

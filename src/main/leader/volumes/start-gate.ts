@@ -25,6 +25,8 @@ const STOP_GRACE_MS = 10_000;
 /** For a node to learn that it must stop a task, and for the kill after the grace period. */
 const STOP_MARGIN_MS = 5000;
 
+const GRACE_NOTE = '; the wait ends after its stop grace period';
+
 /** What a slot can wait for besides one object: any change of a node or record. */
 const ANY = '';
 
@@ -119,7 +121,8 @@ export class StartGate {
         }
         if (!isPresumedEnded(other) || isFollowed(view, other)) continue;
         const untilMs = surelyStoppedAtMs(view, other);
-        if (untilMs > (latest?.untilMs ?? 0)) latest = { ...SILENT, text, untilMs };
+        if (untilMs > (latest?.untilMs ?? 0))
+          latest = { ...SILENT, text: text + GRACE_NOTE, untilMs };
       }
     }
     return latest;
