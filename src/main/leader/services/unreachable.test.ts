@@ -24,6 +24,7 @@ async function givenUp(message: string): Promise<World> {
   const w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
+  await w.pass(1000);
   await setStatus(w, NodeStatusState.DOWN, message);
   assert.deepEqual(desired(w), [READY, RUNNING]);
   return w;
@@ -79,3 +80,19 @@ for (const message of [NODE_MESSAGE.lost, outageMessage({ reason: 'no response',
     assert.deepEqual(desired(w), [READY, SHUTDOWN]);
   });
 }
+
+test('[LIVE9] a task is kept although its slot has a newer task that was given up', async () => {
+  using w = await givenUp(NODE_MESSAGE.lost);
+  const [kept] = w.running();
+  const newer = w.tasks().find((task) => task.id !== kept?.id) ?? assert.fail();
+  // As after a start-first update that was rolled back.
+  w.stop();
+  await w.store.update((tx) => tx.tasks.patch(newer.id, { desiredState: SHUTDOWN }));
+  w.lead();
+  await w.pass(1000);
+  assert.deepEqual(desired(w), [READY, RUNNING, SHUTDOWN]);
+  await setStatus(w, NodeStatusState.READY, '');
+  await w.pass(1000);
+  assert.deepEqual(w.running(), [kept]);
+  assert.deepEqual(desired(w), [RUNNING, SHUTDOWN]);
+});

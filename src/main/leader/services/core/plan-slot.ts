@@ -173,7 +173,8 @@ function planUnreachable(sorted: Sorted): SlotPlan | undefined {
   if (fresh !== undefined) {
     return fresh.state < TaskState.ASSIGNED && fresh.desiredState < rules.goal ? STILL : undefined;
   }
-  if (rows[0] !== kept || !restartOf(rows, rules).again) return undefined;
+  // Newer tasks were given up while this one ran, as by a rollback, and do not decide about its restart.
+  if (!restartOf(rows.slice(rows.indexOf(kept)), rules).again) return undefined;
   return { ...STILL, steps: [{ kind: 'create', desired: TaskState.READY }] };
 }
 
