@@ -55,6 +55,9 @@ const ON_OLD_DOCKER = [
   'test/e2e/networks.test.ts',
 ];
 
+/** Docker's own managers stop answering when they are starved of CPU, and this test keeps three of them busy. */
+const RUN_ALONE = ['test/e2e/takeover.test.ts'];
+
 const unit = [
   'src/**/*.test.ts',
   'test/*.test.ts',
@@ -88,7 +91,13 @@ const STAGES: readonly Stage[] = [
   {
     name: 'e2e',
     // Each has engines, ports and networks of its own, and waits for most of its time.
-    run: () => install() || nodeTests(['test/e2e/*.test.ts'], ['--test-concurrency=2']),
+    run: () =>
+      install() ||
+      nodeTests(
+        globSync('test/e2e/*.test.ts').filter((file) => !RUN_ALONE.includes(file)),
+        ['--test-concurrency=2'],
+      ) ||
+      nodeTests(RUN_ALONE, ['--test-concurrency=1']),
   },
   {
     name: 'docker-20.10',

@@ -44,7 +44,7 @@ export class StoppingWriters {
     }
   }
 
-  /** A new leader is told of a task that runs, whose service may be gone. */
+  /** A new leader finds a running task, whose service may be gone. */
   #onStored(row: TaskRow): void {
     if (!writesLocalVolume(row.shared().spec)) return;
     this.#isInUse = true;
