@@ -23,6 +23,7 @@ import type { Log } from '../log.ts';
 import { Engine } from '../threads/engine.ts';
 import type { OpenThreads, Outlet, ThreadPlace, Threads } from '../threads/engine-options.ts';
 import { workerEntry } from '../threads/entry.ts';
+import { ThreadVolumes } from '../volumes/worker/thread-volumes.ts';
 import { endingAmong } from './ending-tasks.ts';
 import { TaskLogs } from './task-logs.ts';
 
@@ -70,6 +71,8 @@ type BridgeRequest = Extract<FromTasks, { t: 'bridge' }>;
 const BATCH = 64;
 
 export class TaskThreads implements AsyncDisposable {
+  /** The engine's volumes, by way of the first thread. Only the Docker executor has any. */
+  readonly volumes = new ThreadVolumes((message) => this.#send(0, message));
   readonly #options: TaskThreadsOptions;
   readonly #engine: Threads<ToTasks>;
   readonly #threads: number;
@@ -246,6 +249,7 @@ export class TaskThreads implements AsyncDisposable {
   /** Asks a dead thread's successor for what the dead one still owed. */
   #resume(lane: Outlet<ToTasks>, index: number): void {
     if (this.#describing !== undefined && index === 0) lane.send({ t: 'describe' });
+    if (index === 0) this.volumes.onThreadStart();
     for (const [subscription, logs] of this.#logs) {
       const message = logs.resumed(index);
       if (message === undefined) continue;
@@ -288,6 +292,10 @@ export class TaskThreads implements AsyncDisposable {
         break;
       case 'described':
         if (index === 0) this.#described(message.description, message.error);
+        break;
+      case 'volumesAnswered':
+      case 'volumesChanged':
+        this.volumes.onMessage(message);
         break;
       case 'logRecords':
         this.#logs.get(message.subscription)?.take(index, message.records);

@@ -40,7 +40,6 @@ import { Channel, type ChannelTarget } from '../rpc/client.ts';
 import { StartAvailability } from './availability.ts';
 import { ClockBehindError, waitForClock } from './clock-wait.ts';
 import { ConnectionLog } from './connection-log.ts';
-import { EngineVolumes } from '../volumes/worker/engine-volumes.ts';
 import { VolumeAgent } from '../volumes/worker/volume-agent.ts';
 import { RoleWatch } from './core/role-watch.ts';
 import { newJoiningHeaders } from './data-key.ts';
@@ -387,12 +386,9 @@ export class Node {
     const mesh = await this.#startMesh(taskKey, isNewNode);
     const bare = await this.#startControllers(executor, database, dependencies);
     const controllers = mesh?.guard(bare) ?? bare;
-    if (executor?.kind === 'docker')
-      this.#volumes = new VolumeAgent(
-        new EngineVolumes(executor.socketPath),
-        this.#markersDir,
-        log,
-      );
+    if (executor?.kind === 'docker' && this.#controllers !== undefined) {
+      this.#volumes = new VolumeAgent(this.#controllers.volumes, log);
+    }
     const agent = new Agent({
       env,
       log,

@@ -2,6 +2,7 @@
  * The leader's `NodeVolumes` service: the volumes that workers report, and the orders that they get
  * (VAPI9 to VAPI11). Both are kept in memory only; workers report again to each new leader.
  */
+import { REPORTED_VOLUMES_MAX } from '../../shared/lanes/volumes.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import type {
   ReportedVolume,
@@ -16,7 +17,6 @@ import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';
 import type { VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
-import { REPORTED_VOLUMES_MAX } from './report-limits.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
 const ORDER_TIMEOUT_MS = 45_000;

@@ -10,6 +10,7 @@
  */
 import type { OpenTask } from './mesh.ts';
 import type { Bridge, NamedTask } from './names.ts';
+import type { FromVolumes, ToVolumes } from './volumes.ts';
 
 /** Which runtime a worker has, and how it is set up. */
 export type ExecutorChoice =
@@ -48,6 +49,7 @@ export type TaskThreadData = {
 };
 
 export type ToTasks =
+  | ToVolumes
   /** Tasks as `docker.swarmkit.v1.Task` with their stored status: new ones, or assigned anew. */
   | { readonly t: 'assign'; readonly tasks: readonly Uint8Array[] }
   /** These tasks are no longer this node's: stop them and take away what they left. */
@@ -73,6 +75,7 @@ export type ToTasks =
   | { readonly t: 'logsClose'; readonly subscription: number };
 
 export type FromTasks =
+  | FromVolumes
   /** New statuses as `docker.swarmkit.v1.TaskStatus`, `statuses[i]` of `ids[i]`; the newest of each. */
   | {
       readonly t: 'statuses';

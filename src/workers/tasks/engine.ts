@@ -121,7 +121,8 @@ export class TasksEngine {
         break;
       case 'bridged':
       case 'ending':
-        // Those who asked hear of it from the thread's entry.
+      case 'volumes':
+        // The thread's entry handles these.
         break;
     }
   }

@@ -3,9 +3,10 @@ import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type { FromTasks, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
 import { EndingTasks } from './ending-tasks.ts';
 import { TasksEngine } from './engine.ts';
+import type { VolumeKeeper } from './executors/docker/volume-keeper.ts';
 import type { ExecutorLog } from './executors/executor.ts';
 import { MeshNames } from './names.ts';
-import { openExecutor } from './open-executor.ts';
+import { openExecutor, openVolumeKeeper } from './open-executor.ts';
 import { Ticker } from './ticker.ts';
 
 const nowMs = (): number => Date.now();
@@ -26,6 +27,7 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
     const { nodeId, threads } = data;
     const engine = new TasksEngine({ nodeId, executor, clock, log, lane, index, threads });
     const opened = engine.open();
+    let volumes: VolumeKeeper | undefined;
     return {
       handle: async (messages) => {
         await opened;
@@ -33,10 +35,14 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
         for (const message of messages) {
           if (message.t === 'bridged') names.answered(message.request, message.isServed);
           if (message.t === 'ending') ending.answered(message.request, message.ids);
+          if (message.t !== 'volumes') continue;
+          volumes ??= openVolumeKeeper(data, (answer) => void lane.send(answer));
+          void volumes.answer(message);
         }
       },
       stop: async () => {
         ticker.stop();
+        volumes?.close();
         await engine.close();
       },
     };

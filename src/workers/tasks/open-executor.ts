@@ -1,7 +1,11 @@
 /** The executor that a worker was started with. */
+import assert from 'node:assert/strict';
 import type { TaskThreadData } from '../../shared/lanes/tasks.ts';
+import type { FromVolumes } from '../../shared/lanes/volumes.ts';
 import type { EndingAmong } from './ending-tasks.ts';
-import { dockerExecutor } from './executors/docker/executor.ts';
+import { engineClient } from './executors/docker/client.ts';
+import { dockerExecutor, SOCKET_DEFAULT } from './executors/docker/executor.ts';
+import { VolumeKeeper } from './executors/docker/volume-keeper.ts';
 import type { Executor, ExecutorLog } from './executors/executor.ts';
 import { processExecutor } from './executors/process/executor.ts';
 import type { Names } from './names.ts';
@@ -13,6 +17,16 @@ export type ExecutorParts = {
   readonly names: Names;
   readonly endingAmong?: EndingAmong;
 };
+
+/** Only a Docker Engine has volumes, and only a node that has one asks for them. */
+export function openVolumeKeeper(
+  { executor }: TaskThreadData,
+  send: (message: FromVolumes) => void,
+): VolumeKeeper {
+  assert(executor.kind === 'docker', 'volumes were asked of another executor than docker');
+  const { socketPath = SOCKET_DEFAULT, markersDir } = executor;
+  return new VolumeKeeper(engineClient({ socketPath }), markersDir, send);
+}
 
 export function openExecutor(
   data: TaskThreadData,

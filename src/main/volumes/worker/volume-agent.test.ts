@@ -11,11 +11,13 @@ import { MARKER_FILE, markerText } from '../../../shared/model/volume-marker.ts'
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { engineClient } from '../../../workers/tasks/executors/docker/client.ts';
+import { VolumeKeeper } from '../../../workers/tasks/executors/docker/volume-keeper.ts';
 import { openControlSocket } from '../../cli/testing/control-socket.ts';
 import { silentLog } from '../../log.ts';
 import { Channel } from '../../rpc/client.ts';
 import { volumeRecords } from '../records.ts';
-import { EngineVolumes } from './engine-volumes.ts';
+import { ThreadVolumes } from './thread-volumes.ts';
 import { VolumeAgent } from './volume-agent.ts';
 
 /** Its volumes are directories. The first attempt to delete a volume finds it in use. */
@@ -28,18 +30,19 @@ async function mockEngine(t: TestContext) {
   const watchers: ServerResponse[] = [];
   const refused = new Set<string>();
   const server = createServer(({ method, url = '' }, response) => {
-    const name = url.slice('/volumes/'.length);
-    if (url.startsWith('/events')) {
+    const name = url.replace(/^\/volumes\/|\?.*/g, '');
+    if (url === '/_ping') response.end('OK');
+    else if (url.startsWith('/events')) {
       response.flushHeaders();
       watchers.push(response);
     } else if (url.startsWith('/containers')) response.end('[]');
     else if (method === 'GET') {
-      const volumes = readdirSync(root).map((Name) => ({
+      const listed = readdirSync(root).map((Name) => ({
         Name,
         Driver: 'local',
         Mountpoint: join(root, Name, '_data'),
       }));
-      response.end(JSON.stringify({ Volumes: volumes }));
+      response.end(JSON.stringify({ Volumes: listed }));
     } else if (refused.has(name)) {
       rmSync(join(root, name), { recursive: true });
       response.writeHead(204).end();
@@ -50,7 +53,14 @@ async function mockEngine(t: TestContext) {
   });
   const socketPath = join(directory, 'engine.sock');
   await once(server.listen(socketPath), 'listening');
+  const volumes = new ThreadVolumes((message) => void keeper.answer(message));
+  const keeper: VolumeKeeper = new VolumeKeeper(
+    engineClient({ socketPath }),
+    markersDir,
+    (message) => volumes.onMessage(message),
+  );
   t.after(() => {
+    keeper.close();
     server.close().closeAllConnections();
     rmSync(directory, { recursive: true });
   });
@@ -62,7 +72,7 @@ async function mockEngine(t: TestContext) {
     for (const watcher of watchers) watcher.write('{}\n');
   };
   return {
-    agent: new VolumeAgent(new EngineVolumes(socketPath), markersDir, silentLog),
+    agent: new VolumeAgent(volumes, silentLog),
     add,
     unmark: (name: string) => rmSync(join(root, name, MARKER_FILE)),
     names: () => readdirSync(root),

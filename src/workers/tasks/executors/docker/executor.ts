@@ -42,7 +42,7 @@ export type DockerOptions = {
   readonly endingAmong?: EndingAmong;
 };
 
-const SOCKET_DEFAULT = '/var/run/docker.sock';
+export const SOCKET_DEFAULT = '/var/run/docker.sock';
 
 export function dockerExecutor(
   node: ExecutorNode,

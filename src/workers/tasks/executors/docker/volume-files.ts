@@ -6,7 +6,7 @@ import {
   memoryFileOf,
   parseMarker,
   type VolumeMarker,
-} from '../../../shared/model/volume-marker.ts';
+} from '../../../../shared/model/volume-marker.ts';
 
 /** A volume with more files and directories than this is not measured. */
 const MEASURED_ENTRIES_MAX = 5000;

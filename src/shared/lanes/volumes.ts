@@ -1,0 +1,37 @@
+/** What the main thread asks a node's first controller thread about the engine's named volumes. */
+
+/** Named volumes that one node reports. Those with a marker come first. */
+export const REPORTED_VOLUMES_MAX = 1000;
+
+export type NodeVolume = {
+  readonly name: string;
+  /** False for another driver, or driver options. */
+  readonly isLocal: boolean;
+  /** From its marker; empty and 0 without one. */
+  readonly recordId: string;
+  readonly epoch: number;
+  /** On disk; -1 if it was not measured. */
+  readonly bytes: number;
+};
+
+export type VolumeRequest =
+  | { readonly op: 'list'; readonly withSizes: boolean }
+  /** Deletes the volume unless it holds other data than this record's. */
+  | { readonly op: 'delete'; readonly name: string; readonly recordId: string };
+
+export type ToVolumes = {
+  readonly t: 'volumes';
+  readonly request: number;
+  readonly asks: VolumeRequest;
+};
+
+export type FromVolumes =
+  /** A list has one more volume than is reported, if there are that many. `error` is empty on success. */
+  | {
+      readonly t: 'volumesAnswered';
+      readonly request: number;
+      readonly volumes: readonly NodeVolume[];
+      readonly error: string;
+    }
+  /** The last list may be out of date. */
+  | { readonly t: 'volumesChanged' };

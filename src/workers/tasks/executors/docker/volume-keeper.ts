@@ -1,0 +1,181 @@
+/** Lists, watches and deletes the engine's named volumes for the node's reports and orders (VAPI9, VAPI11). */
+import { setTimeout as sleep } from 'node:timers/promises';
+import {
+  type FromVolumes,
+  type NodeVolume,
+  REPORTED_VOLUMES_MAX,
+  type ToVolumes,
+} from '../../../../shared/lanes/volumes.ts';
+import type { VolumeMarker } from '../../../../shared/model/volume-marker.ts';
+import { call, callOptional, EngineError } from './calls.ts';
+import type { EngineClient } from './client.ts';
+import { TASK_ID_LABEL } from './settings.ts';
+import { measure, readMarker, rememberedMarker } from './volume-files.ts';
+
+const CALL_TIMEOUT_MS = 30_000;
+const MEASURE_EVERY_MS = 60_000;
+/** Between the end of the event stream and the next attempt. */
+const REWATCH_MS = 2000;
+/** The tasks of a service that was just removed may still be stopping. */
+const IN_USE = { attempts: 60, pauseMs: 500 } as const;
+
+/** Engines name anonymous volumes like this. */
+const ANONYMOUS = /^[0-9a-f]{64}$/;
+
+type Volume = {
+  readonly name: string;
+  readonly isLocal: boolean;
+  /** Its `_data` directory, in the engine's view of the file system. */
+  readonly path: string;
+  readonly marker: VolumeMarker | undefined;
+};
+
+export class VolumeKeeper {
+  readonly #docker: EngineClient;
+  readonly #markersDir: string | undefined;
+  readonly #send: (message: FromVolumes) => void;
+  /** By volume name; undefined for a volume that is too large to measure. */
+  readonly #sizes = new Map<string, number | undefined>();
+  readonly #closing = new AbortController();
+  readonly #timer: NodeJS.Timeout;
+  #isWatching = false;
+
+  /** @param markersDir where the executor remembers the markers that it has written */
+  constructor(
+    docker: EngineClient,
+    markersDir: string | undefined,
+    send: (message: FromVolumes) => void,
+  ) {
+    this.#docker = docker;
+    this.#markersDir = markersDir;
+    this.#send = send;
+    this.#timer = setInterval(() => {
+      this.#sizes.clear();
+      this.#changed();
+    }, MEASURE_EVERY_MS);
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#closing.abort();
+  }
+
+  /** Never rejects: a failure is the answer. */
+  async answer({ request, asks }: ToVolumes): Promise<void> {
+    let answer: Pick<Extract<FromVolumes, { t: 'volumesAnswered' }>, 'volumes' | 'error'>;
+    try {
+      if (asks.op === 'delete') await this.#delete(asks.name, asks.recordId);
+      answer = { volumes: asks.op === 'list' ? await this.#list(asks.withSizes) : [], error: '' };
+    } catch (error) {
+      answer = { volumes: [], error: (error instanceof Error && error.message) || String(error) };
+    }
+    if (!this.#closing.signal.aborted) this.#send({ t: 'volumesAnswered', request, ...answer });
+  }
+
+  #changed(): void {
+    if (!this.#closing.signal.aborted) this.#send({ t: 'volumesChanged' });
+  }
+
+  async #list(withSizes: boolean): Promise<NodeVolume[]> {
+    if (!this.#isWatching) void this.#watch();
+    const listed: NodeVolume[] = [];
+    const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
+    for (const { name, isLocal, path, marker } of volumes) {
+      const isMeasured = withSizes && marker !== undefined;
+      if (isMeasured && !this.#sizes.has(name)) this.#sizes.set(name, await measure(path));
+      const bytes = (isMeasured ? this.#sizes.get(name) : undefined) ?? -1;
+      listed.push({
+        name,
+        isLocal,
+        recordId: marker?.record ?? '',
+        epoch: marker?.epoch ?? 0,
+        bytes,
+      });
+    }
+    return listed;
+  }
+
+  /** When the stream ends, a change is announced: the list that follows watches again, or reports the error. */
+  async #watch(): Promise<void> {
+    this.#isWatching = true;
+    const { signal } = this.#closing;
+    // A marker is written just before the mount.
+    const filters = JSON.stringify({ type: ['volume'], event: ['create', 'destroy', 'mount'] });
+    const follow = async (): Promise<void> => {
+      const events = await this.#docker.getEvents({ filters, abortSignal: signal });
+      this.#changed();
+      for await (const _ of events) this.#changed();
+    };
+    await Promise.allSettled([follow()]);
+    await sleep(REWATCH_MS, undefined, { ref: false });
+    this.#isWatching = false;
+    this.#changed();
+  }
+
+  #deadline(): AbortSignal {
+    return AbortSignal.any([this.#closing.signal, AbortSignal.timeout(CALL_TIMEOUT_MS)]);
+  }
+
+  /** Those with a marker first. */
+  async #volumes(): Promise<Volume[]> {
+    const listed = await call(() => this.#docker.listVolumes({ abortSignal: this.#deadline() }));
+    const volumes: Volume[] = [];
+    for (const { Name: name, Driver, Mountpoint: path, Options } of listed.Volumes ?? []) {
+      if (ANONYMOUS.test(name)) continue;
+      const isLocal = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
+      volumes.push({ name, isLocal, path, marker: isLocal ? await readMarker(path) : undefined });
+    }
+    return volumes.toSorted(
+      (a, b) =>
+        Number(a.marker === undefined) - Number(b.marker === undefined) ||
+        (a.name < b.name ? -1 : 1),
+    );
+  }
+
+  async #delete(name: string, recordId: string): Promise<void> {
+    for (let attempt = 1; ; attempt += 1) {
+      // Checked at each attempt: a new service may have taken the volume over meanwhile.
+      const volume = (await this.#volumes()).find((each) => each.name === name);
+      if (volume === undefined) return;
+      await this.#checkOwner(volume, recordId);
+      try {
+        await this.#remove(name);
+        this.#sizes.delete(name);
+        return;
+      } catch (error) {
+        const isInUse = error instanceof EngineError && error.statusCode === 409;
+        if (!isInUse || attempt === IN_USE.attempts) throw error;
+      }
+      await sleep(IN_USE.pauseMs, undefined, { signal: this.#closing.signal });
+    }
+  }
+
+  /** @throws Error unless the volume holds the record's data, as far as this worker can tell */
+  async #checkOwner({ name, isLocal, marker }: Volume, recordId: string): Promise<void> {
+    if (!isLocal) throw new Error('the volume there has another driver or driver options');
+    if (marker !== undefined && marker.record !== recordId) {
+      throw new Error('the volume there belongs to another record');
+    }
+    if (marker !== undefined || this.#markersDir === undefined) return;
+    if ((await rememberedMarker(this.#markersDir, name))?.record === recordId) {
+      throw new Error('the volume there was deleted and created again, and may hold other data');
+    }
+  }
+
+  /** Deletes a volume, after the containers of ended tasks that still refer to it. */
+  async #remove(name: string): Promise<void> {
+    const docker = this.#docker;
+    const abortSignal = this.#deadline();
+    const filters = JSON.stringify({
+      volume: [name],
+      status: ['exited', 'dead'],
+      label: [TASK_ID_LABEL],
+    });
+    for (const { Id } of await call(() =>
+      docker.listContainers({ all: true, filters, abortSignal }),
+    )) {
+      await callOptional(() => docker.getContainer(Id).remove({ v: true }));
+    }
+    await callOptional(() => docker.getVolume(name).remove({ abortSignal }));
+  }
+}
