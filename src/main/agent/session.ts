@@ -98,7 +98,7 @@ export class Session {
   /**
    * Tells the manager why this node goes away.
    *
-   * @returns whether there is nothing more to tell; a manager that lacks the call is told nothing
+   * @returns whether no further attempt is needed, which includes a manager that lacks the call
    */
   async sayFarewell(reason: Farewell, timeoutMs: number): Promise<boolean> {
     if (!this.#isRegistered) return false;
