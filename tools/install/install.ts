@@ -13,12 +13,16 @@ import { imagesDirectory } from '../../test/support/images.ts';
 const PACKAGES = {
   'docker.io': 'dockerd',
   'busybox-static': 'busybox',
+  conntrack: 'conntrack',
   git: 'git',
   iproute2: 'ip',
   iptables: 'iptables',
   nftables: 'nft',
   openssl: 'openssl',
   procps: 'ps',
+  tcpdump: 'tcpdump',
+  'wireguard-go': 'wireguard-go',
+  'wireguard-tools': 'wg',
 } as const;
 
 const hasProgram = (name: string): boolean =>
