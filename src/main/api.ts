@@ -8,9 +8,10 @@
  * const { services } = await cluster.control.ListServices({});
  * ```
  */
-import { Channel, type ServiceClient } from './rpc/client.ts';
+import { Channel } from './rpc/client.ts';
+import type { ServiceClient } from '../shared/rpc/service.ts';
 
-export { Code, RpcError } from './rpc/errors.ts';
+export { Code, RpcError } from '../shared/rpc/errors.ts';
 
 export type Client = Disposable & {
   /** Services, tasks, nodes, networks, secrets and configs, as in SwarmKit's control API. */

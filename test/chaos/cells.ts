@@ -2,7 +2,7 @@
  * What the clients read and write: named cells of one text each. A cell is a config, or a service whose
  * tasks follow its text; the text stands in a label, and every write names the version that it replaces.
  */
-import type { ServiceClient } from '../../src/main/rpc/client.ts';
+import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import type { Meta } from '../../src/shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import type { Annotations } from '../../src/shared/wire/gen/types.ts';

@@ -2,7 +2,7 @@
  * What the clients asked and were answered, with when: for the checker of linearizability, for the check
  * of the final state, and for counting.
  */
-import { Code, RpcError } from '../../src/main/rpc/errors.ts';
+import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import type { Operation, State, Step } from '../support/linearizability.ts';
 import type { Content } from './cells.ts';
 

@@ -3,7 +3,7 @@
  * that is scaled and one that is updated all the time.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Code, hasCode, RpcError } from '../../src/main/rpc/errors.ts';
+import { Code, hasCode, RpcError } from '../../src/shared/rpc/errors.ts';
 import type { Random } from '../../src/shared/kit/random.ts';
 import { durationOf } from '../../src/shared/model/time.ts';
 import type { Task } from '../../src/shared/wire/gen/objects.ts';

@@ -16,7 +16,7 @@ import { newJoinToken } from '../../src/main/ca/tokens.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { Role } from '../../src/main/rpc/authorise.ts';
 import { Channel } from '../../src/main/rpc/client.ts';
-import { Code } from '../../src/main/rpc/errors.ts';
+import { Code } from '../../src/shared/rpc/errors.ts';
 import { frame } from '../../src/main/rpc/frames.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import { SERVICES } from '../../src/shared/wire/gen/services.ts';

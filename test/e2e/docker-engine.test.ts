@@ -8,7 +8,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hostname } from 'node:os';
 import { after, before, describe, test } from 'node:test';
-import { Code } from '../../src/main/rpc/errors.ts';
+import { Code } from '../../src/shared/rpc/errors.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { Node, Service, Task } from '../../src/shared/wire/gen/objects.ts';
 import {

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RpcError } from '../../src/main/rpc/errors.ts';
+import { RpcError } from '../../src/shared/rpc/errors.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import type { Service, Task } from '../../src/shared/wire/gen/objects.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';

@@ -10,7 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KeyFiles } from '../../src/main/ca/key-files.ts';
 import { dataKeysOf } from '../../src/main/node/data-key.ts';
-import { RpcError } from '../../src/main/rpc/errors.ts';
+import { RpcError } from '../../src/shared/rpc/errors.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { History } from '../chaos/history.ts';

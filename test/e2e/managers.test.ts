@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeRole, NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
-import { Code, hasCode } from '../../src/main/rpc/errors.ts';
+import { Code, hasCode } from '../../src/shared/rpc/errors.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { Undo } from '../support/undo.ts';
 

@@ -1,7 +1,7 @@
 /** Real managers of earlier versions beside this one: what they would ignore is refused, and nothing else. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Code } from '../../src/main/rpc/errors.ts';
+import { Code } from '../../src/shared/rpc/errors.ts';
 import { SCHEDULE_LABEL } from '../../src/shared/model/schedule.ts';
 import { MODE_LABEL } from '../../src/shared/model/volumes.ts';
 import { MountType } from '../../src/shared/wire/gen/types.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { KeyFiles } from '../../src/main/ca/key-files.ts';
-import { Code, RpcError } from '../../src/main/rpc/errors.ts';
+import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import type { Node } from '../../src/shared/wire/gen/objects.ts';
 import {
   NodeRole,

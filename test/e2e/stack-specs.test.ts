@@ -7,10 +7,10 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { messageJson } from '../../src/main/cli/present/message-json.ts';
-import { withNetworkNames } from '../../src/main/cli/service/references.ts';
+import { messageJson } from '../../src/shared/spec/message-json.ts';
+import { withNetworkNames } from '../../src/shared/client/references.ts';
 import { Application } from '../../src/main/config/apply.ts';
-import { readComposeFiles } from '../../src/main/config/compose/compose-file.ts';
+import { readComposeFiles } from '../../src/shared/stack/compose/compose-file.ts';
 import { removeStack } from '../../src/main/config/compose/removal.ts';
 import {
   ConfigSpec,

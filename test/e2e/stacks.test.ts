@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
 import { Application } from '../../src/main/config/apply.ts';
-import { type ClusterWish, readClusterFile } from '../../src/main/config/cluster-file.ts';
-import { readComposeFiles } from '../../src/main/config/compose/compose-file.ts';
+import { type ClusterWish, readClusterFile } from '../../src/shared/stack/cluster-file.ts';
+import { readComposeFiles } from '../../src/shared/stack/compose/compose-file.ts';
 import { removeStack } from '../../src/main/config/compose/removal.ts';
-import { ConfigError } from '../../src/main/config/problems.ts';
+import { ConfigError } from '../../src/shared/stack/problems.ts';
 import { Cluster } from '../support/cluster.ts';
 import {
   HOSTNAMES,

@@ -23,7 +23,7 @@ import { knownMembers, type Met, stillMet } from '../../src/main/raft/known-memb
 import type { Membership } from '../../src/main/raft/membership.ts';
 import { REMOVED_TEXT } from '../../src/main/raft/transport/peer.ts';
 import { take, type Receiver } from '../../src/main/raft/transport/service.ts';
-import { RpcError } from '../../src/main/rpc/errors.ts';
+import { RpcError } from '../../src/shared/rpc/errors.ts';
 import { withSnapshot } from '../../src/main/raft/snapshot-source.ts';
 import { Strangers } from '../../src/main/raft/strangers.ts';
 import { ReplicatedStore } from '../../src/main/store/store.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { JoinResponse } from '../../src/shared/wire/gen/raft.ts';
 import type { RaftMember } from '../../src/shared/wire/gen/raft.ts';
 import { Membership } from '../../src/main/raft/membership.ts';
-import { Code, RpcError } from '../../src/main/rpc/errors.ts';
+import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../src/main/store/transaction.ts';
 import type { Group, Life, SimulatedManager } from './manager.ts';
 

@@ -9,7 +9,8 @@ import { NodeRole, NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { KeyFiles } from '../../src/main/ca/key-files.ts';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { Channel, type ServiceClient } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/rpc/client.ts';
+import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import { Node, type NodeOptions } from '../../src/main/node/node.ts';
 
 export const PATIENCE_MS = 30_000;

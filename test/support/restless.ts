@@ -1,7 +1,7 @@
 /** A client that never rests: it creates services and scales them, through whichever manager takes it. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import Docker from 'dockerode';
-import type { ServiceClient } from '../../src/main/rpc/client.ts';
+import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import type { Undo } from './undo.ts';
 
 const COMMAND = ['sleep', '99999'] as const;

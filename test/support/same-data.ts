@@ -1,6 +1,6 @@
 /** Whether several managers hold the same, object by object and version by version. */
 import { createHash } from 'node:crypto';
-import type { ServiceClient } from '../../src/main/rpc/client.ts';
+import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import {
   Cluster,
   Config,

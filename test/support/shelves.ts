@@ -1,7 +1,7 @@
 /** Services, secrets and configs as the ledger sees them: each with a text that can be changed. */
 import assert from 'node:assert/strict';
-import type { ServiceClient } from '../../src/main/rpc/client.ts';
-import { RpcError } from '../../src/main/rpc/errors.ts';
+import type { ServiceClient } from '../../src/shared/rpc/service.ts';
+import { RpcError } from '../../src/shared/rpc/errors.ts';
 import type { Config, Meta, Service } from '../../src/shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import type { Annotations } from '../../src/shared/wire/gen/types.ts';

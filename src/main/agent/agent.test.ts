@@ -4,7 +4,7 @@ import { before, describe, mock, test } from 'node:test';
 import { AssignmentsMessageType } from '../../shared/wire/gen/dispatcher.ts';
 import { TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { SESSION } from './session.ts';
 import { NodeBench } from './testing/node-bench.ts';
 import { logLine } from './testing/fake-controllers.ts';

@@ -3,7 +3,7 @@ import type { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import type { Log } from '../log.ts';
 import type { TaskLogs } from './task-logs.ts';
 import type { TaskThreads } from './tasks.ts';
-import type { ServiceClient } from '../rpc/client.ts';
+import type { ServiceClient } from '../../shared/rpc/service.ts';
 
 type Publication = { readonly logs: TaskLogs; readonly controller: AbortController };
 

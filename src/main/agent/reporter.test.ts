@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { test } from 'node:test';
 import { TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
 import type { StatusUpdate } from './tasks.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Reporter, type Send } from './reporter.ts';
 
 const { PREPARING, STARTING, RUNNING } = TaskState;

@@ -5,7 +5,7 @@
 import type { TaskStatus } from '../../shared/wire/gen/types.ts';
 import type { StatusUpdate } from './tasks.ts';
 import { REAL_TURNS, type Turns } from '../kit/turns.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 
 /** Statuses in one call: far below the manager's limit of 4 MiB. */
 const STATUSES_PER_CALL = 2000;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Network } from '../../shared/wire/gen/objects.ts';
 import { realEnv } from '../env.ts';
 import type { Caller } from '../rpc/authorise.ts';
-import { RpcError } from '../rpc/errors.ts';
+import { RpcError } from '../../shared/rpc/errors.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { attachments } from './attachments.ts';
 

@@ -9,7 +9,7 @@ import { type Network, Task } from '../../shared/wire/gen/objects.ts';
 import type { AttachNetworkRequest } from '../../shared/wire/gen/resource.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Caller } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';

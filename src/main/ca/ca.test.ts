@@ -11,7 +11,7 @@ import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Channel } from '../rpc/client.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { type Listener, listenTcp } from '../rpc/listener.ts';
 import { type MemoryStore, openMemoryStore } from '../store/testing/memory-log.ts';
 import { clusterRootCa, foundCluster, joinCluster, rotateJoinTokens } from './bootstrap.ts';

@@ -7,7 +7,7 @@ import { IssuanceStatusState } from '../../shared/wire/gen/types.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import type { Log } from '../log.ts';
 import { Channel, type ChannelTarget, SERVER_NAMES } from '../rpc/client.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { CertificateError, certificateRequest, newKey } from './certificates.ts';
 import { RootCa } from './root.ts';
 import { digestHex, parseJoinToken, rootHash, tokenDigest } from './tokens.ts';

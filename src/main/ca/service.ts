@@ -13,7 +13,7 @@ import { NodeSpecMembership } from '../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import { type Caller, Role } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { type Handlers, implement, type Implementation } from '../rpc/service.ts';
 import { type Commit, StoreError } from '../store/transaction.ts';
 import { isSettled, joiningNode, renewing, roleOfToken } from './core/issuance.ts';

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
-import { Code, hasCode, RpcError } from '../rpc/errors.ts';
+import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import type { Control } from './connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
 import { judgeRoleChange, type RoleChange } from './core/role-change.ts';
 
 const POLL_MS = 200;

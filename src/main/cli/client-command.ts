@@ -5,7 +5,7 @@ import { forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
 import { expanded, formatOf } from './present/format.ts';
 import { rowFields, titleFields } from './present/list-fields.ts';
-import { type Json, messageJson, withoutEmpty } from './present/message-json.ts';
+import { type Json, messageJson, withoutEmpty } from '../../shared/spec/message-json.ts';
 import { type Column, tableOf } from './present/table.ts';
 import { processTerminal, type Terminal } from './terminal.ts';
 

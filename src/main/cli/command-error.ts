@@ -1,4 +1,5 @@
 /** How commands fail: what is wrong, where, and what to do, with an exit code that scripts can use. */
+import { ClientError, type ClientErrorCode } from '../../shared/client/errors.ts';
 
 /** Exit codes besides 0, which means done. */
 export const ExitCode = {
@@ -25,4 +26,19 @@ export class CommandError extends Error {
     super(message);
     this.exitCode = exitCode;
   }
+}
+
+const EXIT_CODES: Readonly<Partial<Record<ClientErrorCode, ExitCode>>> = {
+  timeout: ExitCode.TIMEOUT,
+  paused: ExitCode.PAUSED,
+  'rolled-back': ExitCode.ROLLED_BACK,
+  interrupted: ExitCode.INTERRUPTED,
+};
+
+/** Gives an error of the client library its exit code. Undefined for errors of other kinds. */
+export function asCommandError(error: unknown): CommandError | undefined {
+  if (error instanceof CommandError) return error;
+  return error instanceof ClientError
+    ? new CommandError(error.message, EXIT_CODES[error.code])
+    : undefined;
 }

@@ -1,19 +1,11 @@
 /** A command's way to the cluster: the manager's control socket. */
 import { accessSync } from 'node:fs';
-import { Channel, type ServiceClient } from '../rpc/client.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
+import { Channel } from '../rpc/client.ts';
+import { clusterOver } from '../rpc/cluster.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import { CommandError } from './command-error.ts';
 import { checkedControl } from './features.ts';
-
-export type Control = ServiceClient<'Control'>;
-export type Cluster = {
-  readonly authority: ServiceClient<'CA'>;
-  readonly control: Control;
-  readonly logs: ServiceClient<'Logs'>;
-  readonly operations: ServiceClient<'Operations'>;
-  readonly routes: ServiceClient<'Routes'>;
-  readonly volumes: ServiceClient<'Volumes'>;
-};
 
 /** Nobody manages at that socket, or nobody yet. */
 export class NoManagerError extends CommandError {}
@@ -30,14 +22,7 @@ export async function withCluster<T>(
   socketIsThere(socketPath);
   using channel = new Channel({ to: 'socket', path: socketPath });
   try {
-    const clients = {
-      authority: channel.service('CA'),
-      control: channel.service('Control'),
-      logs: channel.service('Logs'),
-      operations: channel.service('Operations'),
-      routes: channel.service('Routes'),
-      volumes: channel.service('Volumes'),
-    };
+    const clients = clusterOver(channel);
     return await use({ ...clients, control: checkedControl(clients) });
   } catch (error) {
     if (!hasCode(error, Code.UNAVAILABLE) || !error.message.startsWith('cannot connect'))

@@ -2,8 +2,8 @@
 import { ExternalCA } from '../../shared/wire/gen/types.ts';
 import { flagFile } from './flag-file.ts';
 import { forFlag } from './flag-map.ts';
-import { readFields } from '../spec/syntax/fields.ts';
-import { SyntaxProblem, wordOf } from '../spec/syntax/problem.ts';
+import { readFields } from '../../shared/spec/syntax/fields.ts';
+import { SyntaxProblem, wordOf } from '../../shared/spec/syntax/problem.ts';
 
 const EXAMPLE = 'protocol=cfssl,url=https://10.0.0.5:8888/api/v1/cfssl/sign';
 const PROTOCOLS = { cfssl: 0 } as const;

@@ -15,9 +15,9 @@ import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Codec, Init } from '../../shared/wire/runtime.ts';
 import { unless } from '../operations/ask-features.ts';
 import { FeatureGate } from '../operations/feature-gate.ts';
-import type { CallOptions, ServiceClient } from '../rpc/client.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
-import { Encoded } from '../rpc/service.ts';
+import type { CallOptions, ServiceClient } from '../../shared/rpc/service.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
 
 type Control = ServiceClient<'Control'>;
 type Clients = {

@@ -1,7 +1,7 @@
 /** Files that flags name. */
 import { readFileSync } from 'node:fs';
 import { CommandError } from './command-error.ts';
-import { whyOf } from '../kit/why.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 
 /** What stands in the file. @throws CommandError that names the flag */
 export function flagFile(flag: string, path: string): Buffer {

@@ -1,7 +1,7 @@
 /** Values of flags: what is wrong with one names its flag. */
 import { CommandError, ExitCode } from './command-error.ts';
-import { mapOf } from '../spec/syntax/fields.ts';
-import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import { mapOf } from '../../shared/spec/syntax/fields.ts';
+import { SyntaxProblem } from '../../shared/spec/syntax/problem.ts';
 
 /** What `read` gives. @throws CommandError for a value that is not right */
 export function forFlag<T>(flag: string, read: () => T): T {

@@ -1,6 +1,7 @@
 /** Commands that show all there is to know about what they are given. */
 import { ClientCommand, inspectFlags } from './client-command.ts';
-import { type Cluster, withCluster } from './connection.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
+import { withCluster } from './connection.ts';
 import { eachReference } from './each-reference.ts';
 
 export type InspectFlags = {

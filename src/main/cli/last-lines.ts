@@ -1,10 +1,10 @@
 /** What failed tasks wrote last: there the reason mostly stands. */
 import type { LogMessage } from '../../shared/wire/gen/logbroker.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
-import { RpcError } from '../rpc/errors.ts';
-import type { Cluster } from './connection.ts';
+import { RpcError } from '../../shared/rpc/errors.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
 import { type Line, LogLines } from './log-lines.ts';
-import { slotName } from './present/tasks.ts';
+import { slotName } from '../../shared/client/task-order.ts';
 
 const LINES = 10;
 /** A node that is gone does not answer. */

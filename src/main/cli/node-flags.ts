@@ -14,9 +14,9 @@ import { hostPullPolicy } from '../../shared/model/pull-policy.ts';
 import { detectEngine } from './engine.ts';
 import { flagMap, forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
-import { offeredResourcesOf } from '../spec/syntax/container-settings.ts';
-import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
-import { whyOf } from '../kit/why.ts';
+import { offeredResourcesOf } from '../../shared/spec/syntax/container-settings.ts';
+import { bytesOf, nanoCpusOf } from '../../shared/spec/syntax/quantities.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 
 /** Docker Swarm's port. */
 export const DEFAULT_PORT = 2377;

@@ -1,6 +1,6 @@
 /** The time without a manager, for commands that go on when it is back or another leads. */
-import { Code, type RpcError, hasCode } from '../rpc/errors.ts';
-import { isBetweenLeaders } from '../rpc/unavailable.ts';
+import { Code, type RpcError, hasCode } from '../../shared/rpc/errors.ts';
+import { isBetweenLeaders } from '../../shared/rpc/unavailable.ts';
 import { CommandError } from './command-error.ts';
 
 /** A restart or an election is over by then, and nobody wants to hear of it. */

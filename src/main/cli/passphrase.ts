@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { Flags } from '@oclif/core';
 import { CommandError } from './command-error.ts';
-import { whyOf } from '../kit/why.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 
 export const passphraseFlag = {
   'passphrase-file': Flags.string({

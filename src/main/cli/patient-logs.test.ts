@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LogSubscriptionOptions, SubscribeLogsMessage } from '../../shared/wire/gen/logbroker.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
-import { noLeader, redirected, stopping } from '../rpc/unavailable.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { noLeader, redirected, stopping } from '../../shared/rpc/unavailable.ts';
 import { PatientLogs } from './patient-logs.ts';
 
 const linesOf = (...seconds: readonly number[]): SubscribeLogsMessage =>

@@ -7,8 +7,8 @@ import type {
   LogSubscriptionOptions,
 } from '../../shared/wire/gen/logbroker.ts';
 import { HeardLines } from '../logbroker/core/heard-lines.ts';
-import type { RpcError } from '../rpc/errors.ts';
-import type { Cluster } from './connection.ts';
+import type { RpcError } from '../../shared/rpc/errors.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
 import { isGone, Outage } from './outage.ts';
 
 /** Between two attempts to reach a manager that is gone. */

@@ -5,17 +5,18 @@ import { firstProblem, type Problems } from '../../shared/model/checks/problem.t
 import { argument } from './arguments.ts';
 import { ClientCommand, listFlags } from './client-command.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import { type Control, withCluster } from './connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
+import { withCluster } from './connection.ts';
 import { filtersOf, nameFilters } from './filters.ts';
 import { flagMap } from './flag-map.ts';
 import { ageText } from './present/age.ts';
-import { type Json, timeText } from './present/message-json.ts';
+import { type Json, timeText } from '../../shared/spec/message-json.ts';
 import type { Meta } from '../../shared/wire/gen/objects.ts';
 import type { Annotations, Driver } from '../../shared/wire/gen/types.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { realEnv } from '../env.ts';
-import { whyOf } from '../kit/why.ts';
-import { byAlphabet } from './present/alphabet.ts';
+import { whyOf } from '../../shared/kit/why.ts';
+import { byAlphabet } from '../../shared/kit/alphabet.ts';
 
 export const payloadArguments = {
   name: argument('name'),

@@ -1,7 +1,7 @@
 /** Shows how services come up: a bar for each on a terminal, a line for each transition elsewhere. */
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Judgement } from './core/convergence.ts';
-import { wordFor } from './present/message-json.ts';
+import { wordFor } from '../../shared/spec/message-json.ts';
 import { wrap } from './present/table.ts';
 import { paint, type Terminal } from './terminal.ts';
 

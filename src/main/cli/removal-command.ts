@@ -1,6 +1,7 @@
 /** Commands that remove what they are given. */
 import { ClientCommand } from './client-command.ts';
-import { type Control, withCluster } from './connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
+import { withCluster } from './connection.ts';
 import { eachReference } from './each-reference.ts';
 
 export abstract class RemovalCommand extends ClientCommand {

@@ -2,12 +2,13 @@
 import type { Interfaces } from '@oclif/core';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import type { NodeRole } from '../../shared/wire/gen/types.ts';
-import { RpcError } from '../rpc/errors.ts';
+import { RpcError } from '../../shared/rpc/errors.ts';
 import { askForRole, untilRole, type Wait } from './change-role.ts';
 import { ClientCommand } from './client-command.ts';
-import { CommandError, ExitCode } from './command-error.ts';
-import { type Cluster, withCluster } from './connection.ts';
-import { findNode } from './lookup.ts';
+import { asCommandError, CommandError, ExitCode } from './command-error.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
+import { withCluster } from './connection.ts';
+import { findNode } from '../../shared/client/lookup.ts';
 import { waitFlags } from './service/flags.ts';
 import { timeoutMsOf } from './wait.ts';
 
@@ -85,7 +86,8 @@ export abstract class RoleCommand extends ClientCommand {
 
 /** @throws what is no failure of the node's */
 function failureOf(error: unknown): CommandError {
-  if (error instanceof CommandError) return error;
+  const known = asCommandError(error);
+  if (known !== undefined) return known;
   if (error instanceof RpcError) return new CommandError(error.message);
   throw error;
 }

@@ -1,10 +1,10 @@
 /** Services with how many of their tasks run, as `service ls` and `stack services` list them. */
 import type { Service } from '../../shared/wire/gen/objects.ts';
-import type { Cluster } from './connection.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
 import type { ServiceRow } from './present/services.ts';
 import { PortMesh } from './service/port-mesh.ts';
 import { waitsOf } from './service/waits.ts';
-import { byAlphabet } from './present/alphabet.ts';
+import { byAlphabet } from '../../shared/kit/alphabet.ts';
 
 /** By name. */
 export async function serviceRows(

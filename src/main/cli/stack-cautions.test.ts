@@ -4,7 +4,7 @@ import { RUNTIME_PLUGIN } from '../../shared/lanes/placement.ts';
 import { MESH_PLUGIN } from '../../shared/model/engines.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
-import { readCompose, withFiles } from '../config/testing/compose.ts';
+import { readCompose, withFiles } from '../../shared/stack/testing/compose.ts';
 import { withCluster } from './connection.ts';
 import { openPorts, socketNotes } from './stack-cautions.ts';
 import { openControlSocket } from './testing/control-socket.ts';

@@ -2,10 +2,10 @@
 import { portOptionsOf } from '../../shared/model/port-options.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { CommandError } from './command-error.ts';
-import type { Cluster } from './connection.ts';
-import { containerOf } from '../spec/edit.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
+import { containerOf } from '../../shared/spec/edit.ts';
 import { PortMesh } from './service/port-mesh.ts';
-import { portText } from '../spec/syntax/ports.ts';
+import { portText } from '../../shared/spec/syntax/ports.ts';
 
 /**
  * Ports with an address, where Docker Engines serve them to everybody: a warning; empty where there are none.

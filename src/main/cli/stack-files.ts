@@ -1,15 +1,15 @@
 /** Compose files as the stack commands name them. */
 import { readFile } from 'node:fs/promises';
 import { Flags } from '@oclif/core';
-import type { ClusterWish } from '../config/cluster-file.ts';
-import { readComposeFiles } from '../config/compose/compose-file.ts';
-import { fileKind } from '../config/compose/kind.ts';
-import type { Source } from '../config/compose/project.ts';
-import { machine } from '../config/outside.ts';
-import { ConfigError, problemLines } from '../config/problems.ts';
+import type { ClusterWish } from '../../shared/stack/cluster-file.ts';
+import { readComposeFiles } from '../../shared/stack/compose/compose-file.ts';
+import { fileKind } from '../../shared/stack/compose/kind.ts';
+import type { Source } from '../../shared/stack/compose/project.ts';
+import { machine } from './machine.ts';
+import { ConfigError, problemLines } from '../../shared/stack/problems.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import type { Terminal } from './terminal.ts';
-import { whyOf } from '../kit/why.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 
 const STANDARD_INPUT = '-';
 

@@ -3,11 +3,12 @@ import type { ListTasksRequestFilters } from '../../shared/wire/gen/control.ts';
 import type { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { BRIEF } from '../control/brief-task.ts';
-import type { Control } from './connection.ts';
+import { BRIEF } from '../../shared/rpc/brief.ts';
+import type { Control } from '../../shared/client/cluster.ts';
 import { enumFilter, type FilterWords, nameFilters } from './filters.ts';
-import { findNode } from './lookup.ts';
-import { inOrder, isOver, type Place, type TaskRow } from './present/tasks.ts';
+import { findNode } from '../../shared/client/lookup.ts';
+import { inOrder, isOver, type Place } from '../../shared/client/task-order.ts';
+import type { TaskRow } from './present/tasks.ts';
 
 export const TASK_FILTERS = [
   'id',

@@ -1,7 +1,7 @@
 /** What commands that list tasks have in common. */
 import { realEnv } from '../env.ts';
 import { ClientCommand, type ListFlags } from './client-command.ts';
-import type { Control } from './connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
 import { taskColumns, taskJson, type TaskRow } from './present/tasks.ts';
 import { listTaskIds, listTasks, type TaskQuery } from './task-list.ts';
 

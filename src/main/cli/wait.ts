@@ -1,9 +1,9 @@
 /** Waits until services run as asked, and says how it ended, in words and as an exit code. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BRIEF } from '../control/brief-task.ts';
+import { BRIEF } from '../../shared/rpc/brief.ts';
 import { realEnv } from '../env.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import type { Control } from './connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
 import { forFlag } from './flag-map.ts';
 import {
   Convergence,
@@ -17,7 +17,7 @@ import type { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { durationMs } from '../../shared/model/time.ts';
-import { durationOf } from '../spec/syntax/quantities.ts';
+import { durationOf } from '../../shared/spec/syntax/quantities.ts';
 
 const POLL_MS = 200;
 const WATCH_MS = 1000;

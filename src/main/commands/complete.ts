@@ -1,8 +1,9 @@
 /** `skein complete`: what a shell offers when Tab is pressed. The shells' own files only pass the words on. */
 import type { Command } from '@oclif/core';
 import { ClientCommand } from '../cli/client-command.ts';
-import { type Cluster, withCluster } from '../cli/connection.ts';
-import { stackOf } from '../cli/stacks.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
+import { withCluster } from '../cli/connection.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
 import { referenceOf } from '../cli/volume/lookup.ts';
 import { COMMANDS } from './index.ts';
 

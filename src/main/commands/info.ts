@@ -2,8 +2,8 @@
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { ClientCommand, inspectFlags } from '../cli/client-command.ts';
 import { withCluster } from '../cli/connection.ts';
-import { theCluster } from '../cli/lookup.ts';
-import { BRIEF } from '../control/brief-task.ts';
+import { theCluster } from '../../shared/client/lookup.ts';
+import { BRIEF } from '../../shared/rpc/brief.ts';
 import manifest from '../../../package.json' with { type: 'json' };
 
 export class InfoCommand extends ClientCommand {

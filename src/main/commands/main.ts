@@ -1,15 +1,16 @@
 /** The command line from outside: arguments in, exit code out. Errors are one line on stderr. */
 import { Errors, run } from '@oclif/core';
-import { RpcError } from '../rpc/errors.ts';
-import { CommandError } from '../cli/command-error.ts';
+import { RpcError } from '../../shared/rpc/errors.ts';
+import { asCommandError } from '../cli/command-error.ts';
 import { harmless } from '../cli/log-lines.ts';
-import { whyOf } from '../kit/why.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 import { configuration } from './configuration.ts';
 import { commandWords } from './typed-words.ts';
 
 /** What a failed command prints, and its exit code. */
 function describe(error: unknown): { readonly text: string; readonly code: number } {
-  if (error instanceof CommandError) return { text: error.message, code: error.exitCode };
+  const known = asCommandError(error);
+  if (known !== undefined) return { text: known.message, code: known.exitCode };
   if (error instanceof RpcError) return { text: error.message, code: 1 };
   if (error instanceof Errors.CLIError) {
     return { text: error.message.replace(NOTE, ''), code: error.oclif.exit ?? 2 };

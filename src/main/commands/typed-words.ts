@@ -1,6 +1,6 @@
 /** What was typed, as the words that commands have here; or what was probably meant. */
 import { CommandError, ExitCode } from '../cli/command-error.ts';
-import { nearest } from '../spec/syntax/words.ts';
+import { nearest } from '../../shared/spec/syntax/words.ts';
 import { COMMANDS } from './index.ts';
 
 const SYNONYMS: Readonly<Record<string, string>> = { list: 'ls', remove: 'rm', log: 'logs' };

@@ -1,10 +1,11 @@
 /** `skein up`: a cluster on this machine, as a file says. */
 import { Args, Command, Flags } from '@oclif/core';
 import { labelNode } from '../config/apply.ts';
-import type { ClusterWish } from '../config/cluster-file.ts';
-import { problemLines } from '../config/problems.ts';
-import { CommandError, ExitCode } from '../cli/command-error.ts';
-import { type Cluster, type Control, withCluster } from '../cli/connection.ts';
+import type { ClusterWish } from '../../shared/stack/cluster-file.ts';
+import { problemLines } from '../../shared/stack/problems.ts';
+import { asCommandError, CommandError, ExitCode } from '../cli/command-error.ts';
+import type { Cluster, Control } from '../../shared/client/cluster.ts';
+import { withCluster } from '../cli/connection.ts';
 import { nodeFlags } from '../cli/node-flags.ts';
 import { nodeColumns, nodesInOrder } from '../cli/present/nodes.ts';
 import { serviceColumns } from '../cli/present/services.ts';
@@ -242,8 +243,9 @@ async function labelWorkers(control: Control, { workers }: ClusterWish): Promise
 }
 
 /** With what to do, where the reason is a known one. */
-function explained(error: unknown, cluster: LocalCluster, stays: boolean): unknown {
-  if (!(error instanceof CommandError)) return error;
+function explained(thrown: unknown, cluster: LocalCluster, stays: boolean): unknown {
+  const error = asCommandError(thrown);
+  if (error === undefined) return thrown;
   const hints: string[] = [];
   if (/no such image|pull|manifest|registry|repository does not exist/i.test(error.message)) {
     hints.push(

@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Control, withCluster } from '../cli/connection.ts';
-import { withContainer } from '../spec/edit.ts';
+import type { Control } from '../../shared/client/cluster.ts';
+import { withCluster } from '../cli/connection.ts';
+import { withContainer } from '../../shared/spec/edit.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
 import { Application } from './apply.ts';
 import { type Applied, planOf } from './changes.ts';
-import { readClusterFile } from './cluster-file.ts';
+import { readClusterFile } from '../../shared/stack/cluster-file.ts';
 import { rehearsalOf } from './rehearsal.ts';
-import { readCompose, withFiles } from './testing/compose.ts';
+import { readCompose, withFiles } from '../../shared/stack/testing/compose.ts';
 
 const around = { readFile: () => Buffer.from(''), environment: {} };
 

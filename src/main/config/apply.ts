@@ -9,14 +9,14 @@ import { needsOf } from '../../shared/model/depends-on.ts';
 import { type ConfigSpec, NetworkSpec, ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { Driver } from '../../shared/wire/gen/types.ts';
 import { CommandError } from '../cli/command-error.ts';
-import type { Control } from '../cli/connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
 import type { Waited } from '../cli/wait.ts';
-import { containerOf, withContainer, withPlacement, withTask } from '../spec/edit.ts';
-import { withNetworkNames, withReferences } from '../cli/service/references.ts';
-import { IMAGE_LABEL, stackOf, withoutOwner } from '../cli/stacks.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import { containerOf, withContainer, withPlacement, withTask } from '../../shared/spec/edit.ts';
+import { withNetworkNames, withReferences } from '../../shared/client/references.ts';
+import { IMAGE_LABEL, stackOf, withoutOwner } from '../../shared/stack/labels.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Applied, Change } from './changes.ts';
-import type { ClusterWish, PayloadWish } from './cluster-file.ts';
+import type { ClusterWish, PayloadWish } from '../../shared/stack/cluster-file.ts';
 import {
   DIGEST_LABEL,
   digestOf,
@@ -26,10 +26,10 @@ import {
   namesTaken,
   relabelled,
   withVersions,
-} from './versions.ts';
-import { differencesOf } from './differences.ts';
+} from '../../shared/client/versions.ts';
+import { differencesOf } from '../../shared/client/differences.ts';
 import { tasksHaveToEnd } from './ending.ts';
-import { keepStoredForm } from './stored-form.ts';
+import { keepStoredForm } from '../../shared/client/stored-form.ts';
 import { referencesInUse } from './references-in-use.ts';
 
 type Labels = Readonly<Record<string, string>>;

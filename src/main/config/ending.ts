@@ -1,7 +1,7 @@
 /** Waits for the tasks of services that were removed. */
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import { CommandError } from '../cli/command-error.ts';
-import type { Control } from '../cli/connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
 import { poll } from '../cli/up/processes.ts';
 
 /** The leader tells the tasks of a removed service to end at once; it may be electing a successor. */

@@ -3,12 +3,13 @@ import { test } from 'node:test';
 import { UpdateServiceRequestRollback } from '../../shared/wire/gen/control.ts';
 import { type Service, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
-import { type Control, withCluster } from '../cli/connection.ts';
+import type { Control } from '../../shared/client/cluster.ts';
+import { withCluster } from '../cli/connection.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
 import type { Store } from '../store/transaction.ts';
 import { Application } from './apply.ts';
 import { type Applied, planOf } from './changes.ts';
-import { readClusterFile } from './cluster-file.ts';
+import { readClusterFile } from '../../shared/stack/cluster-file.ts';
 import { removeStack } from './compose/removal.ts';
 import { rehearsalOf } from './rehearsal.ts';
 

@@ -6,8 +6,8 @@ import {
 } from '../../shared/model/spec-references.ts';
 import type { Service, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
-import type { Control } from '../cli/connection.ts';
-import { BRIEF } from '../control/brief-task.ts';
+import type { Control } from '../../shared/client/cluster.ts';
+import { BRIEF } from '../../shared/rpc/brief.ts';
 
 const { READY, RUNNING, COMPLETE } = TaskState;
 

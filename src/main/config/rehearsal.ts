@@ -21,8 +21,8 @@ import {
 } from '../../shared/wire/gen/control.ts';
 import { Config, Network, Secret, Service } from '../../shared/wire/gen/objects.ts';
 import type { Codec, Init } from '../../shared/wire/runtime.ts';
-import type { Control } from '../cli/connection.ts';
-import { Encoded } from '../rpc/service.ts';
+import type { Control } from '../../shared/client/cluster.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
 
 type Named = {
   readonly id: string;

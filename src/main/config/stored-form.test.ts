@@ -5,10 +5,10 @@ import { withDefaults } from '../../shared/model/service-defaults.ts';
 import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { withCluster } from '../cli/connection.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
-import { containerOf, withContainer } from '../spec/edit.ts';
+import { containerOf, withContainer } from '../../shared/spec/edit.ts';
 import { Application } from './apply.ts';
-import { differencesOf } from './differences.ts';
-import { readCompose, withFiles } from './testing/compose.ts';
+import { differencesOf } from '../../shared/client/differences.ts';
+import { readCompose, withFiles } from '../../shared/stack/testing/compose.ts';
 
 const file = (health = '', deploy = '{}'): string => `
 services:

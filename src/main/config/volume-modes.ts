@@ -1,25 +1,10 @@
 /** The modes that a file sets for its volumes. They are stored apart from services, so no task restarts. */
-import { modeName, parseMode, volumeNameProblem } from '../../shared/model/volumes.ts';
+import { modeName } from '../../shared/model/volumes.ts';
 import { VolumeMode } from '../../shared/wire/gen/volume_records.ts';
-import type { Cluster } from '../cli/connection.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
 import { requireFeature } from '../cli/features.ts';
 import type { Applied, Change } from './changes.ts';
-import type { ClusterShape } from './schema.ts';
-
-export type VolumeSetting = { readonly name: string; readonly mode: VolumeMode };
-
-export function volumeSettingsOf(
-  { volumes }: ClusterShape,
-  refuse: (name: string, problem: string) => void,
-): readonly VolumeSetting[] {
-  return [...(volumes ?? [])].flatMap(([name, volume]) => {
-    const mode = parseMode(volume?.mode);
-    if (mode === undefined) return [];
-    const problem = volumeNameProblem(name);
-    if (problem !== undefined) refuse(name, problem);
-    return [{ name, mode }];
-  });
-}
+import type { VolumeSetting } from '../../shared/stack/volume-settings.ts';
 
 async function setModes(
   cluster: Cluster,

@@ -6,14 +6,6 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { Reader } from '../../shared/wire/runtime.ts';
 import type { TaskRow } from '../store/view.ts';
 
-const HEADER = 'skein-brief';
-
-/** For the metadata of a call. */
-export const BRIEF = { [HEADER]: 'true' } as const;
-
-export const asksForBrief = (header: (name: string) => readonly string[]): boolean =>
-  header(HEADER)[0] === 'true';
-
 /** Numbers of `Task.spec`, `service_annotations` and `log_driver`. */
 const LEFT_OUT: ReadonlySet<number> = new Set([3, 8, 13]);
 const NONE: ReadonlySet<number> = new Set();

@@ -9,7 +9,7 @@ import { parseCertificates } from '../ca/chains.ts';
 import { crossSigned } from '../ca/cross-sign.ts';
 import { RootCa } from '../ca/root.ts';
 import { NO_AUTHORITIES } from '../ca/testing/no-authorities.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
 
 const KEY = Buffer.from('KEY-MATERIAL');

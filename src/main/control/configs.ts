@@ -11,7 +11,7 @@ import {
   type UpdateConfigRequest,
 } from '../../shared/wire/gen/control.ts';
 import { Config } from '../../shared/wire/gen/objects.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, listUnion } from './filters.ts';

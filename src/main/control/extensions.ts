@@ -6,7 +6,7 @@ import {
   RemoveExtensionResponse,
 } from '../../shared/wire/gen/control.ts';
 import { Extension } from '../../shared/wire/gen/objects.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { inUse } from './references.ts';

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { initialNetworkSpecs } from '../../shared/model/networks.ts';
 import { Network, Service, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
 
 const spec = (name: string) => ({ annotations: { name } });

@@ -17,7 +17,7 @@ import {
 import { Network } from '../../shared/wire/gen/objects.ts';
 import type { NetworkSpec } from '../../shared/wire/gen/specs.ts';
 import { type IPAMOptions, TaskState } from '../../shared/wire/gen/types.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';

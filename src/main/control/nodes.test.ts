@@ -11,7 +11,7 @@ import {
 import type { Init } from '../../shared/wire/runtime.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { newKey, selfSigned } from '../ca/certificates.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
 
 const MANAGER = { role: NodeRole.MANAGER, spec: { desiredRole: NodeRole.MANAGER } } as const;

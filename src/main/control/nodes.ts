@@ -19,7 +19,7 @@ import {
   TaskState,
   TaskStatus,
 } from '../../shared/wire/gen/types.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import { StoreError, type Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';

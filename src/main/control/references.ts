@@ -3,8 +3,8 @@ import { circleOf, circleText } from '../../shared/model/depends-on.ts';
 import { SCHEDULE_LABEL } from '../../shared/model/schedule.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
-import { scheduleProblem } from '../kit/cron.ts';
-import type { RpcError } from '../rpc/errors.ts';
+import { scheduleProblem } from '../../shared/spec/cron.ts';
+import type { RpcError } from '../../shared/rpc/errors.ts';
 import type { View } from '../store/view.ts';
 import { invalidArgument } from './refusals.ts';
 

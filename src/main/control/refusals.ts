@@ -4,7 +4,7 @@ import {
   type ProblemCode,
   type Problems,
 } from '../../shared/model/checks/problem.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { StoreError, type StoreErrorCode } from '../store/transaction.ts';
 
 const PROBLEM_CODES: Readonly<Record<ProblemCode, Code>> = {

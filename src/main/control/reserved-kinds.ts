@@ -1,5 +1,5 @@
 /** Skein's own records are resources, which clients may read but not write (VAPI12). */
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { isReservedKind } from '../store/record-kind.ts';
 
 /** @param name a kind, or the name of an extension or a resource @throws RpcError PermissionDenied */

@@ -8,7 +8,7 @@ import {
   type UpdateResourceRequest,
 } from '../../shared/wire/gen/control.ts';
 import { Resource } from '../../shared/wire/gen/objects.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { listUnion } from './filters.ts';

@@ -13,7 +13,7 @@ import {
 import { Secret } from '../../shared/wire/gen/objects.ts';
 import type { SecretSpec } from '../../shared/wire/gen/specs.ts';
 import { EMPTY_BYTES } from '../../shared/wire/runtime.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, listUnion } from './filters.ts';

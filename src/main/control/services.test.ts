@@ -5,7 +5,7 @@ import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
 
 type Spec = Init<ServiceSpec>;

@@ -26,7 +26,7 @@ import {
 } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { isWanted } from '../leader/services/core/tasks.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';

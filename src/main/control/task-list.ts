@@ -10,7 +10,7 @@
 import { isDirty } from '../../shared/model/dirty.ts';
 import { runtimeName, taskName } from '../../shared/model/names.ts';
 import { ListTasksRequestFilters } from '../../shared/wire/gen/control.ts';
-import { Encoded } from '../rpc/service.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
 import type { TaskRow, TaskTable, View } from '../store/view.ts';
 import { BriefTasks } from './brief-task.ts';
 import type { ControlContext } from './context.ts';

@@ -7,7 +7,7 @@ import { ListTasksRequestFilters, ListTasksResponse } from '../../shared/wire/ge
 import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import type { Store } from '../store/transaction.ts';
 import type { TaskRow, TaskTable, View } from '../store/view.ts';
 import { listTasks } from './task-list.ts';

@@ -6,7 +6,7 @@ import {
 } from '../../shared/wire/gen/control.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { Handlers } from '../rpc/service.ts';
-import { asksForBrief } from './brief-task.ts';
+import { asksForBrief } from '../../shared/rpc/brief.ts';
 import type { ControlContext } from './context.ts';
 import { found, required } from './refusals.ts';
 import { listTasks } from './task-list.ts';

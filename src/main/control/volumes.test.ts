@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Secret } from '../../shared/wire/gen/objects.ts';
 import type { VolumeSpec } from '../../shared/wire/gen/specs.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
 
 const invalid = (text: string) => ({ code: Code.INVALID_ARGUMENT, text });

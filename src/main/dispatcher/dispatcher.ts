@@ -33,8 +33,9 @@ import {
 } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import type { Caller } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
-import { Encoded, implement, type Implementation, type Sink } from '../rpc/service.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
+import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { SecretDrivers } from '../plugins/secret-drivers.ts';
 import type { Commit, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';

@@ -11,7 +11,7 @@ import {
 import { millisOf } from '../../shared/model/time.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import type { Commit } from '../store/transaction.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Bench, MANAGER } from './testing/bench.ts';
 import { status } from './testing/calls.ts';
 

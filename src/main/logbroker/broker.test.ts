@@ -6,7 +6,7 @@ import type { PublishLogsMessage, SubscribeLogsRequest } from '../../shared/wire
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Calls, status } from '../dispatcher/testing/calls.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import type { Store } from '../store/transaction.ts';
 import { LogBroker } from './broker.ts';

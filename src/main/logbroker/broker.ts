@@ -17,7 +17,7 @@ import {
 import type { Env } from '../../shared/kit/env.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Caller } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { CallEnded } from '../rpc/live-calls.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Commit, Store } from '../store/transaction.ts';

@@ -7,8 +7,9 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
-import { Channel, type ServiceClient } from '../rpc/client.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import { Channel } from '../rpc/client.ts';
+import type { ServiceClient } from '../../shared/rpc/service.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import { CALL, Nodes, PATIENCE_MS } from '../../../test/support/nodes.ts';
 
 const { MANAGER, WORKER } = NodeRole;

@@ -5,10 +5,11 @@ import { type KeyFiles, LockedError } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import type { Log } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Health } from '../rpc/health.ts';
 import { type Credentials, listenSocket } from '../rpc/listener.ts';
-import { implement, type Implementation, type ServiceName } from '../rpc/service.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
+import type { ServiceName } from '../../shared/rpc/service.ts';
 
 const LOCKED = 'this manager is locked: "skein cluster unlock" opens it';
 

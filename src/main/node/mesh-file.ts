@@ -5,7 +5,7 @@
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { syncDirectory } from '../kit/directories.ts';
-import { whyOf } from '../kit/why.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 import type { Log } from '../log.ts';
 import { Cipher } from '../raft/log/cipher.ts';
 import { MeshTables } from './mesh-tables.ts';

@@ -16,8 +16,9 @@ import type { Log } from '../log.ts';
 import { MeshThread } from './mesh.ts';
 import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
-import type { Channel, ServiceClient } from '../rpc/client.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import type { Channel } from '../rpc/client.ts';
+import type { ServiceClient } from '../../shared/rpc/service.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 
 /** How a node serves published ports. */
 export type MeshSettings = {

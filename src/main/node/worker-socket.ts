@@ -5,7 +5,7 @@
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Health } from '../rpc/health.ts';
 import { listenSocket } from '../rpc/listener.ts';
 import { implement, type Implementation } from '../rpc/service.ts';

@@ -1,8 +1,9 @@
 /** Asks a manager of any version, or a Docker Engine, which features it implements. */
 import { UNANNOUNCED_FEATURES } from '../../shared/model/features.ts';
 import type { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
-import type { CallOptions, Channel } from '../rpc/client.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import type { CallOptions } from '../../shared/rpc/service.ts';
+import type { Channel } from '../rpc/client.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 
 export type Support = Pick<ManagerFeatures, 'engine' | 'features'>;
 

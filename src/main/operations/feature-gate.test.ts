@@ -9,7 +9,7 @@ import { testCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Channel } from '../rpc/client.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { Health } from '../rpc/health.ts';
 import { type Listener, listenTcp } from '../rpc/listener.ts';
 import { LeaderRelay } from '../rpc/relay.ts';

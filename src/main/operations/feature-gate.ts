@@ -22,7 +22,7 @@ import type { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { type Codec, WireError } from '../../shared/wire/runtime.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 
 export type FeatureGateOptions = {

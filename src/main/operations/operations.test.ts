@@ -9,7 +9,7 @@ import { testCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Channel } from '../rpc/client.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import { Health } from '../rpc/health.ts';
 import { listenTcp } from '../rpc/listener.ts';
 import { Operations } from './operations.ts';

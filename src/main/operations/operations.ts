@@ -18,7 +18,7 @@ import { askManager } from '../raft/ask-status.ts';
 import type { StoredSnapshot } from '../raft/log/durable-log.ts';
 import type { Caller } from '../rpc/authorise.ts';
 import type { Channel } from '../rpc/client.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { type Handlers, implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { GroupFeatures } from './group-features.ts';
 import { unreached } from './unreached.ts';

@@ -1,5 +1,5 @@
 /** Why a manager did not answer, in words for its operator. */
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 
 /** What the operating system calls the failures of a connection. */
 const SYSTEM: readonly (readonly [pattern: RegExp, words: string])[] = [

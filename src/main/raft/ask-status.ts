@@ -3,8 +3,9 @@ import { HealthCheckResponseServingStatus as Serving } from '../../shared/wire/g
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import type { Log } from '../log.ts';
 import { LISTENS_AT } from '../rpc/authorise.ts';
-import type { CallOptions, Channel } from '../rpc/client.ts';
-import { Code, hasCode, RpcError } from '../rpc/errors.ts';
+import type { CallOptions } from '../../shared/rpc/service.ts';
+import type { Channel } from '../rpc/client.ts';
+import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 
 /** What each manager gets to answer. */
 const ASK_TIMEOUT_MS = 2000;

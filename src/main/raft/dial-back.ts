@@ -4,7 +4,7 @@
  */
 import { HealthCheckResponseServingStatus as Serving } from '../../shared/wire/gen/health.ts';
 import type { Channel } from '../rpc/client.ts';
-import { Code, hasCode, RpcError } from '../rpc/errors.ts';
+import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 
 /** For a new member to answer at its address. */
 const DIAL_BACK_MS = 5000;

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import { type JoinResponse, RaftMember } from '../../shared/wire/gen/raft.ts';
 import { Channel } from '../rpc/client.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Credentials } from '../rpc/listener.ts';
 import type { Records } from '../rpc/authorise.ts';
 import type { Implementation } from '../rpc/service.ts';

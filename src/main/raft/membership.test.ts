@@ -5,7 +5,7 @@ import { ConfChangeType } from '../../shared/wire/gen/raftpb.ts';
 import { Channel } from '../rpc/client.ts';
 import { testCluster } from '../ca/testing/identities.ts';
 import { Role } from '../rpc/authorise.ts';
-import { Code, hasCode } from '../rpc/errors.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import { TestManager } from '../rpc/testing/managers.ts';
 import { dialBack } from './dial-back.ts';
 import { type Group, Membership, reachableAddress } from './membership.ts';

@@ -5,7 +5,7 @@ import { HOW_TO_ALLOW } from '../../shared/model/engine-managers.ts';
 import { type JoinResponse, RaftMember } from '../../shared/wire/gen/raft.ts';
 import { type ConfChange, ConfChangeType } from '../../shared/wire/gen/raftpb.ts';
 import type { Caller } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Make } from './dial-back.ts';
 

@@ -11,7 +11,7 @@ import {
   recognise,
   Role,
 } from './authorise.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 
 const policy = { organization: 'org', isRemoved: (id: string) => id === 'gone' };
 const address = '10.0.0.1:5000';

@@ -6,7 +6,7 @@
  */
 import type { X509Certificate } from 'node:crypto';
 import type { PeerCertificate } from 'node:tls';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 
 export const Role = { MANAGER: 'swarm-manager', WORKER: 'swarm-worker' } as const;
 export type Role = (typeof Role)[keyof typeof Role];

@@ -10,7 +10,7 @@
  * client waits for an answer before it asks much more.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import type { Method } from './service.ts';
+import type { Method } from '../../shared/rpc/service.ts';
 
 /** What calls may take of one turn; the one that reaches it is finished. */
 export const TURN_MS = 4;

@@ -8,9 +8,11 @@ import { WireError } from '../../shared/wire/runtime.ts';
 import type { Log } from '../log.ts';
 import type { Caller, Header, Peer } from './authorise.ts';
 import type { CallLine } from './call-line.ts';
-import { Code, RpcError, statusOf } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { statusOf } from './status.ts';
 import type { LiveCalls } from './live-calls.ts';
-import { type AnyHandler, Encoded, type Method, type Relay, type RelayContext } from './service.ts';
+import type { AnyHandler, Relay, RelayContext } from './service.ts';
+import { Encoded, type Method } from '../../shared/rpc/service.ts';
 
 /** What gRPC knows of a call of any shape. */
 export type RawCall = {

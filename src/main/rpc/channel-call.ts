@@ -7,7 +7,7 @@ import {
   type Http2Session,
   type IncomingHttpHeaders,
 } from 'node:http2';
-import { Code, RpcError, rpcError } from './errors.ts';
+import { Code, RpcError, rpcError } from '../../shared/rpc/errors.ts';
 import { frame, FrameReader } from './frames.ts';
 
 /** Messages that may wait for a slow reader before the stream is paused. */

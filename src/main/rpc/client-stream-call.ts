@@ -3,7 +3,7 @@ import { status as GrpcStatus } from '@grpc/grpc-js';
 import type * as grpc from '@grpc/grpc-js';
 import { type Bound, decode, encode, failure, noWrite, relayed } from './calls.ts';
 import type { LiveCall } from './live-calls.ts';
-import type { Method } from './service.ts';
+import type { Method } from '../../shared/rpc/service.ts';
 
 /** Counts a call until gRPC says that it is over, which it does however a call ends. */
 function follow(

@@ -7,7 +7,7 @@ import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { Role } from './authorise.ts';
 import { Channel, type ChannelTarget, SERVER_NAMES } from './client.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { type Credentials, type Listener, listenTcp } from './listener.ts';
 import { implement } from './service.ts';
 

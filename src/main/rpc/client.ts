@@ -4,51 +4,20 @@
  * Every failure is an `RpcError`, so a caller asks for codes and never for strings.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { type Init, WireError } from '../../shared/wire/runtime.ts';
+import { WireError } from '../../shared/wire/runtime.ts';
 import type { ChannelCall } from './channel-call.ts';
 import { type ChannelTarget, Connection, placeOf } from './connection.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import {
   Encoded,
   type Method,
-  type RequestOf,
-  type ResponseOf,
+  type CallOptions,
+  type ServiceClient,
+  type Upload,
   type ServiceName,
-  type Services,
-} from './service.ts';
+} from '../../shared/rpc/service.ts';
 
 export { type ChannelTarget, dialFailure, SERVER_NAMES } from './connection.ts';
-
-export type CallOptions = {
-  readonly signal?: AbortSignal;
-  /** Time from now after which the call fails with DeadlineExceeded, in milliseconds. */
-  readonly timeoutMs?: number;
-  readonly metadata?: Readonly<Record<string, string | readonly string[]>>;
-};
-
-/** A client stream under way. */
-type Upload<Request, Response> = {
-  /**
-   * Resolves when there is room for the next message.
-   *
-   * @throws RpcError once the call is over: its status, or Cancelled when the server ended it well.
-   */
-  write(message: Init<Request> | Encoded): Promise<void>;
-  /** Ends the stream; resolves with the answer, or `undefined` when the server sent none. */
-  finish(): Promise<Response | undefined>;
-  cancel(): void;
-};
-
-/** A method as its caller sees it. A server stream begins when it is first read. */
-type Callable<M> = M extends { readonly requestStream: true }
-  ? (options?: CallOptions) => Upload<RequestOf<M>, ResponseOf<M>>
-  : M extends { readonly responseStream: true }
-    ? (request: Init<RequestOf<M>> | Encoded, options?: CallOptions) => AsyncIterable<ResponseOf<M>>
-    : (request: Init<RequestOf<M>> | Encoded, options?: CallOptions) => Promise<ResponseOf<M>>;
-
-export type ServiceClient<S extends ServiceName> = {
-  readonly [K in keyof Services[S]]: Callable<Services[S][K]>;
-};
 
 /** The codec of a method whose types are known only at its caller. */
 type AnyCodec = { create(init: unknown): unknown; encode(message: unknown): Uint8Array };

@@ -5,9 +5,9 @@
  * majority has confirmed who leads.
  */
 import { cancelled } from './client.ts';
-import { Code, hasCode, type RpcError } from './errors.ts';
+import { Code, hasCode, type RpcError } from '../../shared/rpc/errors.ts';
 import type { Relay, RelayContext } from './service.ts';
-import { noLeader } from './unavailable.ts';
+import { noLeader } from '../../shared/rpc/unavailable.ts';
 
 export type ConfirmOptions = {
   /**

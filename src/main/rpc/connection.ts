@@ -16,7 +16,7 @@ import {
 import tls from 'node:tls';
 import { parseCertificates } from '../ca/chains.ts';
 import { ChannelCall } from './channel-call.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Records } from './authorise.ts';
 import { checkServer } from './peer-certificate.ts';
 import { shownChain } from './shown-chain.ts';

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { StoreError } from '../store/transaction.ts';
-import { Code, hasCode, RpcError, rpcError, statusOf } from './errors.ts';
+import { Code, hasCode, RpcError, rpcError } from '../../shared/rpc/errors.ts';
+import { statusOf } from './status.ts';
 
 test('errors become statuses in one place', () => {
   const rows: readonly [unknown, Code, string, boolean][] = [

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { frame, FrameReader } from './frames.ts';
 
 test('messages come out whole, however their frames were cut', () => {

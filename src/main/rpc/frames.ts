@@ -1,5 +1,5 @@
 /** gRPC's framing: every message behind one byte of flags and four of length. */
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 
 const HEAD_BYTES = 5;
 

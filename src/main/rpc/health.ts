@@ -1,6 +1,6 @@
 /** Health service: which parts of a manager serve, by name. */
 import { HealthCheckResponseServingStatus as Serving } from '../../shared/wire/gen/health.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { implement, type Implementation } from './service.ts';
 
 /**

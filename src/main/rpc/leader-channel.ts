@@ -5,9 +5,10 @@
  * New credentials leave the calls under way alone: their connection closes after the last of them. A
  * new leader ends them, since the old one may be gone without a goodbye.
  */
-import { Channel, type CallOptions } from './client.ts';
+import { Channel } from './client.ts';
+import type { CallOptions } from '../../shared/rpc/service.ts';
 import type { ChannelCall } from './channel-call.ts';
-import { Code, RpcError } from './errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Credentials } from './listener.ts';
 
 /** Who leads. */

@@ -13,11 +13,12 @@ import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { LISTENS_AT, Role } from './authorise.ts';
 import { Channel } from './client.ts';
-import { Code } from './errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { frame } from './frames.ts';
 import { Health } from './health.ts';
 import { type Credentials, type Listener, listenSocket, listenTcp } from './listener.ts';
-import { Encoded, implement } from './service.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
+import { implement } from './service.ts';
 
 const self = () => ({
   nodeId: 'm',

@@ -9,7 +9,7 @@ import { extension, resigned } from '../ca/testing/resigned.ts';
 import { silentLog } from '../log.ts';
 import { Role } from './authorise.ts';
 import { Channel } from './client.ts';
-import { Code } from './errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { type Credentials, type Listener, listenTcp } from './listener.ts';
 import { implement } from './service.ts';
 

@@ -2,7 +2,7 @@
  * Where a manager answers which call: as SwarmKit's, and the one place where Skein goes further.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import type { Method, ServiceName } from './service.ts';
+import type { Method, ServiceName } from '../../shared/rpc/service.ts';
 
 /** The two ways into a manager. */
 export type Entrance = 'tcp' | 'socket';

@@ -7,7 +7,7 @@ import { after, afterEach, before, beforeEach, describe, test } from 'node:test'
 import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { type Caller, Role } from './authorise.ts';
 import { Channel } from './client.ts';
-import { Code, hasCode, RpcError } from './errors.ts';
+import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import type { Credentials } from './listener.ts';
 import type { Leader } from './relay.ts';
 import { BIG, TestManager, Wire } from './testing/managers.ts';

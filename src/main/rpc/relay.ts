@@ -10,9 +10,10 @@ import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { HealthCheckResponseServingStatus } from '../../shared/wire/gen/health.ts';
 import { authorise, authoriseForwarder, type Policy } from './authorise.ts';
 import type { ChannelCall } from './channel-call.ts';
-import { type CallOptions, cancelled, messagesOf, onlyAnswer } from './client.ts';
+import type { CallOptions } from '../../shared/rpc/service.ts';
+import { cancelled, messagesOf, onlyAnswer } from './client.ts';
 import { ConfirmedAnswers, type ConfirmOptions } from './confirmed-answers.ts';
-import { Code, hasCode, RpcError } from './errors.ts';
+import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import { type Leader, LeaderChannel } from './leader-channel.ts';
 import type { Credentials } from './listener.ts';
 import {
@@ -23,8 +24,9 @@ import {
   needsOf,
   placeOf,
 } from './relay-routes.ts';
-import type { Method, Relay, RelayContext } from './service.ts';
-import { isRedirectRefusal, noLeader, redirected, stopping } from './unavailable.ts';
+import type { Method } from '../../shared/rpc/service.ts';
+import type { Relay, RelayContext } from './service.ts';
+import { isRedirectRefusal, noLeader, redirected, stopping } from '../../shared/rpc/unavailable.ts';
 
 export type { Leader } from './leader-channel.ts';
 

@@ -10,11 +10,12 @@ import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { type Caller, Role } from './authorise.ts';
 import { Channel } from './client.ts';
-import { Code, hasCode, RpcError } from './errors.ts';
+import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import { Health } from './health.ts';
 import { type Credentials, type Listener, listenSocket, listenTcp } from './listener.ts';
 import { CallEnded } from './live-calls.ts';
-import { Encoded, implement, type Relay } from './service.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
+import { implement, type Relay } from './service.ts';
 
 const fails = (code: Code, text: string | RegExp) => (error: unknown) => {
   assert.ok(error instanceof RpcError, String(error));

@@ -2,7 +2,8 @@
 import { decode, encode, one, relayed } from './calls.ts';
 import { CallEnded, type LiveCall } from './live-calls.ts';
 import { OneRequestCall } from './one-request-call.ts';
-import { Encoded, type Method, type Sink } from './service.ts';
+import { Encoded, type Method } from '../../shared/rpc/service.ts';
+import type { Sink } from './service.ts';
 
 /** Messages on their way to a client that does not read before its writer has to wait. */
 const UNSENT_MAX = 16;

@@ -3,34 +3,16 @@
  * messages and the caller, and returns or streams messages.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import type { Codec } from '../../shared/wire/runtime.ts';
+import type {
+  Encoded,
+  Method,
+  RequestOf,
+  ResponseOf,
+  ServiceName,
+  Services,
+} from '../../shared/rpc/service.ts';
 import type { Caller, Header, Peer } from './authorise.ts';
 import type { CallContext } from './live-calls.ts';
-
-export type Services = typeof SERVICES;
-export type ServiceName = keyof Services;
-
-/** One row of the generated table. */
-export type Method = {
-  readonly path: string;
-  readonly request: Codec<unknown>;
-  readonly response: Codec<unknown>;
-  readonly requestStream: boolean;
-  readonly responseStream: boolean;
-  readonly roles: readonly string[];
-};
-
-export type RequestOf<M> = M extends { readonly request: Codec<infer T> } ? T : never;
-export type ResponseOf<M> = M extends { readonly response: Codec<infer T> } ? T : never;
-
-/** A message that was encoded before: it is written as it stands. */
-export class Encoded {
-  readonly bytes: Uint8Array;
-
-  constructor(bytes: Uint8Array) {
-    this.bytes = bytes;
-  }
-}
 
 /** Where a server stream goes. */
 export type Sink<T> = {

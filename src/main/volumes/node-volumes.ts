@@ -11,7 +11,7 @@ import type {
 } from '../../shared/wire/gen/volumes.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Log } from '../log.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';

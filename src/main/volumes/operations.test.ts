@@ -14,7 +14,7 @@ import { ReportVolumesRequest } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Bench } from '../control/testing/bench.ts';
 import { silentLog } from '../log.ts';
-import { Code } from '../rpc/errors.ts';
+import { Code } from '../../shared/rpc/errors.ts';
 import { NodeVolumes } from './node-volumes.ts';
 import { adopt, remove, reset, setMode } from './operations.ts';
 import { volumePolicies, volumeRecords } from './records.ts';

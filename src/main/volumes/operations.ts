@@ -11,7 +11,7 @@ import {
   type VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
-import { Code, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';

@@ -13,7 +13,7 @@ import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
 import { Placement } from '../../../src/main/leader/placement/placement.ts';
 import { type Log, silentLog } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
-import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { implement, type Implementation } from '../../../src/main/rpc/service.ts';
 import { TermStore } from '../../../src/main/store/term-store.ts';
 import { type Store, StoreError } from '../../../src/main/store/transaction.ts';

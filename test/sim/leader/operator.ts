@@ -4,7 +4,7 @@ import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { UpdateServiceRequestRollback } from '../../../src/shared/wire/gen/control.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
-import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { hasEnded, isWanted } from '../../../src/main/leader/services/core/tasks.ts';
 import type { View } from '../../../src/main/store/view.ts';
 import { StoreError } from '../../../src/main/store/transaction.ts';

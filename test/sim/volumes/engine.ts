@@ -2,7 +2,7 @@
  * A Docker Engine as a swarm worker, with its disk. It does what its assignments say and checks nothing
  * itself, so every guarantee has to come from the leader.
  */
-import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/store/transaction.ts';
 import { durationMs, timestampOf } from '../../../src/shared/model/time.ts';
 import {

@@ -1,6 +1,6 @@
 /** One random run of services with named volumes: first with faults, then until all run on their data. */
 import assert from 'node:assert/strict';
-import { RpcError } from '../../../src/main/rpc/errors.ts';
+import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/store/transaction.ts';
 import { adopt, reset } from '../../../src/main/volumes/operations.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';

@@ -17,7 +17,7 @@ import { networkInterfaces, release } from 'node:os';
 import { dirname, join } from 'node:path';
 import { descriptorLimit } from '../descriptors.ts';
 import { findEngine } from '../engine.ts';
-import { whyOf } from '../../kit/why.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 
 export type Finding = {
   readonly check: string;

@@ -4,10 +4,10 @@ import type {
   PeerReport,
   StatusResponse,
 } from '../../../shared/wire/gen/operations.ts';
-import { bytesText } from '../../spec/syntax/quantities.ts';
-import type { Json } from './message-json.ts';
+import { bytesText } from '../../../shared/spec/syntax/quantities.ts';
+import type { Json } from '../../../shared/spec/message-json.ts';
 import { type Column, tableOf } from './table.ts';
-import { byAlphabet } from './alphabet.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 /** A member of the group, with what is known of it. */
 type MemberRow = {

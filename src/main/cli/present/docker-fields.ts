@@ -7,7 +7,7 @@ import { Network } from '../../../shared/wire/gen/objects.ts';
 import type { Codec } from '../../../shared/wire/runtime.ts';
 import type { TemplateRecord, TemplateValue } from '../../../shared/template/values.ts';
 import { goName } from './docker-names.ts';
-import { groupKey, scalarJson, shownValue, timeText } from './message-json.ts';
+import { groupKey, scalarJson, shownValue, timeText } from '../../../shared/spec/message-json.ts';
 
 const PREFIX = 'docker.swarmkit.v1.';
 

@@ -10,7 +10,7 @@ import {
   type TemplateValue,
   textOf,
 } from '../../../shared/template/values.ts';
-import { SyntaxProblem } from '../../spec/syntax/problem.ts';
+import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 import { tableOf } from './table.ts';
 
 export type Format =

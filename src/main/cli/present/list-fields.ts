@@ -5,7 +5,7 @@ import {
   textOf,
 } from '../../../shared/template/values.ts';
 import { goName } from './docker-names.ts';
-import type { Json } from './message-json.ts';
+import type { Json } from '../../../shared/spec/message-json.ts';
 import type { Column } from './table.ts';
 
 /** Columns that are called something else there. */

@@ -9,9 +9,9 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
 import { certificateNotice } from './certificate-notice.ts';
-import { type Json, wordFor } from './message-json.ts';
+import { type Json, wordFor } from '../../../shared/spec/message-json.ts';
 import type { Column } from './table.ts';
-import { byAlphabet } from './alphabet.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 export const statusWord = ({ status }: Node): string => wordFor(NodeStatusState, status.state);
 export const availabilityWord = ({ spec }: Node): string =>

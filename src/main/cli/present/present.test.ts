@@ -10,7 +10,7 @@ import * as types from '../../../shared/wire/gen/types.ts';
 import * as watch from '../../../shared/wire/gen/watch.ts';
 import { NodeStatusState, PlacementPreference, TaskState } from '../../../shared/wire/gen/types.ts';
 import { ageText } from './age.ts';
-import { messageJson, withoutEmpty } from './message-json.ts';
+import { messageJson, withoutEmpty } from '../../../shared/spec/message-json.ts';
 import { nodeJson } from './nodes.ts';
 import { tableOf, wrap } from './table.ts';
 import { taskColumns, taskJson } from './tasks.ts';

@@ -1,7 +1,7 @@
 /** A node as `docker node inspect --pretty` shows it. */
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
-import { timeText, wordFor } from './message-json.ts';
+import { timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import { availabilityWord, statusMessage, statusWord } from './nodes.ts';
 import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';
 

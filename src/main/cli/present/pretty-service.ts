@@ -14,10 +14,10 @@ import {
   UpdateConfigUpdateOrder,
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
-import { containerOf } from '../../spec/edit.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { portsOfService } from '../service/port-mesh.ts';
 import { ageText } from './age.ts';
-import { wordFor } from './message-json.ts';
+import { wordFor } from '../../../shared/spec/message-json.ts';
 import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';
 import { modeWord } from './services.ts';
 

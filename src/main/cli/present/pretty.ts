@@ -1,5 +1,5 @@
 /** Text as Docker's `inspect --pretty` lays it out: names, tabs to where values stand, a space for each level. */
-import { byAlphabet } from './alphabet.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 /** What stands after a name; nothing is said of a name without any. */
 export type Value = string | number | boolean | undefined;

@@ -1,7 +1,7 @@
 /** What a job with a schedule tells of its runs. */
 import { scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import { scheduleProblem, timesOf } from '../../kit/cron.ts';
+import { scheduleProblem, timesOf } from '../../../shared/spec/cron.ts';
 
 /** Lines, each with its end: when it runs next, and which runs were skipped, missed or have failed. */
 export function scheduleText({ spec, updateStatus }: Service, nowMs: number): string {

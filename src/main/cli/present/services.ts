@@ -3,10 +3,10 @@ import { protocolWord } from '../../../shared/model/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ListServiceStatusesResponseServiceStatus as Status } from '../../../shared/wire/gen/control.ts';
 import { PortConfig } from '../../../shared/wire/gen/types.ts';
-import { unpinned } from '../../spec/image-names.ts';
-import { containerOf } from '../../spec/edit.ts';
+import { unpinned } from '../../../shared/spec/image-names.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { type PortMesh, portsOfService, servedPortText } from '../service/port-mesh.ts';
-import { type Json, messageJson, timeText } from './message-json.ts';
+import { type Json, messageJson, timeText } from '../../../shared/spec/message-json.ts';
 import type { Column } from './table.ts';
 
 export type ServiceRow = {

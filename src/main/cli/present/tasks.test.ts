@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import { inOrder } from './tasks.ts';
+import { inOrder } from '../../../shared/client/task-order.ts';
 
 /** Three tasks, each on a node of its own, of which the last is to run. @param placeOf what names say of the slot */
 function order(slot: number, placeOf: (nodeId: string) => string): string {

@@ -1,7 +1,6 @@
 /** Tasks as lists show them; why a task is not where it should be is never cut. */
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { taskName } from '../../../shared/model/names.ts';
 import {
   isHeld,
   isRestarting,
@@ -15,22 +14,16 @@ import {
   PortConfigPublishMode,
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
-import { unpinned } from '../../spec/image-names.ts';
+import { unpinned } from '../../../shared/spec/image-names.ts';
 import { taskError } from '../core/task-error.ts';
-import { portText } from '../../spec/syntax/ports.ts';
+import { portText } from '../../../shared/spec/syntax/ports.ts';
 import { ageText } from './age.ts';
-import { type Json, messageJson, timeText, wordFor } from './message-json.ts';
+import { type Json, messageJson, timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import { statusMessage, statusWord } from './nodes.ts';
 import type { Column } from './table.ts';
-import { byAlphabet } from './alphabet.ts';
+import { isOver, slotName } from '../../../shared/client/task-order.ts';
 
 export type TaskRow = { readonly task: Task; readonly node: Node | undefined };
-
-/** `web.2`: the name without the task's id. */
-export function slotName(task: Task): string {
-  const name = taskName(task);
-  return name.endsWith(`.${task.id}`) ? name.slice(0, -task.id.length - 1) : name;
-}
 
 export const stateWord = (state: TaskState): string => wordFor(TaskState, state);
 const imageOf = ({ spec }: Task): string =>
@@ -38,41 +31,6 @@ const imageOf = ({ spec }: Task): string =>
 const portsOf = ({ status, endpoint }: Task): readonly PortConfig[] =>
   status.portStatus?.ports ??
   (endpoint?.ports ?? []).filter(({ publishMode }) => publishMode === PortConfigPublishMode.HOST);
-
-/** What says where a task stands in a list. */
-export type Place = Pick<Task, 'slot' | 'nodeId' | 'desiredState'> & {
-  /** Needed only in slot 0. */
-  readonly annotations?: Pick<Task['annotations'], 'name'> | undefined;
-  readonly serviceAnnotations: Pick<Task['serviceAnnotations'], 'name'>;
-  readonly status: Pick<Task['status'], 'state'>;
-  readonly meta: Pick<Task['meta'], 'createdAt' | 'version'>;
-};
-
-/** Whether a task is not meant to run any more: a job's is meant to until it has come to its end. */
-export const isOver = ({ desiredState, status: { state } }: Place): boolean =>
-  desiredState > TaskState.COMPLETE ||
-  (desiredState === TaskState.COMPLETE && state >= TaskState.COMPLETE);
-
-/** The node that is its slot, if one is: the first slot of a job has the number 0 too, and says so in its name. */
-const slotNode = ({ slot, nodeId, annotations, serviceAnnotations }: Place): string =>
-  slot !== 0 || annotations?.name.startsWith(`${serviceAnnotations.name}.0.`) === true
-    ? ''
-    : nodeId;
-
-/** Slot by slot: what is meant to run, then earlier attempts, the newest first. */
-export function inOrder<Row extends { readonly task: Place }>(
-  rows: readonly Row[],
-): readonly Row[] {
-  return rows.toSorted(
-    ({ task: a }, { task: b }) =>
-      byAlphabet(a.serviceAnnotations.name, b.serviceAnnotations.name) ||
-      a.slot - b.slot ||
-      byAlphabet(slotNode(a), slotNode(b)) ||
-      Number(isOver(a)) - Number(isOver(b)) ||
-      millisOf(b.meta.createdAt) - millisOf(a.meta.createdAt) ||
-      b.meta.version.index - a.meta.version.index,
-  );
-}
 
 const hostnameOf = ({ task, node }: TaskRow, short: (id: string) => string): string =>
   node?.description?.hostname || short(task.nodeId);

@@ -1,8 +1,8 @@
 /** The files that `--env-file` names. */
 import { readFile } from 'node:fs/promises';
-import { textOf } from '../../config/source/encoding.ts';
+import { textOf } from '../../../shared/stack/source/encoding.ts';
 import { CommandError } from '../command-error.ts';
-import { whyOf } from '../../kit/why.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 
 /** Their contents. @throws CommandError that names the file */
 export function environmentFilesOf(paths: readonly string[] = []): Promise<readonly string[]> {

@@ -3,7 +3,7 @@ import { Flags } from '@oclif/core';
 import { resolveImageFlag } from './image-digests.ts';
 import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
-import { SERVICE_MODES } from '../../spec/modes.ts';
+import { SERVICE_MODES } from '../../../shared/spec/modes.ts';
 
 const many = (description: string, char?: 'e' | 'p' | 'l') =>
   Flags.string({

@@ -5,10 +5,10 @@
 import { Flags } from '@oclif/core';
 import { hostPullPolicy, pullPolicyOf } from '../../../shared/model/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { whyOf } from '../../kit/why.ts';
-import { containerOf, withContainer, withPlacement } from '../../spec/edit.ts';
-import { isImmutable, unpinned, withTag } from '../../spec/image-names.ts';
-import type { Control } from '../connection.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
+import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
+import { isImmutable, unpinned, withTag } from '../../../shared/spec/image-names.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 import { type Engine, findEngine } from '../engine.ts';
 import { Logins } from './registry-auth.ts';
 import type { Manifest } from './registry-lookup.ts';

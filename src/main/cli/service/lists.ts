@@ -1,7 +1,8 @@
 /** Flags of a service that hold many values: which list, what the help says of it, and how items come and go. */
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { type List, LISTS, withItems } from '../../spec/lists.ts';
-import { SyntaxProblem } from '../../spec/syntax/problem.ts';
+import { environmentOf } from '../../../shared/spec/syntax/container-settings.ts';
+import { type List, LISTS, withItems } from '../../../shared/spec/lists.ts';
+import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 
 /** A list flag whose items only it knows. */
 export type ListFlag = {
@@ -55,7 +56,11 @@ function refuseContradiction(said: readonly (readonly [name: string, text: strin
 
 /** Every such flag; update has each as `--<flag>-add` and `--<flag>-rm`. */
 export const LIST_FLAGS: Readonly<Record<string, ListFlag>> = {
-  env: listFlag(LISTS.env, 'environment variable; a name alone takes the value it has here', 'e'),
+  env: listFlag(
+    { ...LISTS.env, read: (text) => environmentOf(text, process.env) },
+    'environment variable; a name alone takes the value it has here',
+    'e',
+  ),
   label: listFlag(LISTS.labels, 'label of the service', 'l'),
   'depends-on': listFlag(
     LISTS.needs,

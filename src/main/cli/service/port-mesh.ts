@@ -12,10 +12,10 @@ import {
   type PortConfig,
   PortConfigPublishMode,
 } from '../../../shared/wire/gen/types.ts';
-import { Code, hasCode } from '../../rpc/errors.ts';
-import { BRIEF } from '../../control/brief-task.ts';
-import type { Cluster } from '../connection.ts';
-import { portText } from '../../spec/syntax/ports.ts';
+import { Code, hasCode } from '../../../shared/rpc/errors.ts';
+import { BRIEF } from '../../../shared/rpc/brief.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { portText } from '../../../shared/spec/syntax/ports.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
 const OPEN_MS = 10_000;

@@ -3,8 +3,8 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { readCompose, withFiles } from '../../config/testing/compose.ts';
-import { containerOf } from '../../spec/edit.ts';
+import { readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { Logins, registryOf, withLogins } from './registry-auth.ts';
 
 const HUB = 'https://index.docker.io/v1/';

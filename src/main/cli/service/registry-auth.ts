@@ -1,9 +1,9 @@
 /** The credentials that `docker login` stored, encoded as Docker's API expects them. */
 import { spawnSync } from 'node:child_process';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { whyOf } from '../../kit/why.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 import { dockerFile, field } from '../docker-config.ts';
-import { containerOf, withContainer } from '../../spec/edit.ts';
+import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 
 /** Under which Docker Hub's credentials are kept. */
 const HUB = 'https://index.docker.io/v1/';

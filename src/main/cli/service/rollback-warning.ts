@@ -1,6 +1,6 @@
 /** The warning for removing a secret, config or network that only a previous spec refers to. */
 import { type ReferenceKind, specReferences } from '../../../shared/model/spec-references.ts';
-import type { Control } from '../connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 type Removed = {
   readonly id: string;

@@ -3,8 +3,8 @@ import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/lanes/placement.ts
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { CommandError } from '../command-error.ts';
-import type { Control } from '../connection.ts';
-import { containerOf } from '../../spec/edit.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 
 /** What a node runs tasks as; a stock engine says nothing of it. */
 const runtimeOf = ({ description }: Node): string =>

@@ -1,6 +1,6 @@
 /** Flags of a service that hold one value: which one, and what the help says of it. */
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { type Value, VALUES } from '../../spec/values.ts';
+import { type Value, VALUES } from '../../../shared/spec/values.ts';
 
 export type Setting = {
   readonly about: string;

@@ -4,10 +4,10 @@
  */
 import { forFlag } from '../flag-map.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { environmentFileOf } from '../../spec/syntax/container-settings.ts';
-import { LISTS, withItems } from '../../spec/lists.ts';
-import { emptySpec, modeFor } from '../../spec/modes.ts';
-import { withContainer } from '../../spec/edit.ts';
+import { environmentFileOf } from '../../../shared/spec/syntax/container-settings.ts';
+import { LISTS, withItems } from '../../../shared/spec/lists.ts';
+import { emptySpec, modeFor } from '../../../shared/spec/modes.ts';
+import { withContainer } from '../../../shared/spec/edit.ts';
 import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
 

@@ -2,8 +2,8 @@
 import { needsOf } from '../../../shared/model/depends-on.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import { BRIEF } from '../../control/brief-task.ts';
-import type { Control } from '../connection.ts';
+import { BRIEF } from '../../../shared/rpc/brief.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 /** By the id of the service. */
 export async function waitsOf(

@@ -6,11 +6,11 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { type NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
-import { RpcError } from '../../rpc/errors.ts';
+import { RpcError } from '../../../shared/rpc/errors.ts';
 import { askForRole, untilRole, type Wait } from '../change-role.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
-import type { Cluster } from '../connection.ts';
-import { theCluster } from '../lookup.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { theCluster } from '../../../shared/client/lookup.ts';
 import { lagging } from './core/in-step.ts';
 
 const POLL_MS = 300;

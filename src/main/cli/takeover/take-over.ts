@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { formerManagers, withFormerManagers } from '../../../shared/model/engine-managers.ts';
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import { RpcError } from '../../rpc/errors.ts';
+import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { Wait } from '../change-role.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError, withCluster } from '../connection.ts';

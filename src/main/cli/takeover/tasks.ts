@@ -1,8 +1,8 @@
 /** Compares the tasks of a cluster before and after a takeover. */
 import type { Task } from '../../../shared/wire/gen/objects.ts';
-import { BRIEF } from '../../control/brief-task.ts';
-import type { Control } from '../connection.ts';
-import { slotName } from '../present/tasks.ts';
+import { BRIEF } from '../../../shared/rpc/brief.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
+import { slotName } from '../../../shared/client/task-order.ts';
 import { isRunning, stoppedTasks, type Workload } from './core/stopped-tasks.ts';
 
 const SHOWN_MAX = 10;

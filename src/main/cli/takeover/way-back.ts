@@ -12,7 +12,7 @@ import { millisOf } from '../../../shared/model/time.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
-import { findNode, theCluster } from '../lookup.ts';
+import { findNode, theCluster } from '../../../shared/client/lookup.ts';
 import { isRunning } from './core/stopped-tasks.ts';
 import { type Journey, nameOf } from './journey.ts';
 import { lostFeatureNotes } from './notes.ts';

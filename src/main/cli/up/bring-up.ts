@@ -1,10 +1,11 @@
 /** Brings a local cluster to what its file says, and tells what is in the way of each service that does not run. */
 import { Application } from '../../config/apply.ts';
 import { type Applied, summaryOf } from '../../config/changes.ts';
-import { CLUSTER_LABEL, type ClusterWish } from '../../config/cluster-file.ts';
+import { CLUSTER_LABEL } from '../../../shared/stack/labels.ts';
+import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
 import { withVolumeModes } from '../../config/volume-modes.ts';
 import { CommandError } from '../command-error.ts';
-import type { Cluster, Control } from '../connection.ts';
+import type { Cluster, Control } from '../../../shared/client/cluster.ts';
 import { lastLinesOf } from '../last-lines.ts';
 import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../service/port-mesh.ts';

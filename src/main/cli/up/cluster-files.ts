@@ -1,16 +1,16 @@
 /** The file that `skein up` and `skein down` are about, and where the cluster that it makes keeps its state. */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import type { ClusterWish } from '../../config/cluster-file.ts';
-import { clusterName } from '../../config/cluster-name.ts';
-import { type FileKind, fileKind } from '../../config/compose/kind.ts';
-import type { Source } from '../../config/compose/project.ts';
-import { machine } from '../../config/outside.ts';
-import { ConfigError } from '../../config/problems.ts';
-import { readWish } from '../../config/read.ts';
+import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
+import { clusterName } from '../../../shared/stack/cluster-name.ts';
+import { type FileKind, fileKind } from '../../../shared/stack/compose/kind.ts';
+import type { Source } from '../../../shared/stack/compose/project.ts';
+import { machine } from '../machine.ts';
+import { ConfigError } from '../../../shared/stack/problems.ts';
+import { readWish } from '../../../shared/stack/read.ts';
 import { CommandError } from '../command-error.ts';
 import { type ClusterRecord, readRecord, stateDirFor } from './state.ts';
-import { whyOf } from '../../kit/why.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 
 /** Looked for in this folder when nobody names a file; all but the first as Docker Compose does. */
 const NAMES = [

@@ -1,12 +1,12 @@
 /** The images of `skein up`: the user's logins, local builds and digests. */
 import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import type { ClusterWish } from '../../config/cluster-file.ts';
-import type { Control } from '../connection.ts';
+import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 import { type ResolveOptions, withDigests } from '../service/image-digests.ts';
 import { withLogins } from '../service/registry-auth.ts';
 import { hasOnlyProcesses } from '../service/runnable.ts';
-import { IMAGE_LABEL } from '../stacks.ts';
+import { IMAGE_LABEL } from '../../../shared/stack/labels.ts';
 
 /** The cluster runs on the user's own host, so its nodes get the logins without a flag. */
 export async function withImages(

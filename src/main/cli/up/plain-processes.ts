@@ -4,8 +4,8 @@
  */
 import { needsOf } from '../../../shared/model/depends-on.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import type { ClusterWish } from '../../config/cluster-file.ts';
-import { containerOf, withTask } from '../../spec/edit.ts';
+import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
+import { containerOf, withTask } from '../../../shared/spec/edit.ts';
 import { hasCommand } from '../service/runnable.ts';
 
 export type Fitting = {

@@ -2,8 +2,8 @@
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Driver, MountType } from '../../../shared/wire/gen/types.ts';
-import { containerOf } from '../../spec/edit.ts';
-import type { Control } from '../connection.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 /** The named volumes of a spec, each with the driver that a node would create it with. */
 const driversOf = (spec: ServiceSpec): readonly (readonly [string, Driver])[] =>

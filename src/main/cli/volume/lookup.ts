@@ -1,9 +1,9 @@
 /** Finds volumes by the names that users type: NAME, or NAME@NODE where several records share a name. */
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
-import type { Cluster } from '../connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../features.ts';
-import { byAlphabet } from '../present/alphabet.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 /** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */
 export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolume[]> {

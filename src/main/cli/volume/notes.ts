@@ -4,8 +4,8 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { UpdateConfigUpdateOrder } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
-import { Code, hasCode } from '../../rpc/errors.ts';
-import type { Cluster } from '../connection.ts';
+import { Code, hasCode } from '../../../shared/rpc/errors.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { harmless } from '../log-lines.ts';
 
 type Clients = Pick<Cluster, 'volumes'>;

@@ -1,7 +1,7 @@
 /** Volumes as table rows and as JSON. */
 import { modeName } from '../../../shared/model/volumes.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
-import { type Json, timeText, wordFor } from '../present/message-json.ts';
+import { type Json, timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import type { Column } from '../present/table.ts';
 
 export const stateText = ({ status }: NamedVolume): string => wordFor(NamedVolumeStatus, status);

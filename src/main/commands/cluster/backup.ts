@@ -8,7 +8,7 @@ import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { passphraseFlag, passphraseOf } from '../../cli/passphrase.ts';
-import { bytesText } from '../../spec/syntax/quantities.ts';
+import { bytesText } from '../../../shared/spec/syntax/quantities.ts';
 
 export class ClusterBackupCommand extends ClientCommand {
   static override summary = 'Write the whole state of the cluster to a file';

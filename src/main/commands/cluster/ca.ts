@@ -7,13 +7,14 @@ import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { isOf, issuerOf } from '../../ca/rotation.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
-import { type Control, withCluster } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
+import { withCluster } from '../../cli/connection.ts';
 import { EXTERNAL_CA, externalCasOf } from '../../cli/external-cas.ts';
 import { flagFile } from '../../cli/flag-file.ts';
-import { theCluster } from '../../cli/lookup.ts';
+import { theCluster } from '../../../shared/client/lookup.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
-import { RpcError } from '../../rpc/errors.ts';
+import { RpcError } from '../../../shared/rpc/errors.ts';
 
 const POLL_MS = 500;
 const CALL = { timeoutMs: 5000 } as const;

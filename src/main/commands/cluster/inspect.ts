@@ -2,7 +2,7 @@
 import { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { theCluster } from '../../cli/lookup.ts';
+import { theCluster } from '../../../shared/client/lookup.ts';
 
 export class ClusterInspectCommand extends ClientCommand {
   static override summary = 'Show the settings of the cluster';

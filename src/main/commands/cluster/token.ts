@@ -2,8 +2,9 @@
 import { Args, Flags } from '@oclif/core';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
-import { type Control, withCluster } from '../../cli/connection.ts';
-import { theCluster } from '../../cli/lookup.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
+import { withCluster } from '../../cli/connection.ts';
+import { theCluster } from '../../../shared/client/lookup.ts';
 
 /** Where a manager of the cluster is reached; the leader's address when it is known. */
 export async function managerAddress(control: Control): Promise<string> {

@@ -3,7 +3,7 @@ import { Flags } from '@oclif/core';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { theCluster } from '../../cli/lookup.ts';
+import { theCluster } from '../../../shared/client/lookup.ts';
 import { unlockKeyText } from '../../cli/unlock-key.ts';
 
 export class ClusterUnlockKeyCommand extends ClientCommand {

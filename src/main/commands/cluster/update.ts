@@ -9,10 +9,10 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { EXTERNAL_CA, externalCasOf } from '../../cli/external-cas.ts';
-import { theCluster } from '../../cli/lookup.ts';
-import { mapOf } from '../../spec/syntax/fields.ts';
-import { integerOf, wordOf } from '../../spec/syntax/problem.ts';
-import { durationOf } from '../../spec/syntax/quantities.ts';
+import { theCluster } from '../../../shared/client/lookup.ts';
+import { mapOf } from '../../../shared/spec/syntax/fields.ts';
+import { integerOf, wordOf } from '../../../shared/spec/syntax/problem.ts';
+import { durationOf } from '../../../shared/spec/syntax/quantities.ts';
 
 const ON_OR_OFF = { true: true, false: false };
 const PERMISSION = { allowed: true, refused: false };

@@ -1,8 +1,8 @@
 /** `skein config inspect`. */
 import { Config } from '../../../shared/wire/gen/objects.ts';
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
-import { findConfig } from '../../cli/lookup.ts';
+import { findConfig } from '../../../shared/client/lookup.ts';
 
 export class ConfigInspectCommand extends InspectCommand {
   static override summary = 'Show configs';

@@ -1,5 +1,5 @@
 /** `skein config ls`. */
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 import type { nameFilters } from '../../cli/filters.ts';
 import { PayloadLsCommand } from '../../cli/payload-command.ts';
 import type { Config } from '../../../shared/wire/gen/objects.ts';

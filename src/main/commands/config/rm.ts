@@ -1,8 +1,8 @@
 /** `skein config rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { findConfig } from '../../cli/lookup.ts';
+import { findConfig } from '../../../shared/client/lookup.ts';
 import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 export class ConfigRmCommand extends RemovalCommand {
   static override summary = 'Remove configs that no service uses';

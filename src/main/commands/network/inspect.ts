@@ -1,8 +1,8 @@
 /** `skein network inspect`. */
 import { Network } from '../../../shared/wire/gen/objects.ts';
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
-import { findNetwork } from '../../cli/lookup.ts';
+import { findNetwork } from '../../../shared/client/lookup.ts';
 
 export class NetworkInspectCommand extends InspectCommand {
   static override summary = 'Show all there is to know about networks';

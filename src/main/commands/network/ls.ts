@@ -3,8 +3,8 @@ import type { Network } from '../../../shared/wire/gen/objects.ts';
 import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf, nameFilters } from '../../cli/filters.ts';
-import { type Json, timeText } from '../../cli/present/message-json.ts';
-import { byAlphabet } from '../../cli/present/alphabet.ts';
+import { type Json, timeText } from '../../../shared/spec/message-json.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 const driverOf = ({ driverState, spec }: Network): string =>
   driverState?.name || (spec.driverConfig?.name ?? '');

@@ -1,8 +1,8 @@
 /** `skein network rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { findNetwork } from '../../cli/lookup.ts';
+import { findNetwork } from '../../../shared/client/lookup.ts';
 import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 export class NetworkRmCommand extends RemovalCommand {
   static override summary = 'Remove networks that no service uses';

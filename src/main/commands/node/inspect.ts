@@ -1,9 +1,9 @@
 /** `skein node inspect`. */
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { prettyFlags } from '../../cli/client-command.ts';
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
-import { findNodeOrSelf } from '../../cli/lookup.ts';
+import { findNodeOrSelf } from '../../../shared/client/lookup.ts';
 import { prettyNode } from '../../cli/present/pretty-node.ts';
 
 export class NodeInspectCommand extends InspectCommand {

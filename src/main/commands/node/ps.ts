@@ -3,7 +3,7 @@ import { Flags } from '@oclif/core';
 import { listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
-import { findNodeOrSelf } from '../../cli/lookup.ts';
+import { findNodeOrSelf } from '../../../shared/client/lookup.ts';
 import { TASK_FILTERS } from '../../cli/task-list.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 

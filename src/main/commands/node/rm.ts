@@ -1,8 +1,8 @@
 /** `skein node rm`. */
 import { Flags } from '@oclif/core';
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { findNode } from '../../cli/lookup.ts';
-import type { Control } from '../../cli/connection.ts';
+import { findNode } from '../../../shared/client/lookup.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 export class NodeRmCommand extends RemovalCommand {
   static override summary = 'Remove nodes that are down';

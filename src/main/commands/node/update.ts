@@ -7,7 +7,7 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { flagMap } from '../../cli/flag-map.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { findNode } from '../../cli/lookup.ts';
+import { findNode } from '../../../shared/client/lookup.ts';
 import { availabilityOf } from '../../cli/node-flags.ts';
 import { drainNotes } from '../../cli/volume/notes.ts';
 

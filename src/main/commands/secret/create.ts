@@ -9,7 +9,7 @@ import {
   PayloadCreateCommand,
   payloadFlags,
 } from '../../cli/payload-command.ts';
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 export class SecretCreateCommand extends PayloadCreateCommand {
   static override summary = 'Create a secret from a file, from standard input, or of a driver';

@@ -1,8 +1,8 @@
 /** `skein secret inspect`. */
 import { Secret } from '../../../shared/wire/gen/objects.ts';
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
-import { findSecret } from '../../cli/lookup.ts';
+import { findSecret } from '../../../shared/client/lookup.ts';
 
 export class SecretInspectCommand extends InspectCommand {
   static override summary = 'Show secrets; their data is never shown';

@@ -1,5 +1,5 @@
 /** `skein secret ls`. */
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 import type { nameFilters } from '../../cli/filters.ts';
 import { PayloadLsCommand } from '../../cli/payload-command.ts';
 import type { Secret } from '../../../shared/wire/gen/objects.ts';

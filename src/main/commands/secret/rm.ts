@@ -1,8 +1,8 @@
 /** `skein secret rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { findSecret } from '../../cli/lookup.ts';
+import { findSecret } from '../../../shared/client/lookup.ts';
 import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 export class SecretRmCommand extends RemovalCommand {
   static override summary = 'Remove secrets that no service uses';

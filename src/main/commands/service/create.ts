@@ -8,7 +8,7 @@ import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { createFlags, waitFlags } from '../../cli/service/flags.ts';
 import { withDigest } from '../../cli/service/image-digests.ts';
 import { meshWarnings } from '../../cli/service/port-mesh.ts';
-import { withReferences } from '../../cli/service/references.ts';
+import { withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../cli/service/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';

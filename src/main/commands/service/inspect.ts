@@ -2,9 +2,9 @@
 import { Flags } from '@oclif/core';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { prettyFlags } from '../../cli/client-command.ts';
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
-import { findService } from '../../cli/lookup.ts';
+import { findService } from '../../../shared/client/lookup.ts';
 import { prettyService } from '../../cli/present/pretty-service.ts';
 import { realEnv } from '../../env.ts';
 

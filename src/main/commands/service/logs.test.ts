@@ -5,7 +5,7 @@ import { Config } from '@oclif/core';
 import { LogMessage, LogStream } from '../../../shared/wire/gen/logbroker.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
-import { Code, RpcError } from '../../rpc/errors.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { ServiceCreateCommand } from './create.ts';
 import { ServiceLogsCommand } from './logs.ts';
 

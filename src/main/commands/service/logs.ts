@@ -7,17 +7,19 @@ import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import type { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
 import { LogStream } from '../../../shared/wire/gen/logbroker.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
+import { hasClientCode } from '../../../shared/client/errors.ts';
 import { CommandError } from '../../cli/command-error.ts';
-import { type Control, withCluster } from '../../cli/connection.ts';
-import { findService, findTask, tasksNamed } from '../../cli/lookup.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
+import { withCluster } from '../../cli/connection.ts';
+import { findService, findTask, tasksNamed } from '../../../shared/client/lookup.ts';
 import { type Line, LogLines } from '../../cli/log-lines.ts';
 import { PatientLogs } from '../../cli/patient-logs.ts';
-import { timeText } from '../../cli/present/message-json.ts';
-import { slotName } from '../../cli/present/tasks.ts';
-import { integerOf, SyntaxProblem } from '../../spec/syntax/problem.ts';
-import { durationOf } from '../../spec/syntax/quantities.ts';
+import { timeText } from '../../../shared/spec/message-json.ts';
+import { slotName } from '../../../shared/client/task-order.ts';
+import { integerOf, SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
+import { durationOf } from '../../../shared/spec/syntax/quantities.ts';
 import { realEnv } from '../../env.ts';
-import { Code, hasCode } from '../../rpc/errors.ts';
+import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 
 type Selector = { readonly serviceIds?: readonly string[]; readonly taskIds?: readonly string[] };
 
@@ -116,14 +118,14 @@ async function selectorOf(control: Control, reference: string): Promise<Selector
   try {
     return { serviceIds: [(await findService(control, reference)).id] };
   } catch (error) {
-    if (!(error instanceof CommandError) || !error.message.endsWith('not found')) throw error;
+    if (!hasClientCode(error, 'not-found')) throw error;
   }
   const named = await tasksNamed(control, reference);
   if (named.length > 0) return { taskIds: named.map(({ id }) => id) };
   try {
     return { taskIds: [(await findTask(control, reference)).id] };
   } catch (error) {
-    if (!(error instanceof CommandError) || !error.message.endsWith('not found')) throw error;
+    if (!hasClientCode(error, 'not-found')) throw error;
     throw new CommandError(`there is no service and no task called ${reference}`);
   }
 }

@@ -5,7 +5,7 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { PortMesh } from '../../cli/service/port-mesh.ts';
 import { reachNotes } from '../../cli/service/reach-notes.ts';
-import { findService } from '../../cli/lookup.ts';
+import { findService } from '../../../shared/client/lookup.ts';
 import { TASK_FILTERS } from '../../cli/task-list.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 import { scheduleText } from '../../cli/present/schedule.ts';

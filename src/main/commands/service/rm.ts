@@ -1,7 +1,7 @@
 /** `skein service rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { findService } from '../../cli/lookup.ts';
-import type { Control } from '../../cli/connection.ts';
+import { findService } from '../../../shared/client/lookup.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 
 export class ServiceRmCommand extends RemovalCommand {
   static override summary = 'Remove services; their tasks end';

@@ -3,7 +3,7 @@ import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.t
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { findService } from '../../cli/lookup.ts';
+import { findService } from '../../../shared/client/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';

@@ -2,12 +2,12 @@
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { findService } from '../../cli/lookup.ts';
+import { findService } from '../../../shared/client/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { VALUES } from '../../spec/values.ts';
-import { SyntaxProblem } from '../../spec/syntax/problem.ts';
+import { VALUES } from '../../../shared/spec/values.ts';
+import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 import { scaleNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
 

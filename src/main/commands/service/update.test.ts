@@ -5,7 +5,7 @@ import { describe, test } from 'node:test';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
-import { containerOf } from '../../spec/edit.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import {
   directory,

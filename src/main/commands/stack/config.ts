@@ -2,8 +2,8 @@
 import { Command, Flags } from '@oclif/core';
 import { stackFileFlags, stackSources, whole } from '../../cli/stack-files.ts';
 import { processTerminal, type Terminal } from '../../cli/terminal.ts';
-import { wholeFile } from '../../config/compose/whole-file.ts';
-import { machine } from '../../config/outside.ts';
+import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
+import { machine } from '../../cli/machine.ts';
 
 export class StackConfigCommand extends Command {
   static override summary = 'Print Compose files as one, with their variables filled in';

@@ -2,7 +2,8 @@
 import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
-import { type Cluster, withCluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { withCluster } from '../../cli/connection.ts';
 import { requireFeaturesOf } from '../../cli/features.ts';
 import { lastLinesOf } from '../../cli/last-lines.ts';
 import { progressOn } from '../../cli/progress.ts';

@@ -2,8 +2,8 @@
 import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
-import { stackOf } from '../../cli/stacks.ts';
-import { byAlphabet } from '../../cli/present/alphabet.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 export class StackLsCommand extends ClientCommand {
   static override summary = 'List stacks: what cluster files have brought';

@@ -4,7 +4,7 @@ import { listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { stallText } from '../../cli/present/update-stall.ts';
-import { stackServices } from '../../cli/stacks.ts';
+import { stackServices } from '../../../shared/client/stacks.ts';
 import { TASK_FILTERS } from '../../cli/task-list.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 

@@ -1,6 +1,6 @@
 /** `skein stack rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import type { Control } from '../../cli/connection.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../config/compose/removal.ts';
 
 export class StackRmCommand extends RemovalCommand {

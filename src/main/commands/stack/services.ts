@@ -5,7 +5,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { serviceColumns, serviceJson } from '../../cli/present/services.ts';
 import { serviceRows } from '../../cli/service-list.ts';
-import { stackServices } from '../../cli/stacks.ts';
+import { stackServices } from '../../../shared/client/stacks.ts';
 
 export class StackServicesCommand extends ClientCommand {
   static override summary = 'List the services of a stack';

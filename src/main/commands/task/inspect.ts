@@ -1,8 +1,8 @@
 /** `skein task inspect`. */
 import { Task } from '../../../shared/wire/gen/objects.ts';
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
-import { findTask } from '../../cli/lookup.ts';
+import { findTask } from '../../../shared/client/lookup.ts';
 
 export class TaskInspectCommand extends InspectCommand {
   static override summary = 'Show all there is to know about tasks';

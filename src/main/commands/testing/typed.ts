@@ -11,13 +11,14 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { LogMessage, LogStream } from '../../../shared/wire/gen/logbroker.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { ClientCommand } from '../../cli/client-command.ts';
-import { containerOf } from '../../spec/edit.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import {
   type ControlSocket,
   FakeTerminal,
   openControlSocket,
 } from '../../cli/testing/control-socket.ts';
-import { Code, RpcError } from '../../rpc/errors.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { asCommandError } from '../../cli/command-error.ts';
 import { COMMANDS } from '../index.ts';
 
 export const ready = { state: NodeStatusState.READY };
@@ -144,7 +145,9 @@ export async function run(
   const Named = await COMMANDS[name]();
   const command: ClientCommand = new Named(['--socket', path, ...argv], config);
   command.terminal = terminal;
-  await command.run();
+  await command.run().catch((error: unknown) => {
+    throw asCommandError(error) ?? error;
+  });
   return terminal;
 }
 

@@ -3,7 +3,7 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { findLiveNode } from '../../cli/lookup.ts';
+import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 
 export class VolumeAdoptCommand extends ClientCommand {

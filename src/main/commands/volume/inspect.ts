@@ -1,5 +1,5 @@
 /** `skein volume inspect`. */
-import type { Cluster } from '../../cli/connection.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { forFlag } from '../../cli/flag-map.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
 import { formatOf } from '../../cli/present/format.ts';

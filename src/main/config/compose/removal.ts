@@ -1,7 +1,7 @@
 /** Takes a stack out of the cluster, whoever brought it: `skein stack deploy`, `skein up` or Docker. */
 import { CommandError } from '../../cli/command-error.ts';
-import type { Control } from '../../cli/connection.ts';
-import { ofStack } from '../../cli/stacks.ts';
+import type { Control } from '../../../shared/client/cluster.ts';
+import { ofStack } from '../../../shared/stack/labels.ts';
 import { tasksHaveToEnd } from '../ending.ts';
 
 /** @throws CommandError when nothing belongs to the stack */

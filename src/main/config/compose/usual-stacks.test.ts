@@ -6,10 +6,10 @@ import { textOf, USUAL_STACKS, type UsualStack } from '../../../../test/support/
 import { withCluster } from '../../cli/connection.ts';
 import { openControlSocket } from '../../cli/testing/control-socket.ts';
 import { Application } from '../apply.ts';
-import type { ClusterWish } from '../cluster-file.ts';
-import { ConfigError, problemLines } from '../problems.ts';
-import { FOLDER, withFiles } from '../testing/compose.ts';
-import { readComposeFiles } from './compose-file.ts';
+import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
+import { ConfigError, problemLines } from '../../../shared/stack/problems.ts';
+import { FOLDER, withFiles } from '../../../shared/stack/testing/compose.ts';
+import { readComposeFiles } from '../../../shared/stack/compose/compose-file.ts';
 import { removeStack } from './removal.ts';
 
 function read({ beside = {}, environment = {} }: UsualStack, bytes: Uint8Array): ClusterWish {

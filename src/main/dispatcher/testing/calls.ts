@@ -6,18 +6,17 @@ import assert from 'node:assert/strict';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { Codec, Init } from '../../../shared/wire/runtime.ts';
 import type { Caller } from '../../rpc/authorise.ts';
-import { type Code, RpcError } from '../../rpc/errors.ts';
+import { type Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { CallEnded } from '../../rpc/live-calls.ts';
 import {
   Encoded,
-  type Implementation,
   type Method,
   type RequestOf,
   type ResponseOf,
   type ServiceName,
   type Services,
-  type Sink,
-} from '../../rpc/service.ts';
+} from '../../../shared/rpc/service.ts';
+import type { Implementation, Sink } from '../../rpc/service.ts';
 
 export const callerOf = (nodeId: string): Caller => ({
   nodeId,

@@ -3,7 +3,7 @@ import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { dirtyTest } from '../../../shared/model/dirty.ts';
 import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import { ScheduleError, type Times, timesOf } from '../../kit/cron.ts';
+import { ScheduleError, type Times, timesOf } from '../../../shared/spec/cron.ts';
 import type { Controller, Leading, Look } from '../controller.ts';
 import { findsNoNode, hasEnded, isWanted } from '../services/core/tasks.ts';
 import { readProgress } from '../services/progress.ts';

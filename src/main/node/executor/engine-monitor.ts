@@ -8,7 +8,7 @@ import { NodeDescription, NodeStatusState, TaskState } from '../../../shared/wir
 import type { AgentControllers } from '../../agent/agent.ts';
 import type { StatusUpdate } from '../../agent/tasks.ts';
 import { pingEngine } from '../../kit/ping-engine.ts';
-import { whyOf } from '../../kit/why.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 import type { Log } from '../../log.ts';
 
 type Timing = { readonly periodMs: number; readonly timeoutMs: number; readonly graceMs: number };

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { EntryType, Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { CarryRequest, type CarryResponse } from '../../../shared/wire/gen/replication.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
-import { Encoded } from '../../rpc/service.ts';
+import { Encoded } from '../../../shared/rpc/service.ts';
 import { Carrier, CARRIER_LIMITS, type CarrierOptions } from './carrier.ts';
 
 const QUEUE_MAX = 8;

@@ -8,8 +8,8 @@
  */
 import { type Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { CarryRequest } from '../../../shared/wire/gen/replication.ts';
-import type { ServiceClient } from '../../rpc/client.ts';
-import { Encoded } from '../../rpc/service.ts';
+import type { ServiceClient } from '../../../shared/rpc/service.ts';
+import { Encoded } from '../../../shared/rpc/service.ts';
 
 export const CARRIER_LIMITS = {
   /** How long a call takes messages. */

@@ -3,7 +3,7 @@
  */
 import { StreamRaftMessageRequest } from '../../../shared/wire/gen/raft.ts';
 import { type Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
-import { Code, RpcError } from '../../rpc/errors.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { announcedBytes } from '../../store/entry-codec.ts';
 import type { SnapshotSource } from '../snapshot-source.ts';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { ResolveAddressRequest, RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { silentLog } from '../../log.ts';
-import { Code, hasCode } from '../../rpc/errors.ts';
+import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import { raftService, replicationService, type Receiver } from './service.ts';
 
 const CALLER = {

@@ -4,7 +4,7 @@ import { type Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { WireError } from '../../../shared/wire/runtime.ts';
 import type { Log } from '../../log.ts';
 import type { Caller } from '../../rpc/authorise.ts';
-import { Code, RpcError } from '../../rpc/errors.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../../rpc/service.ts';
 import { reachableAddress } from '../membership.ts';
 import { join } from './chunks.ts';

@@ -8,7 +8,7 @@ import { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import type { TestCluster } from '../../ca/testing/identities.ts';
 import { silentLog } from '../../log.ts';
 import { type Caller, type Policy, Role } from '../authorise.ts';
-import { Code, RpcError } from '../errors.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Health } from '../health.ts';
 import { type Credentials, type Listener, listenSocket, listenTcp } from '../listener.ts';
 import { type Leader, LeaderRelay, type RelayOptions } from '../relay.ts';

@@ -5,8 +5,9 @@ import { REPORTED_VOLUMES_MAX } from '../../../shared/lanes/volumes.ts';
 import type { ReportVolumesRequest, VolumeOrder } from '../../../shared/wire/gen/volumes.ts';
 import { Mark } from '../../kit/mark.ts';
 import type { Log } from '../../log.ts';
-import type { Channel, ServiceClient } from '../../rpc/client.ts';
-import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
+import type { Channel } from '../../rpc/client.ts';
+import type { ServiceClient } from '../../../shared/rpc/service.ts';
+import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ThreadVolumes } from './thread-volumes.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;

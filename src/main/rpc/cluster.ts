@@ -1,0 +1,19 @@
+/** The client library's `Cluster` over a gRPC channel, with the real clock. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Clock, Cluster } from '../../shared/client/cluster.ts';
+import type { Channel } from './client.ts';
+
+export const realClock: Clock = {
+  nowMs: () => Date.now(),
+  sleep: (ms, signal) => sleep(ms, undefined, { signal }),
+};
+
+export const clusterOver = (channel: Channel): Cluster => ({
+  authority: channel.service('CA'),
+  control: channel.service('Control'),
+  logs: channel.service('Logs'),
+  operations: channel.service('Operations'),
+  routes: channel.service('Routes'),
+  volumes: channel.service('Volumes'),
+  clock: realClock,
+});

@@ -1,0 +1,25 @@
+/** What every function of the client library works on: typed clients of one manager, and a clock. */
+import type { ServiceClient } from '../rpc/service.ts';
+
+export type Control = ServiceClient<'Control'>;
+
+export type Clock = {
+  /** Wall-clock time in milliseconds since 1970. */
+  readonly nowMs: () => number;
+  /** Rejects with an `AbortError` when the signal is aborted. */
+  readonly sleep: (ms: number, signal?: AbortSignal) => Promise<void>;
+};
+
+export type Cluster = {
+  readonly authority: ServiceClient<'CA'>;
+  /** Services, tasks, nodes, networks, secrets and configs, as in SwarmKit's control API. */
+  readonly control: Control;
+  readonly logs: ServiceClient<'Logs'>;
+  /** The managers: who leads, backups, keys. */
+  readonly operations: ServiceClient<'Operations'>;
+  /** The state of published ports on each node. */
+  readonly routes: ServiceClient<'Routes'>;
+  /** Named volumes: where their data is, and their modes. */
+  readonly volumes: ServiceClient<'Volumes'>;
+  readonly clock: Clock;
+};

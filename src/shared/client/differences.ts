@@ -1,0 +1,95 @@
+/** What an update changes in a service, for people: `image: nginx:1.26 -> nginx:1.27`. */
+import { deepEqual } from '../kit/deep-equal.ts';
+import { ServiceSpec } from '../wire/gen/specs.ts';
+import { type Json, messageJson } from '../spec/message-json.ts';
+
+/** Of a spec's parts, those that say nothing to a reader. */
+const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;
+/** They follow from others. */
+const FOLLOWING = new Set(['secretId', 'configId', 'com.docker.stack.image']);
+const SHOWN_MAX = 120;
+/** Lists that are read as a whole, by what files call them. */
+const WORDS: ReadonlyMap<string, string> = new Map([
+  ['args', 'command'],
+  ['command', 'entrypoint'],
+  ['healthcheck.test', 'healthcheck.test'],
+]);
+
+/** @param before and `after` with the names of networks in the place of their ids */
+export const differencesOf = (before: ServiceSpec, after: ServiceSpec): readonly string[] => [
+  ...new Set(differences('', messageJson(ServiceSpec, before), messageJson(ServiceSpec, after))),
+];
+
+type Fields = { readonly [key: string]: Json };
+
+const isFields = (value: Json): value is Fields =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+const isList = (value: Json): value is readonly Json[] => Array.isArray(value);
+
+function* differences(path: string, before: Json, after: Json): Generator<string, void> {
+  if (deepEqual(before, after)) return;
+  const name = path.replace(ABOVE, '');
+  const words = WORDS.get(name);
+  if (name === 'env') yield* variablesBetween(before, after);
+  else if (isFields(before) && isFields(after)) {
+    for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) {
+      if (FOLLOWING.has(key)) continue;
+      const below = path === '' ? key : `${path}.${key}`;
+      yield* differences(below, before[key] ?? null, after[key] ?? null);
+    }
+  } else if (words !== undefined) yield `${words}: ${lineOf(before)} -> ${lineOf(after)}`;
+  else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after);
+  else yield `${name}: ${shown(before)} -> ${shown(after)}`;
+}
+
+const lineOf = (words: Json): string => shown(isList(words) ? words.map(shown).join(' ') : words);
+
+function* itemsBetween(
+  name: string,
+  before: readonly Json[],
+  after: readonly Json[],
+): Generator<string, void> {
+  const gone = before.filter((item) => !after.some((other) => deepEqual(item, other)));
+  const come = after.filter((item) => !before.some((other) => deepEqual(item, other)));
+  if (gone.length > 0 && gone.length === come.length && gone.every(isFields)) {
+    for (const [at, item] of gone.entries()) yield* differences(name, item, come[at] ?? null);
+    return;
+  }
+  for (const item of gone) yield `${name}: without ${shown(item)}`;
+  for (const item of come) yield `${name}: with ${shown(item)}`;
+  if (gone.length + come.length === 0) yield `${name}: in another order`;
+}
+
+/** Their values may be secret. */
+function* variablesBetween(before: Json, after: Json): Generator<string, void> {
+  const [old, now] = [variablesOf(before), variablesOf(after)];
+  for (const [name, value] of now) {
+    if (!old.has(name)) yield `env: with ${name}`;
+    else if (old.get(name) !== value) yield `env: ${name} has another value`;
+  }
+  for (const name of old.keys()) if (!now.has(name)) yield `env: without ${name}`;
+}
+
+const variablesOf = (env: Json): ReadonlyMap<string, string> =>
+  new Map(
+    (isList(env) ? env : []).flatMap((item) => {
+      if (typeof item !== 'string') return [];
+      const [name = '', ...value] = item.split('=');
+      return [[name, value.join('=')]];
+    }),
+  );
+
+function shown(value: Json): string {
+  if (value === null || value === '') return 'nothing';
+  const text = typeof value === 'string' ? value : JSON.stringify(withoutNothing(value));
+  return text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}...` : text;
+}
+
+const withoutNothing = (value: Json): Json =>
+  isFields(value)
+    ? Object.fromEntries(
+        Object.entries(value).filter(
+          ([key, item]) => item !== null && item !== '' && !FOLLOWING.has(key),
+        ),
+      )
+    : value;

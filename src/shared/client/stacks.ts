@@ -1,0 +1,13 @@
+/** The stacks of a cluster. */
+import { ofStack } from '../stack/labels.ts';
+import type { Service } from '../wire/gen/objects.ts';
+import type { Control } from './cluster.ts';
+import { ClientError } from './errors.ts';
+
+/** @throws ClientError when there are none */
+export async function stackServices(control: Control, name: string): Promise<readonly Service[]> {
+  const found = ofStack(name, (await control.ListServices({})).services);
+  if (found.length === 0)
+    throw new ClientError('not-found', `nothing of a stack called ${name} is here`);
+  return found;
+}

@@ -1,0 +1,107 @@
+/**
+ * Docker versions and clients store the same task in different forms: with a default written out, as an
+ * empty message or not at all, and with lists in different orders. Tasks are replaced whenever the stored form changes, so a deploy must not
+ * rewrite one form as another.
+ */
+import { deepEqual } from '../kit/deep-equal.ts';
+import { withDefaults } from '../model/service-defaults.ts';
+import { durationOf } from '../model/time.ts';
+import { EndpointSpec, type ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
+import {
+  HealthConfig,
+  type Mount,
+  MountTmpfsOptions,
+  MountType,
+  MountVolumeOptions,
+  Privileges,
+  Resources,
+} from '../wire/gen/types.ts';
+import { containerOf, withContainer, withTask } from '../spec/edit.ts';
+
+const ZERO = durationOf(0);
+
+/** Docker stores tmpfs options as JSON, also when there are none. */
+const NO_OPTIONS: ReadonlySet<string> = new Set(['null', '[]']);
+
+function canonicalMount(mount: Mount): Mount {
+  if (mount.type === MountType.VOLUME) {
+    return { ...mount, volumeOptions: mount.volumeOptions ?? MountVolumeOptions.create() };
+  }
+  if (mount.type !== MountType.TMPFS) return mount;
+  const tmpfs = mount.tmpfsOptions ?? MountTmpfsOptions.create();
+  const options = NO_OPTIONS.has(tmpfs.options) ? '' : tmpfs.options;
+  return { ...mount, tmpfsOptions: { ...tmpfs, options } };
+}
+
+/** A zero duration inherits the image's value, as an absent one does. */
+const canonicalHealth = (health = HealthConfig.create()): HealthConfig => ({
+  ...health,
+  interval: health.interval ?? ZERO,
+  timeout: health.timeout ?? ZERO,
+  startPeriod: health.startPeriod ?? ZERO,
+  startInterval: health.startInterval ?? ZERO,
+});
+
+/** Items with the same key keep their order, which may matter. */
+const sortedBy = <T>(items: readonly T[], keyOf: (item: T) => string): T[] =>
+  items.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : Number(keyOf(a) > keyOf(b))));
+
+const canonicalCapabilities = (names: readonly string[]): string[] =>
+  names.includes('ALL') ? ['ALL'] : [...new Set(names)].toSorted();
+
+/** The task spec with every default written out, and sorted where the order has no effect. */
+function canonicalTask(written: ServiceSpec): TaskSpec {
+  const spec = withDefaults(written);
+  const { healthcheck, mounts, privileges, hosts, capabilityAdd, capabilityDrop } =
+    containerOf(spec);
+  const { resources, restart, networks } = spec.task;
+  const container = withContainer(spec, {
+    healthcheck: canonicalHealth(healthcheck),
+    mounts: sortedBy(mounts.map(canonicalMount), ({ target }) => target),
+    hosts: sortedBy(hosts, (line) => line.slice(line.indexOf(' '))),
+    capabilityAdd: canonicalCapabilities(capabilityAdd),
+    // Adding a capability overrides dropping it.
+    capabilityDrop: canonicalCapabilities(
+      capabilityDrop.filter((name) => name === 'ALL' || !capabilityAdd.includes(name)),
+    ),
+    privileges: privileges ?? Privileges.create(),
+  });
+  const { task } = withTask(container, {
+    networks: networks.map((network) => ({ ...network, aliases: network.aliases.toSorted() })),
+    restart: restart && { ...restart, window: restart.window ?? ZERO },
+    resources: resources && {
+      ...resources,
+      limits: resources.limits ?? Resources.create(),
+      reservations: resources.reservations ?? Resources.create(),
+    },
+  });
+  return TaskSpec.decode(TaskSpec.encode(task));
+}
+
+const withoutPlacement = (task: TaskSpec): TaskSpec => ({ ...task, placement: undefined });
+
+/**
+ * The desired spec, with the stored form of its task if that means the same. Placement is compared by
+ * itself, because changing it alone leaves running the tasks that still fit.
+ */
+function keepStoredTask(desired: ServiceSpec, stored: ServiceSpec): ServiceSpec {
+  if (stored.task.runtime?.case !== 'container') return desired;
+  const [now, before] = [canonicalTask(desired), canonicalTask(stored)];
+  if (!deepEqual(withoutPlacement(now), withoutPlacement(before))) return desired;
+  const { placement } = deepEqual(now.placement, before.placement) ? stored.task : desired.task;
+  return { ...desired, task: { ...stored.task, placement } };
+}
+
+const canonicalEndpoint = ({ endpoint = EndpointSpec.create() }: ServiceSpec): EndpointSpec => ({
+  ...endpoint,
+  ports: sortedBy(endpoint.ports, ({ publishedPort, targetPort, protocol, publishMode }) =>
+    [publishedPort, targetPort, protocol, publishMode].join(' '),
+  ),
+});
+
+/** The desired spec, with the stored form of each part that means the same and would replace tasks. */
+export function keepStoredForm(desired: ServiceSpec, stored: ServiceSpec): ServiceSpec {
+  const isSameEndpoint = deepEqual(canonicalEndpoint(desired), canonicalEndpoint(stored));
+  const { endpoint } = isSameEndpoint ? stored : desired;
+  return { ...keepStoredTask(desired, stored), endpoint };
+}

@@ -1,0 +1,72 @@
+/** gRPC status codes, and the error with which every call fails. */
+
+/** gRPC status codes. */
+export const Code = {
+  OK: 0,
+  CANCELLED: 1,
+  UNKNOWN: 2,
+  INVALID_ARGUMENT: 3,
+  DEADLINE_EXCEEDED: 4,
+  NOT_FOUND: 5,
+  ALREADY_EXISTS: 6,
+  PERMISSION_DENIED: 7,
+  RESOURCE_EXHAUSTED: 8,
+  FAILED_PRECONDITION: 9,
+  ABORTED: 10,
+  OUT_OF_RANGE: 11,
+  UNIMPLEMENTED: 12,
+  INTERNAL: 13,
+  UNAVAILABLE: 14,
+  DATA_LOSS: 15,
+  UNAUTHENTICATED: 16,
+} as const;
+export type Code = (typeof Code)[keyof typeof Code];
+
+/** Go's names of the codes, as they stand in texts that quote another status. */
+const GO_NAMES: Readonly<Record<Code, string>> = {
+  0: 'OK',
+  1: 'Canceled',
+  2: 'Unknown',
+  3: 'InvalidArgument',
+  4: 'DeadlineExceeded',
+  5: 'NotFound',
+  6: 'AlreadyExists',
+  7: 'PermissionDenied',
+  8: 'ResourceExhausted',
+  9: 'FailedPrecondition',
+  10: 'Aborted',
+  11: 'OutOfRange',
+  12: 'Unimplemented',
+  13: 'Internal',
+  14: 'Unavailable',
+  15: 'DataLoss',
+  16: 'Unauthenticated',
+};
+
+/** A call failed, or is to fail, with this status. */
+export class RpcError extends Error {
+  override readonly name = 'RpcError';
+  readonly code: Code;
+
+  constructor(code: Code, text: string, options?: ErrorOptions) {
+    super(text, options);
+    this.code = code;
+  }
+
+  /** The status as a Go peer prints it when it wraps one error in another. */
+  get goText(): string {
+    return `rpc error: code = ${GO_NAMES[this.code]} desc = ${this.message}`;
+  }
+}
+
+/** True when `error` is a status with this code. */
+export function hasCode(error: unknown, code: Code): error is RpcError {
+  return error instanceof RpcError && error.code === code;
+}
+
+const isCode = (code: number): code is Code => code in GO_NAMES;
+
+/** A received status as an error; a number that is no code counts as Unknown. */
+export function rpcError(code: number, text: string): RpcError {
+  return new RpcError(isCode(code) ? code : Code.UNKNOWN, text);
+}

@@ -1,0 +1,70 @@
+/** Reads cron's syntax, and computes when a time comes next: nothing is timed here. */
+import { Cron } from 'croner';
+import { isJob } from '../model/checks/service-checks.ts';
+import { scheduleOf } from '../model/schedule.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+
+/** What is wrong with a schedule, in words. */
+export class ScheduleError extends Error {
+  override readonly name = 'ScheduleError';
+}
+
+const HOW = 'write minute, hour, day of the month, month and day of the week, e.g. "0 3 * * *"';
+const FIELDS = 5;
+
+/** The first time after one, in milliseconds; undefined when there is none. */
+export type Times = (afterMs: number) => number | undefined;
+
+/**
+ * `0 3 * * *` or `@daily`, in UTC; with `CRON_TZ=Europe/Berlin` before it in that time zone.
+ *
+ * @throws ScheduleError
+ */
+export function timesOf(text: string): Times {
+  const [, zone = 'UTC', pattern = ''] =
+    /^\s*(?:(?:CRON_)?TZ=(\S*)\s+)?(.*?)\s*$/s.exec(text) ?? [];
+  const fields = pattern.split(/\s+/).filter((field) => field !== '').length;
+  if (!pattern.startsWith('@') && fields !== FIELDS) {
+    throw new ScheduleError(`a schedule has ${FIELDS} fields, and this one ${fields}; ${HOW}`);
+  }
+  if (!isZone(zone)) {
+    throw new ScheduleError(
+      `"${zone}" is no time zone; write e.g. CRON_TZ=Europe/Berlin 0 3 * * *`,
+    );
+  }
+  const cron = read(pattern, zone);
+  const times: Times = (afterMs) => cron.nextRun(new Date(afterMs))?.getTime();
+  if (times(0) === undefined) throw new ScheduleError(`"${pattern}" is a time that never comes`);
+  return times;
+}
+
+/** What is wrong with the schedule of a service, if it has one. */
+export function scheduleProblem(spec: ServiceSpec): string | undefined {
+  const text = scheduleOf(spec);
+  if (text === undefined) return undefined;
+  if (!isJob(spec)) return 'only a job has a schedule: its mode is replicated-job or global-job';
+  try {
+    timesOf(text);
+    return undefined;
+  } catch (error) {
+    if (error instanceof ScheduleError) return error.message;
+    throw error;
+  }
+}
+
+function isZone(zone: string): boolean {
+  try {
+    return new Intl.DateTimeFormat('en', { timeZone: zone }).format(0) !== '';
+  } catch {
+    return false;
+  }
+}
+
+function read(pattern: string, timezone: string): Cron {
+  try {
+    return new Cron(pattern, { timezone, mode: '5-part', paused: true });
+  } catch (error) {
+    const why = error instanceof Error ? error.message.replace(/^\w+: /, '') : String(error);
+    throw new ScheduleError(`${why}; ${HOW}`, { cause: error });
+  }
+}

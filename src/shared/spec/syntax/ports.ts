@@ -1,0 +1,175 @@
+/**
+ * Published ports: `8080:80/tcp`, `127.0.0.1:8080:80`, `80`, ranges, or
+ * `published=8080,target=80,mode=host`.
+ */
+import { isIP } from 'node:net';
+import { durationMs } from '../../model/time.ts';
+import { NO_PORT_OPTIONS, type PortOptions, protocolWord } from '../../model/port-options.ts';
+import { PortConfig, PortConfigProtocol, PortConfigPublishMode } from '../../wire/gen/types.ts';
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { readFields } from './fields.ts';
+import { durationOf } from './quantities.ts';
+import { booleanOf, integerOf, notA, SyntaxProblem, wordOf } from './problem.ts';
+
+export const PROTOCOLS = {
+  tcp: PortConfigProtocol.TCP,
+  udp: PortConfigProtocol.UDP,
+  sctp: PortConfigProtocol.SCTP,
+} as const;
+export const PUBLISH_MODES = {
+  ingress: PortConfigPublishMode.INGRESS,
+  host: PortConfigPublishMode.HOST,
+} as const;
+const EXAMPLE = '8080:80, 127.0.0.1:8080:80, 53:53/udp or published=8080,target=80,mode=host';
+const PORT_MAX = 65_535;
+
+/** A port, and how it is served beyond what SwarmKit's configuration says. */
+export type Publication = { readonly port: PortConfig; readonly options: PortOptions };
+
+/** The parts of a port, each from the text that is written for it. */
+export const PORT_PARTS = {
+  target: (text: string) => integerOf(text, 1, PORT_MAX),
+  published: (text: string) => integerOf(text, 0, PORT_MAX),
+  protocol: (text: string) => wordOf(PROTOCOLS, text.toLowerCase(), 'a protocol'),
+  mode: (text: string) => wordOf(PUBLISH_MODES, text, 'a publish mode'),
+  address: checkedAddress,
+  isLocalFirst: (text: string) => wordOf({ all: false, local: true }, text, 'a balance'),
+  holdSeconds: (text: string) => Math.ceil(durationMs(durationOf(text)) / 1000),
+} as const;
+
+type Range = { readonly first: number; readonly count: number };
+
+function rangeOf(text: string, whole: string): Range {
+  const match = /^(\d{1,5})(?:-(\d{1,5}))?$/.exec(text);
+  const first = Number(match?.[1]);
+  const last = Number(match?.[2] ?? match?.[1]);
+  if (match === null || first < 1 || last < first || last > PORT_MAX) {
+    throw notA(whole, 'a published port', EXAMPLE);
+  }
+  return { first, count: last - first + 1 };
+}
+
+/** The ports that the text publishes; one of a range each. */
+export function portsOf(text: string): readonly Publication[] {
+  return text.includes('=') ? [longPort(text)] : shortPorts(text);
+}
+
+/** Takes `ADDRESS:` or `[ADDRESS]:` off the front. */
+function addressOf(text: string): readonly [address: string, rest: string] {
+  const match = /^(?:\[([^\]]*)\]|([^:]*)):([^:]*:[^:]*)$/.exec(text);
+  const address = match?.[1] ?? match?.[2];
+  return match === null || address === undefined
+    ? ['', text]
+    : [checkedAddress(address, text), match[3] ?? ''];
+}
+
+/** @param text of the whole port, where the address is a part of one */
+function checkedAddress(address: string, text?: string): string {
+  if (isIP(address) === 0) {
+    const [said, example] =
+      text === undefined ? [address, '127.0.0.1'] : [`${address}" in "${text}`, EXAMPLE];
+    throw notA(said, 'an address of a node', example);
+  }
+  // Docker's words for all of them.
+  return address === '0.0.0.0' || address === '::' ? '' : address;
+}
+
+/** The label that holds the address names the port by its published number. */
+function withNumber(publication: Publication, text: string): Publication {
+  const { port, options } = publication;
+  if (port.publishedPort !== 0 || options.address === '') return publication;
+  throw new SyntaxProblem(
+    `"${text}" has an address and no port there; write e.g. ${options.address}:8080:80`,
+  );
+}
+
+function shortPorts(text: string): readonly Publication[] {
+  const [whole = '', word] = text.split('/', 2);
+  const protocol = PORT_PARTS.protocol(word ?? 'tcp');
+  const [address, numbers] = addressOf(whole);
+  const parts = numbers.split(':');
+  if (parts.length > 2) throw notA(text, 'a published port', EXAMPLE);
+  const target = rangeOf(parts.at(-1) ?? '', text);
+  const isChosen = parts.length === 1 || (parts[0] === '' && address !== '');
+  const published = isChosen ? undefined : rangeOf(parts[0] ?? '', text);
+  if (published !== undefined && published.count !== target.count) {
+    throw new SyntaxProblem(`"${text}": both ranges must be of one size, e.g. 8000-8002:80-82`);
+  }
+  const options = { ...NO_PORT_OPTIONS, address };
+  return Array.from({ length: target.count }, (_, at) => {
+    const port = PortConfig.create({
+      protocol,
+      targetPort: target.first + at,
+      publishedPort: published === undefined ? 0 : published.first + at,
+    });
+    return withNumber({ port, options }, text);
+  });
+}
+
+function longPort(text: string): Publication {
+  const { port: fields, options } = longFields(text);
+  const port = PortConfig.create(fields);
+  if (port.targetPort === 0) {
+    throw new SyntaxProblem(`"${text}" has no target; write e.g. ${EXAMPLE}`);
+  }
+  return withNumber({ port, options }, text);
+}
+
+type Fields = { readonly port: Partial<PortConfig>; readonly options: PortOptions };
+
+/** What the text says of a port, and nothing else. */
+function longFields(text: string): Fields {
+  let port: Partial<PortConfig> = {};
+  let options = NO_PORT_OPTIONS;
+  const address = (value: string): void =>
+    void (options = { ...options, address: PORT_PARTS.address(value, text) });
+  const published = (value: string): void =>
+    void (port = { ...port, publishedPort: PORT_PARTS.published(value) });
+  const target = (value: string): void =>
+    void (port = { ...port, targetPort: PORT_PARTS.target(value) });
+  const proxyProtocol = (value: string): void =>
+    void (options = { ...options, proxyProtocol: booleanOf(value) });
+  readFields(
+    text,
+    {
+      published,
+      target,
+      protocol: (value) => void (port = { ...port, protocol: PORT_PARTS.protocol(value) }),
+      mode: (value) => void (port = { ...port, publishMode: PORT_PARTS.mode(value) }),
+      name: (value) => void (port = { ...port, name: value }),
+      address,
+      host_ip: address,
+      balance: (value) =>
+        void (options = { ...options, localFirst: PORT_PARTS.isLocalFirst(value) }),
+      hold: (value) => void (options = { ...options, holdSeconds: PORT_PARTS.holdSeconds(value) }),
+      'proxy-protocol': proxyProtocol,
+      proxy_protocol: proxyProtocol,
+    },
+    { bare: ['proxy-protocol'], example: EXAMPLE },
+  );
+  return { port, options };
+}
+
+/** Whether the text names this port of a service: `80` by its target, `8080:80` and fields by all they say. */
+export function namesPort(port: PortConfig, text: string): boolean {
+  if (text.includes('=')) return deepEqual({ ...port, ...longFields(text).port }, port);
+  return shortPorts(text).some(
+    ({ port: { publishedPort, targetPort, protocol } }) =>
+      targetPort === port.targetPort &&
+      protocol === port.protocol &&
+      (publishedPort === 0 || publishedPort === port.publishedPort),
+  );
+}
+
+/** A port for people: `*:8080->80/tcp`, with `(host)` where only the task's own node has it. */
+export function portText(port: PortConfig, address = ''): string {
+  const protocol = protocolWord(port.protocol);
+  const host = port.publishMode === PortConfigPublishMode.HOST ? ' (host)' : '';
+  const published = port.publishedPort === 0 ? '' : `${hostText(address)}:${port.publishedPort}->`;
+  return `${published}${port.targetPort}/${protocol}${host}`;
+}
+
+function hostText(address: string): string {
+  if (address === '') return '*';
+  return address.includes(':') ? `[${address}]` : address;
+}

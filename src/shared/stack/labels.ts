@@ -1,0 +1,28 @@
+/** Stacks: what one cluster file has brought, or one `docker stack deploy` before Skein took the swarm over. */
+
+/** The label that says which cluster file an object comes from. */
+export const CLUSTER_LABEL = 'com.skein.cluster';
+const DOCKER_LABEL = 'com.docker.stack.namespace';
+/** The image as the file names it, on services of a stack. */
+export const IMAGE_LABEL = 'com.docker.stack.image';
+
+type Owned = {
+  readonly spec: {
+    readonly annotations: { readonly labels: Readonly<Record<string, string>> };
+  };
+};
+
+/** Undefined for what was made by hand. */
+export function stackOf({ spec }: Owned): string | undefined {
+  const { labels } = spec.annotations;
+  return labels[CLUSTER_LABEL] ?? labels[DOCKER_LABEL];
+}
+
+/** The spec without the labels that say whose it is. */
+export function withoutOwner<S extends Owned['spec']>(spec: S): S {
+  const { [CLUSTER_LABEL]: _, [DOCKER_LABEL]: __, ...labels } = spec.annotations.labels;
+  return { ...spec, annotations: { ...spec.annotations, labels } };
+}
+
+export const ofStack = <T extends Owned>(name: string, objects: readonly T[]): readonly T[] =>
+  objects.filter((object) => stackOf(object) === name);
