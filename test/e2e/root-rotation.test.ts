@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseCertificates } from '../../src/main/ca/chains.ts';
+import { parseCertificates } from '../../src/main/x509/chains.ts';
 import { RootCa } from '../../src/main/ca/root.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';

@@ -1,7 +1,7 @@
 /** A cluster that slept for long: what its nodes have on their disks is from then. */
 import { join } from 'node:path';
-import { certificateRequest } from '../../src/main/ca/certificates.ts';
-import { parseCertificates, subjectField } from '../../src/main/ca/chains.ts';
+import { certificateRequest } from '../../src/main/x509/certificates.ts';
+import { parseCertificates, subjectField } from '../../src/main/x509/chains.ts';
 import { KeyFiles } from '../../src/main/ca/key-files.ts';
 import { RootCa } from '../../src/main/ca/root.ts';
 import type { Node } from '../../src/main/node/node.ts';

@@ -14,7 +14,7 @@ import { RaftMember } from '../../shared/wire/gen/raft.ts';
 import { Entry } from '../../shared/wire/gen/raftpb.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { WireError } from '../../shared/wire/runtime.ts';
-import { CertificateError, certificateRequest, newKey } from '../ca/certificates.ts';
+import { CertificateError, certificateRequest, newKey } from '../x509/certificates.ts';
 import { KeyFiles } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import { type NodeIdentity, readIdentity } from '../ca/security-context.ts';

@@ -6,7 +6,7 @@ import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { Certificate, IssuanceStatusState, RootCA } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
-import { certificateRequest, newKey } from './certificates.ts';
+import { certificateRequest, newKey } from '../x509/certificates.ts';
 import { fetchRoot, joinApproach, requestCertificate, type Returning } from './join.ts';
 import type { Headers, KeyStore } from './key-files.ts';
 import { RootCa } from './root.ts';

@@ -15,7 +15,7 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { type Listener, listenTcp } from '../rpc/listener.ts';
 import { type MemoryStore, openMemoryStore } from '../store/testing/memory-log.ts';
 import { clusterRootCa, foundCluster, joinCluster, rotateJoinTokens } from './bootstrap.ts';
-import { CertificateError, certificateRequest, newKey } from './certificates.ts';
+import { CertificateError, certificateRequest, newKey } from '../x509/certificates.ts';
 import { fetchRoot, type Returning } from './join.ts';
 import { KeyFiles, type KeyStore } from './key-files.ts';
 import { Renewer } from './renewer.ts';

@@ -1,8 +1,15 @@
 /** A root as another root vouches for it: who believes the one then believes what the other has signed. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { algorithm, authorityOf, OID, partsOf, signatureOid, signed } from './certificates.ts';
-import * as der from './core/der.ts';
-import { formatPem } from './core/pem.ts';
+import {
+  algorithm,
+  authorityOf,
+  OID,
+  partsOf,
+  signatureOid,
+  signed,
+} from '../x509/certificates.ts';
+import * as der from '../x509/core/der.ts';
+import { formatPem } from '../x509/core/pem.ts';
 
 const VERSION_TAG = 0xa0;
 const EXTENSIONS_TAG = 0xa3;

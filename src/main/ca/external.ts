@@ -10,8 +10,8 @@ import * as v from 'valibot';
 import type { Credentials } from '../rpc/listener.ts';
 import { checkServer } from '../rpc/peer-certificate.ts';
 import { shownChain } from '../rpc/shown-chain.ts';
-import { CertificateError } from './certificates.ts';
-import { parseCertificates } from './chains.ts';
+import { CertificateError } from '../x509/certificates.ts';
+import { parseCertificates } from '../x509/chains.ts';
 import type { SigningRequest } from './signing-request.ts';
 
 const TIMEOUT_MS = 5000;

@@ -8,7 +8,7 @@ import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import type { Log } from '../log.ts';
 import { Channel, type ChannelTarget, SERVER_NAMES } from '../rpc/client.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { CertificateError, certificateRequest, newKey } from './certificates.ts';
+import { CertificateError, certificateRequest, newKey } from '../x509/certificates.ts';
 import { RootCa } from './root.ts';
 import { digestHex, parseJoinToken, rootHash, tokenDigest } from './tokens.ts';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import { Role } from '../rpc/authorise.ts';
-import { CertificateError } from './certificates.ts';
+import { CertificateError } from '../x509/certificates.ts';
 import { KeyFiles, LockedError } from './key-files.ts';
 import { CA_LIMITS } from './root.ts';
 import { ExpiredError, loadSecurityContext } from './security-context.ts';

@@ -9,8 +9,8 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { formatPem, parsePem } from './core/pem.ts';
-import { CertificateError } from './certificates.ts';
+import { formatPem, parsePem } from '../x509/core/pem.ts';
+import { CertificateError } from '../x509/certificates.ts';
 import { openHeaders, sealHeaders } from './sealed-headers.ts';
 
 /** The key file is encrypted, and no key or the wrong one was given. */

@@ -9,7 +9,7 @@ import type { Env } from '../../shared/kit/env.ts';
 import type { Log } from '../log.ts';
 import type { Role } from '../rpc/authorise.ts';
 import type { ChannelTarget } from '../rpc/client.ts';
-import { CertificateError } from './certificates.ts';
+import { CertificateError } from '../x509/certificates.ts';
 import { backoffMs, RENEWAL_LIMITS, renewalDelayMs } from './core/renewal.ts';
 import { requestCertificate } from './join.ts';
 import type { Headers } from './key-files.ts';

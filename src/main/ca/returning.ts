@@ -7,8 +7,8 @@ import type { KeyObject, X509Certificate } from 'node:crypto';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
 import { Role } from '../rpc/authorise.ts';
-import { CertificateError, parseRequest } from './certificates.ts';
-import { parseCertificates, subjectField } from './chains.ts';
+import { CertificateError, parseRequest } from '../x509/certificates.ts';
+import { parseCertificates, subjectField } from '../x509/chains.ts';
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 

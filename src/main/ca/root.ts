@@ -3,8 +3,13 @@
  */
 import type { X509Certificate } from 'node:crypto';
 import { Role } from '../rpc/authorise.ts';
-import { newKey, nodeCertificate, parseRequest, selfSigned } from './certificates.ts';
-import { checkKeyMatches, checkRootAlgorithm, parseCertificates, verifyChain } from './chains.ts';
+import { newKey, nodeCertificate, parseRequest, selfSigned } from '../x509/certificates.ts';
+import {
+  checkKeyMatches,
+  checkRootAlgorithm,
+  parseCertificates,
+  verifyChain,
+} from '../x509/chains.ts';
 import { rootHash } from './tokens.ts';
 
 const HOUR_MS = 3_600_000;

@@ -2,14 +2,14 @@
 import { NodeRole, type NodeTLSInfo } from '../../shared/wire/gen/types.ts';
 import { type Identity, Role } from '../rpc/authorise.ts';
 import type { Credentials } from '../rpc/listener.ts';
-import { CertificateError } from './certificates.ts';
+import { CertificateError } from '../x509/certificates.ts';
 import {
   checkKeyMatches,
   issuerInfo,
   parseCertificates,
   subjectField,
   validity,
-} from './chains.ts';
+} from '../x509/chains.ts';
 import type { Headers, KeyStore } from './key-files.ts';
 import { RootCa } from './root.ts';
 

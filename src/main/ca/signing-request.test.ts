@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Cluster } from '../../shared/wire/gen/objects.ts';
 import { ExternalCA } from '../../shared/wire/gen/types.ts';
 import { Role } from '../rpc/authorise.ts';
-import { certificateRequest, newKey } from './certificates.ts';
+import { certificateRequest, newKey } from '../x509/certificates.ts';
 import { RootCa } from './root.ts';
 import { checkForNode, requestForNode, requestForRoot, urlsFor } from './signing-request.ts';
 

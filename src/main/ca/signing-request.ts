@@ -7,8 +7,8 @@ import {
   OID,
   parseRequest,
   partsOf,
-} from './certificates.ts';
-import { parseCertificates, subjectField } from './chains.ts';
+} from '../x509/certificates.ts';
+import { parseCertificates, subjectField } from '../x509/chains.ts';
 import { dnsNames, type NodeName, type RootCa, SignerMissingError } from './root.ts';
 
 /** What a root's certificate is signed by; nodes' have the authority's own default. */

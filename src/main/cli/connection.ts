@@ -5,7 +5,7 @@ import { Channel } from '../rpc/client.ts';
 import { clusterOver } from '../rpc/cluster.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import { CommandError } from './command-error.ts';
-import { checkedControl } from './features.ts';
+import { checkedControl } from '../../shared/client/features.ts';
 
 /** Nobody manages at that socket, or nobody yet. */
 export class NoManagerError extends CommandError {}

@@ -37,8 +37,8 @@ export class ManagerCommand extends Command {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(ManagerCommand);
-    const { runDaemon } = await import('../cli/daemon.ts');
-    const { daemonLog } = await import('../cli/daemon-log.ts');
+    const { runDaemon } = await import('../daemon/daemon.ts');
+    const { daemonLog } = await import('../daemon/daemon-log.ts');
     const address = flags['join-addr'];
     const log = daemonLog(flags['log-level'], processTerminal());
     const executor = await executorOf(flags);

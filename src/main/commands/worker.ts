@@ -31,8 +31,8 @@ export class WorkerCommand extends Command {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(WorkerCommand);
-    const { runDaemon } = await import('../cli/daemon.ts');
-    const { daemonLog } = await import('../cli/daemon-log.ts');
+    const { runDaemon } = await import('../daemon/daemon.ts');
+    const { daemonLog } = await import('../daemon/daemon-log.ts');
     const { hasIdentity } = await import('../node/identity-files.ts');
     const address = flags['join-addr'];
     const token = joinTokenOf(flags);

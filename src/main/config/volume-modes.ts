@@ -2,7 +2,7 @@
 import { modeName } from '../../shared/model/volumes.ts';
 import { VolumeMode } from '../../shared/wire/gen/volume_records.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
-import { requireFeature } from '../cli/features.ts';
+import { requireFeature } from '../../shared/client/features.ts';
 import type { Applied, Change } from './changes.ts';
 import type { VolumeSetting } from '../../shared/stack/volume-settings.ts';
 

@@ -7,13 +7,13 @@ import {
   ExternalCACAProtocol,
   type RootCA,
 } from '../../shared/wire/gen/types.ts';
-import { CertificateError } from '../ca/certificates.ts';
-import { validity } from '../ca/chains.ts';
+import { CertificateError } from '../x509/certificates.ts';
+import { validity } from '../x509/chains.ts';
 import { type Authorities, UnreachedError } from '../ca/external.ts';
 import { RootCa } from '../ca/root.ts';
 import { rotatingTo, type Successor } from '../ca/rotation.ts';
 import { checkForRoot, isSameRoot, requestForRoot, urlsFor } from '../ca/signing-request.ts';
-import { internal, invalidArgument } from './refusals.ts';
+import { internal, invalidArgument } from '../../shared/rpc/refusals.ts';
 
 /** A root must live as long as this, or the next rotation would soon be due. */
 const LIFE_LEFT_MS = 365 * 24 * 3_600_000;

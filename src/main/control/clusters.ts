@@ -13,7 +13,7 @@ import { joinTokens, stillBarred, unlockKeys } from './cluster-keys.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, listMatching } from './filters.ts';
 import { redactedCluster } from './redacted-cluster.ts';
-import { found, refuseProblems, required } from './refusals.ts';
+import { found, refuseProblems, required } from '../../shared/rpc/refusals.ts';
 
 type ClusterHandlers = Pick<Handlers<'Control'>, 'GetCluster' | 'ListClusters' | 'UpdateCluster'>;
 

@@ -16,7 +16,8 @@ import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, listUnion } from './filters.ts';
 import { inUse, serviceNames } from './references.ts';
-import { found, invalidArgument, inWords, refuseProblems, required } from './refusals.ts';
+import { found, invalidArgument, refuseProblems, required } from '../../shared/rpc/refusals.ts';
+import { inWords } from './store-errors.ts';
 
 type ConfigHandlers = Pick<
   Handlers<'Control'>,

@@ -10,7 +10,8 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { ControlContext } from './context.ts';
 import { inUse } from './references.ts';
-import { found, invalidArgument, inWords } from './refusals.ts';
+import { found, invalidArgument } from '../../shared/rpc/refusals.ts';
+import { inWords } from './store-errors.ts';
 import { refuseReserved } from './reserved-kinds.ts';
 
 type ExtensionHandlers = Pick<

@@ -23,7 +23,7 @@ import type { View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, listMatching } from './filters.ts';
 import { ingressNetwork, needsIngress } from './ports.ts';
-import { failedPrecondition, found, refuseProblems, required } from './refusals.ts';
+import { failedPrecondition, found, refuseProblems, required } from '../../shared/rpc/refusals.ts';
 
 type NetworkHandlers = Pick<
   Handlers<'Control'>,

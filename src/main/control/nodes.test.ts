@@ -10,7 +10,7 @@ import {
 } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { millisOf } from '../../shared/model/time.ts';
-import { newKey, selfSigned } from '../ca/certificates.ts';
+import { newKey, selfSigned } from '../x509/certificates.ts';
 import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
 

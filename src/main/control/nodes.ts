@@ -26,7 +26,7 @@ import type { TaskRow, View } from '../store/view.ts';
 import { handOverRecords, heldBy, heldText } from '../volumes/held.ts';
 import type { ControlContext } from './context.ts';
 import { type Facets, isOneOf, listMatching, matchesLabels } from './filters.ts';
-import { failedPrecondition, found, refuseProblems, required } from './refusals.ts';
+import { failedPrecondition, found, refuseProblems, required } from '../../shared/rpc/refusals.ts';
 
 type NodeHandlers = Pick<
   Handlers<'Control'>,

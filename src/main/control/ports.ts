@@ -5,7 +5,7 @@ import type { Network, Service } from '../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { PortConfigPublishMode, type PortConfig } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
-import { failedPrecondition, invalidArgument } from './refusals.ts';
+import { failedPrecondition, invalidArgument } from '../../shared/rpc/refusals.ts';
 
 const keyOf = (port: PortConfig): string => `${port.protocol}/${port.publishedPort}`;
 const isIngress = (port: PortConfig): boolean => port.publishMode === PortConfigPublishMode.INGRESS;

@@ -6,7 +6,7 @@ import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { scheduleProblem } from '../../shared/spec/cron.ts';
 import type { RpcError } from '../../shared/rpc/errors.ts';
 import type { View } from '../store/view.ts';
-import { invalidArgument } from './refusals.ts';
+import { invalidArgument } from '../../shared/rpc/refusals.ts';
 
 type Named = { readonly spec: { readonly annotations: { readonly name: string } } };
 type Reference = { readonly id: string; readonly name: string };

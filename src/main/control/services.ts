@@ -37,11 +37,11 @@ import {
   failedPrecondition,
   found,
   invalidArgument,
-  inWords,
   refuseProblems,
   required,
   unimplemented,
-} from './refusals.ts';
+} from '../../shared/rpc/refusals.ts';
+import { inWords } from './store-errors.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 

@@ -8,7 +8,7 @@ import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { Handlers } from '../rpc/service.ts';
 import { asksForBrief } from '../../shared/rpc/brief.ts';
 import type { ControlContext } from './context.ts';
-import { found, required } from './refusals.ts';
+import { found, required } from '../../shared/rpc/refusals.ts';
 import { listTasks } from './task-list.ts';
 
 type TaskHandlers = Pick<Handlers<'Control'>, 'GetTask' | 'ListTasks' | 'RemoveTask'>;

@@ -22,7 +22,7 @@ import {
   invalidArgument,
   refuseProblems,
   required,
-} from './refusals.ts';
+} from '../../shared/rpc/refusals.ts';
 
 type VolumeHandlers = Pick<
   Handlers<'Control'>,

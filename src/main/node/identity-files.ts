@@ -10,9 +10,9 @@ import {
 import { existsSync, readFileSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CertificateError } from '../ca/certificates.ts';
-import { parseCertificates, subjectField, validity } from '../ca/chains.ts';
-import { parsePem } from '../ca/core/pem.ts';
+import { CertificateError } from '../x509/certificates.ts';
+import { parseCertificates, subjectField, validity } from '../x509/chains.ts';
+import { parsePem } from '../x509/core/pem.ts';
 import { type KeyStore, LockedError } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import { ExpiredError, loadSecurityContext, type SecurityContext } from '../ca/security-context.ts';

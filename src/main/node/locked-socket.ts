@@ -1,6 +1,6 @@
 /** The control socket of a manager that is locked: it takes the unlock key, and refuses all else in words. */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { certificateRequest, newKey } from '../ca/certificates.ts';
+import { certificateRequest, newKey } from '../x509/certificates.ts';
 import { type KeyFiles, LockedError } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import type { Log } from '../log.ts';

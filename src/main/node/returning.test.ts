@@ -8,7 +8,7 @@ import { expire, rootOf } from '../../../test/support/expired.ts';
 import { Nodes, PATIENCE_MS } from '../../../test/support/nodes.ts';
 import { until } from '../../../test/support/until.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
-import { parseCertificates } from '../ca/chains.ts';
+import { parseCertificates } from '../x509/chains.ts';
 import { KeyFiles } from '../ca/key-files.ts';
 import { ExpiredError } from '../ca/security-context.ts';
 

@@ -3,19 +3,9 @@ import { UNANNOUNCED_FEATURES } from '../../shared/model/features.ts';
 import type { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
 import type { CallOptions } from '../../shared/rpc/service.ts';
 import type { Channel } from '../rpc/client.ts';
-import { Code, hasCode } from '../../shared/rpc/errors.ts';
+import { Code, unless } from '../../shared/rpc/errors.ts';
 
 export type Support = Pick<ManagerFeatures, 'engine' | 'features'>;
-
-/** The response, or undefined when the server fails the call with `code`. */
-export async function unless<T>(code: Code, call: Promise<T>): Promise<T | undefined> {
-  try {
-    return await call;
-  } catch (error) {
-    if (hasCode(error, code)) return undefined;
-    throw error;
-  }
-}
 
 /**
  * Managers that announce nothing are recognised by the calls that they implement. None of these calls

@@ -14,7 +14,7 @@ import {
   constants,
 } from 'node:http2';
 import tls from 'node:tls';
-import { parseCertificates } from '../ca/chains.ts';
+import { parseCertificates } from '../x509/chains.ts';
 import { ChannelCall } from './channel-call.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Records } from './authorise.ts';

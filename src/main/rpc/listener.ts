@@ -11,7 +11,7 @@ import net from 'node:net';
 import { dirname } from 'node:path';
 import tls from 'node:tls';
 import { type Server, ServerCredentials } from '@grpc/grpc-js';
-import { parseCertificates } from '../ca/chains.ts';
+import { parseCertificates } from '../x509/chains.ts';
 import type { Log } from '../log.ts';
 import {
   authorise,

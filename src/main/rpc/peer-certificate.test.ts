@@ -1,9 +1,9 @@
 /** Whose certificate is believed, by a listener and by who connects to one. */
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
-import { certificateRequest, newKey, OID } from '../ca/certificates.ts';
-import * as der from '../ca/core/der.ts';
-import { formatPem, parsePem } from '../ca/core/pem.ts';
+import { certificateRequest, newKey, OID } from '../x509/certificates.ts';
+import * as der from '../x509/core/der.ts';
+import { formatPem, parsePem } from '../x509/core/pem.ts';
 import { RootCa } from '../ca/root.ts';
 import { extension, resigned } from '../ca/testing/resigned.ts';
 import { silentLog } from '../log.ts';

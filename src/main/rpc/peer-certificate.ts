@@ -9,9 +9,9 @@
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { CertificateError } from '../ca/certificates.ts';
-import { CHAIN_LENGTH_MAX, verifyChain } from '../ca/chains.ts';
-import { checkHolder, Purpose } from '../ca/uses.ts';
+import { CertificateError } from '../x509/certificates.ts';
+import { CHAIN_LENGTH_MAX, verifyChain } from '../x509/chains.ts';
+import { checkHolder, Purpose } from '../x509/uses.ts';
 import type { Records } from './authorise.ts';
 
 /** The certificates as they were sent, the holder's first. */

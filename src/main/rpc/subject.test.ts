@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { createPublicKey, X509Certificate } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { newKey, nodeCertificate, selfSigned } from '../ca/certificates.ts';
+import { newKey, nodeCertificate, selfSigned } from '../x509/certificates.ts';
 import { testCluster } from '../ca/testing/identities.ts';
 import { Role } from './authorise.ts';
 import { subjectOf } from './subject.ts';

@@ -11,7 +11,7 @@ import {
   type SetVolumeModeRequest,
   type SetVolumeModeResponse,
 } from '../../shared/wire/gen/volumes.ts';
-import { failedPrecondition, invalidArgument, required } from '../control/refusals.ts';
+import { failedPrecondition, invalidArgument, required } from '../../shared/rpc/refusals.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Store } from '../store/transaction.ts';
 import { listVolumes } from './listing.ts';

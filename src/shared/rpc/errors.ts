@@ -70,3 +70,13 @@ const isCode = (code: number): code is Code => code in GO_NAMES;
 export function rpcError(code: number, text: string): RpcError {
   return new RpcError(isCode(code) ? code : Code.UNKNOWN, text);
 }
+
+/** The response, or undefined when the server fails the call with `code`. */
+export async function unless<T>(code: Code, call: Promise<T>): Promise<T | undefined> {
+  try {
+    return await call;
+  } catch (error) {
+    if (hasCode(error, code)) return undefined;
+    throw error;
+  }
+}

@@ -22,9 +22,9 @@ import {
   type NodeSubject,
   OID,
   parseRequest,
-} from '../certificates.ts';
-import { subjectField } from '../chains.ts';
-import * as der from '../core/der.ts';
+} from '../../x509/certificates.ts';
+import { subjectField } from '../../x509/chains.ts';
+import * as der from '../../x509/core/der.ts';
 import type { RootCa } from '../root.ts';
 import { extension, resigned } from './resigned.ts';
 

@@ -1,7 +1,7 @@
 /** A cluster's identities for tests: a root, and certificates for whoever is needed. */
 import type { Role } from '../../rpc/authorise.ts';
 import type { Credentials } from '../../rpc/listener.ts';
-import { certificateRequest, newKey } from '../certificates.ts';
+import { certificateRequest, newKey } from '../../x509/certificates.ts';
 import { RootCa } from '../root.ts';
 
 export type TestCluster = {

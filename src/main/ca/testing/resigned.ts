@@ -1,7 +1,7 @@
 /** Certificates that no signer here would make, for tests of who believes them. */
 import { createPrivateKey, sign, X509Certificate } from 'node:crypto';
-import * as der from '../core/der.ts';
-import { formatPem } from '../core/pem.ts';
+import * as der from '../../x509/core/der.ts';
+import { formatPem } from '../../x509/core/pem.ts';
 
 const EXTENSIONS_TAG = 0xa3;
 

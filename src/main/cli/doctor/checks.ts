@@ -15,7 +15,7 @@ import {
 import { isIP } from 'node:net';
 import { networkInterfaces, release } from 'node:os';
 import { dirname, join } from 'node:path';
-import { descriptorLimit } from '../descriptors.ts';
+import { descriptorLimit } from '../../kit/descriptors.ts';
 import { findEngine } from '../engine.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 

@@ -7,7 +7,7 @@ import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { Wait } from '../change-role.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError, withCluster } from '../connection.ts';
-import { requireOfSkeinManagers } from '../features.ts';
+import { requireOfSkeinManagers } from '../../../shared/client/features.ts';
 import { lagging } from './core/in-step.ts';
 import { type Journey, nameOf } from './journey.ts';
 

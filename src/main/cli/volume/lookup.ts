@@ -2,7 +2,7 @@
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { requireFeature } from '../features.ts';
+import { requireFeature } from '../../../shared/client/features.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
 /** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */

@@ -4,7 +4,7 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { requireFeaturesOf } from '../../cli/features.ts';
+import { requireFeaturesOf } from '../../../shared/client/features.ts';
 import { lastLinesOf } from '../../cli/last-lines.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';

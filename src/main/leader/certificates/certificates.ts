@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { durationMs } from '../../../shared/model/time.ts';
-import { CertificateError } from '../../ca/certificates.ts';
+import { CertificateError } from '../../x509/certificates.ts';
 import { issued, needsCertificate, refused, waiting } from '../../ca/core/issuance.ts';
 import { type Authorities, UnreachedError } from '../../ca/external.ts';
 import { type NodeName, SignerMissingError } from '../../ca/root.ts';

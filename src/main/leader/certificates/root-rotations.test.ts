@@ -8,8 +8,8 @@ import {
   NodeStatusState,
 } from '../../../shared/wire/gen/types.ts';
 import { clusterRootCa } from '../../ca/bootstrap.ts';
-import { certificateRequest, newKey } from '../../ca/certificates.ts';
-import { issuerInfo, parseCertificates } from '../../ca/chains.ts';
+import { certificateRequest, newKey } from '../../x509/certificates.ts';
+import { issuerInfo, parseCertificates } from '../../x509/chains.ts';
 import { RootCa } from '../../ca/root.ts';
 import { rotatingTo } from '../../ca/rotation.ts';
 import { NO_AUTHORITIES } from '../../ca/testing/no-authorities.ts';

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { IssuanceStatusState as State } from '../../../shared/wire/gen/types.ts';
 import { durationMs } from '../../../shared/model/time.ts';
-import { validity } from '../../ca/chains.ts';
+import { validity } from '../../x509/chains.ts';
 import { askedToRenew } from '../../ca/core/issuance.ts';
 import { nodeLifeMs } from '../../ca/root.ts';
 import { urlsFor } from '../../ca/signing-request.ts';

@@ -1,5 +1,5 @@
 /**
- * The CLI's side of the feature check. The manager at the socket may be older than the CLI, and then it
+ * The client's side of the feature check. The manager at the socket may be older than the client, and then it
  * neither knows a feature nor refuses it.
  */
 import {
@@ -8,16 +8,15 @@ import {
   FEATURES,
   serviceNeeds,
   UNANNOUNCED_FEATURES,
-} from '../../shared/model/features.ts';
-import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
-import { SERVICES } from '../../shared/wire/gen/services.ts';
-import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
-import type { Codec, Init } from '../../shared/wire/runtime.ts';
-import { unless } from '../operations/ask-features.ts';
-import { FeatureGate } from '../operations/feature-gate.ts';
-import type { CallOptions, ServiceClient } from '../../shared/rpc/service.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { Encoded } from '../../shared/rpc/service.ts';
+} from '../model/features.ts';
+import { ManagerFeatures } from '../wire/gen/operations.ts';
+import { SERVICES } from '../wire/gen/services.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import type { Codec, Init } from '../wire/runtime.ts';
+import { FeatureCheck } from '../rpc/feature-check.ts';
+import type { CallOptions, ServiceClient } from '../rpc/service.ts';
+import { Code, RpcError, unless } from '../rpc/errors.ts';
+import { Encoded } from '../rpc/service.ts';
 
 type Control = ServiceClient<'Control'>;
 type Clients = {
@@ -63,9 +62,9 @@ async function inferFeatures({ operations, routes }: Clients): Promise<readonly 
   return [own, ManagerFeatures.create({ nodeId, name, leader: true, engine })];
 }
 
-function gateOf(clients: Clients, managers = () => managerFeatures(clients)): FeatureGate {
+function gateOf(clients: Clients, managers = () => managerFeatures(clients)): FeatureCheck {
   const { control } = clients;
-  return new FeatureGate({
+  return new FeatureCheck({
     serviceSpec: async (serviceId) => (await control.GetService({ serviceId })).service?.spec,
     clusterSpec: async (clusterId) => (await control.GetCluster({ clusterId })).cluster?.spec,
     nodeSpec: async (nodeId) => (await control.GetNode({ nodeId })).node?.spec,

@@ -1,7 +1,7 @@
 /** What a node says while it runs: JSON lines for programs, sentences on a terminal. */
 import { type Logger, pino } from 'pino';
-import { harmless } from './log-lines.ts';
-import { paint, type Terminal } from './terminal.ts';
+import { harmless } from '../cli/log-lines.ts';
+import { paint, type Terminal } from '../cli/terminal.ts';
 
 const COLORS = { warn: 'yellow', error: 'red', fatal: 'red' } as const;
 const isColored = (level: string): level is keyof typeof COLORS => Object.hasOwn(COLORS, level);

@@ -24,7 +24,7 @@ import {
   verifyChain,
 } from './chains.ts';
 import { formatPem, parsePem } from './core/pem.ts';
-import { CA_LIMITS, RootCa, SignerMissingError } from './root.ts';
+import { CA_LIMITS, RootCa, SignerMissingError } from '../ca/root.ts';
 
 const HOUR_MS = 3_600_000;
 const nowMs = Date.UTC(2030, 0, 15, 12, 34, 56, 789);

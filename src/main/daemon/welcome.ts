@@ -1,5 +1,5 @@
 /** What a person who has started a node by hand is told once it serves. */
-import { Places } from './places.ts';
+import { Places } from '../cli/places.ts';
 
 export type Started = {
   readonly nodeId: string;

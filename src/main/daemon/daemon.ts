@@ -6,10 +6,10 @@ import { realEnv } from '../env.ts';
 import { Node, type NodeOptions } from '../node/node.ts';
 import { makeStateDir } from '../node/state-lock.ts';
 import { tuneCollector } from './collector.ts';
-import { DescriptorWatch } from './descriptors.ts';
+import { DescriptorWatch } from '../kit/descriptors.ts';
 import { isHostShuttingDown } from './host-shutdown.ts';
 import { Systemd } from './systemd.ts';
-import { processTerminal } from './terminal.ts';
+import { processTerminal } from '../cli/terminal.ts';
 import { welcome } from './welcome.ts';
 
 export type DaemonOptions = Omit<

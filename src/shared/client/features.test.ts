@@ -1,13 +1,13 @@
 /** The CLI's own feature check, against a manager that checks nothing. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FEATURE_NAMES, UNANNOUNCED_FEATURES } from '../../shared/model/features.ts';
-import { withNeeds } from '../../shared/model/depends-on.ts';
-import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
-import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
-import { withCluster } from './connection.ts';
+import { FEATURE_NAMES, UNANNOUNCED_FEATURES } from '../model/features.ts';
+import { withNeeds } from '../model/depends-on.ts';
+import { ManagerFeatures } from '../wire/gen/operations.ts';
+import { ServiceSpec } from '../wire/gen/specs.ts';
+import { withCluster } from '../../main/cli/connection.ts';
 import { requireFeature, requireFeaturesOf } from './features.ts';
-import { openControlSocket } from './testing/control-socket.ts';
+import { openControlSocket } from '../../main/cli/testing/control-socket.ts';
 
 const manager = (name: string, features: readonly string[], leader = false): ManagerFeatures =>
   ManagerFeatures.create({ nodeId: name, name, features, leader });

@@ -1,11 +1,6 @@
-/** How the control service turns calls down: SwarmKit's codes and words, and where the user went wrong. */
-import {
-  firstProblem,
-  type ProblemCode,
-  type Problems,
-} from '../../shared/model/checks/problem.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { StoreError, type StoreErrorCode } from '../store/transaction.ts';
+/** The errors with which services refuse calls, with SwarmKit's codes and texts. */
+import { firstProblem, type ProblemCode, type Problems } from '../model/checks/problem.ts';
+import { Code, RpcError } from './errors.ts';
 
 const PROBLEM_CODES: Readonly<Record<ProblemCode, Code>> = {
   INVALID_ARGUMENT: Code.INVALID_ARGUMENT,
@@ -58,17 +53,4 @@ export function required<T>(value: T | undefined, what: string): T {
 export function found<T>(object: T | undefined, kind: string, id: string): T {
   if (object === undefined) throw notFound(kind, id);
   return object;
-}
-
-/** Runs a write of the store, with the call's own words for some of the store's refusals. */
-export function inWords<T>(
-  words: Readonly<Partial<Record<StoreErrorCode, RpcError>>>,
-  fn: () => T,
-): T {
-  try {
-    return fn();
-  } catch (error) {
-    const said = error instanceof StoreError ? words[error.code] : undefined;
-    throw said ?? error;
-  }
 }

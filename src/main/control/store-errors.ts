@@ -1,0 +1,16 @@
+/** Replaces errors of the store with the errors that a call documents. */
+import type { RpcError } from '../../shared/rpc/errors.ts';
+import { StoreError, type StoreErrorCode } from '../store/transaction.ts';
+
+/** Runs a write of the store, with the call's own words for some of the store's refusals. */
+export function inWords<T>(
+  words: Readonly<Partial<Record<StoreErrorCode, RpcError>>>,
+  fn: () => T,
+): T {
+  try {
+    return fn();
+  } catch (error) {
+    const said = error instanceof StoreError ? words[error.code] : undefined;
+    throw said ?? error;
+  }
+}
