@@ -9,6 +9,7 @@ import { NameBook } from './core/name-book.ts';
 import { type ServedPort, Ways } from './core/ways.ts';
 import { Dialler } from './dial.ts';
 import { NameServer } from './names.ts';
+import { Nftables } from './nftables.ts';
 import { PeerServer, type ShownIdentity } from './peer-server.ts';
 import { type PeerIdentity, Peers } from './peers.ts';
 import { PublishedPort, type PortHost, sameService } from './published-port.ts';
@@ -38,6 +39,7 @@ export class Mesh {
   readonly #ways = new Ways(() => this.#nodeId);
   readonly #peers = new Peers(() => this.#identity);
   readonly #dialler = new Dialler(this.#ways, this.#peers);
+  readonly #nftables = new Nftables();
   readonly #names = new NameBook();
   readonly #nameServer = new NameServer(this.#names);
   readonly #tunnels = new Tunnels({
@@ -88,6 +90,7 @@ export class Mesh {
     this.#nameServer.close();
     this.#peers.end();
     (await this.#server)?.close();
+    await this.#nftables.close();
   }
 
   #take(message: ToMesh): void {
