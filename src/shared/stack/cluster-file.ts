@@ -113,6 +113,8 @@ type Reading = {
   readonly outside: Outside;
   /** What is wrong already. */
   readonly problems: Problem[];
+  /** Adds to a service what the cluster file has no keys for, before the service is validated. */
+  readonly extend?: (spec: ServiceSpec) => ServiceSpec;
 };
 
 /** What a tree in the words of the cluster file wishes. @throws ConfigError with everything that is wrong */
@@ -189,14 +191,10 @@ class Reader {
   readonly #tree: Tree;
   readonly #outside: Outside;
   readonly #problems: Problem[];
+  readonly #extend: Reading['extend'];
 
-  constructor(options: {
-    readonly path: string;
-    readonly tree: Tree;
-    readonly outside: Outside;
-    /** Where it tells what is wrong. */
-    readonly problems: Problem[];
-  }) {
+  constructor(options: Reading & { readonly tree: Tree }) {
+    this.#extend = options.extend;
     this.#path = options.path;
     this.#tree = options.tree;
     this.#outside = options.outside;
@@ -392,7 +390,7 @@ class Reader {
     writer.edit(['image'], (spec) => withContainer(spec, { image: shape.image ?? UNKNOWN_IMAGE }));
     const needs = this.#needs(shape, cluster, [...above, 'depends_on']);
     writeService(writer, { ...shape, depends_on: needs }, this.#outside);
-    const { spec } = writer;
+    const spec = this.#extend?.(writer.spec) ?? writer.spec;
     this.#references(spec, cluster, above);
     for (const { path, text } of serviceProblems(withPlaceholders(spec))) {
       const key = path.map((part) => KEYS[part]).find((each) => each !== undefined);

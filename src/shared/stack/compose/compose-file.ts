@@ -1,9 +1,11 @@
 /** Compose files: what one or several of them, the later over the earlier, wish of a cluster. */
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type ClusterWish, servicesProblems, wishIn } from '../cluster-file.ts';
 import { Outside, type Surroundings } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { typographyIn } from '../source/typography.ts';
+import { withDirectKeys } from './direct-keys.ts';
 import { asDockerWrites } from './docker-form.ts';
 import { lowered } from './lowering.ts';
 import { STACK_LABEL } from './objects.ts';
@@ -60,7 +62,11 @@ export function readComposeFiles(
   problems.push(...servicesProblems(tree));
   notes.push(...typographyIn(tree));
   const cluster = lowered(tree, stack, said);
-  const wish = wishOrNotes(() => wishIn(cluster, { path, outside, problems }), notes);
+  const extend = (spec: ServiceSpec): ServiceSpec => {
+    const service = treeAt(tree, ['services', spec.annotations.name.slice(stack.length + 1)]);
+    return service === undefined ? spec : withDirectKeys(spec, service, problems);
+  };
+  const wish = wishOrNotes(() => wishIn(cluster, { path, outside, problems, extend }), notes);
   const services = wish.services.map((spec) =>
     asDockerWrites(spec, treeAt(cluster, ['services', spec.annotations.name])),
   );

@@ -2,6 +2,7 @@
  * Every key of a Compose file's service, and what becomes of it here. `docs/compose.md` shows the same
  * table, and a test holds the two together.
  */
+import { DIRECT_KEYS } from './direct-keys.ts';
 
 export type Fate =
   /** It means what this key of the cluster file's service means. */
@@ -152,8 +153,14 @@ export const SERVICE_KEYS: Readonly<Record<string, Fate>> = {
   expose: needless('services of one network reach all ports of each other'),
 };
 
-/** Keys of the cluster file's service that Compose has no word for; they stand in `x-skein`. */
-export const OWN_KEYS = ['max_concurrent', 'schedule', 'prefer'];
+/** Keys of `x-skein` that the cluster file's reader handles. New ones go into `direct-keys.ts`. */
+export const LOWERED_OWN_KEYS = ['schedule', 'prefer'];
+
+/** Every key of a service's `x-skein`. */
+export const OWN_KEYS = [
+  ...Object.keys(DIRECT_KEYS).flatMap((path) => /^x-skein\.([^.]+)/.exec(path)?.[1] ?? []),
+  ...LOWERED_OWN_KEYS,
+];
 
 /** Whether some known key begins so: `deploy.resources`. */
 export const isAbove = (path: string): boolean =>

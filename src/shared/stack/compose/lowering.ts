@@ -7,7 +7,7 @@ import { IMAGE_LABEL } from '../labels.ts';
 import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
-import { isAbove, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
+import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
 import { longLabels, Objects, PREDEFINED } from './objects.ts';
 import type { Said } from './said.ts';
@@ -198,8 +198,8 @@ class Lowering {
     placementRules(deploy, parts);
     jobRule(parts);
     for (const [key, entry] of entriesOf(at('x-skein')?.value)) {
-      if (OWN_KEYS.includes(key)) parts.set(key, entry);
-      else this.#said.unknown(entry.place, key, OWN_KEYS);
+      if (LOWERED_OWN_KEYS.includes(key)) parts.set(key, entry);
+      else if (!OWN_KEYS.includes(key)) this.#said.unknown(entry.place, key, OWN_KEYS);
     }
   }
 

@@ -1,0 +1,27 @@
+/**
+ * The one place to add a service key, whether it belongs to Compose or to `x-skein`. The cluster file format is
+ * frozen, so a new key needs no entry in its schema.
+ */
+import { VALUES } from '../../spec/values.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { amount } from '../source/shapes.ts';
+import { type Problem, type Tree, treeAt } from '../source/tree.ts';
+import { type DirectKey, directKey } from './direct-key.ts';
+import { entriesOf } from './trees.ts';
+
+/** By dotted path below the service. A key outside `x-skein` also needs a `rule` row in `keys.ts`. */
+export const DIRECT_KEYS: Readonly<Record<string, DirectKey>> = {
+  'x-skein.max_concurrent': directKey(amount, (writer, count) =>
+    writer.set(VALUES.maxConcurrent, count),
+  ),
+};
+
+/** Applies the direct keys of a service, after all its other keys and before the spec is validated. */
+export function withDirectKeys(spec: ServiceSpec, service: Tree, problems: Problem[]): ServiceSpec {
+  return Object.entries(DIRECT_KEYS).reduce((current, [path, read]) => {
+    const parents = path.split('.');
+    const name = parents.pop() ?? path;
+    const entry = entriesOf(treeAt(service, parents)).get(name);
+    return entry === undefined ? current : read(current, { name, entry }, problems);
+  }, spec);
+}
