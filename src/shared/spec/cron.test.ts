@@ -27,6 +27,21 @@ test('the next time is computed in the time zone, also where clocks are put forw
   assert.equal(next(berlin, '2026-10-25T00:30:00Z'), '2026-10-26T01:30');
 });
 
+test('a step that starts at a value runs to the end of its field', () => {
+  for (const [schedule, after, expected] of [
+    ['0/5 * * * *', '2027-01-01T00:00Z', '2027-01-01T00:05'],
+    ['5/15 * * * *', '2027-01-01T00:35Z', '2027-01-01T00:50'],
+    ['5/15 * * * *', '2027-01-01T00:50Z', '2027-01-01T01:05'],
+    ['0 1,20/2 * * *', '2027-01-01T20:00Z', '2027-01-01T22:00'],
+    ['0 0 1/10 * *', '2027-01-21T00:00Z', '2027-01-31T00:00'],
+    ['0 0 1 feb/5 *', '2027-07-01T00:00Z', '2027-12-01T00:00'],
+    ['0 0 * * 1/2', '2027-01-01T00:00Z', '2027-01-04T00:00'],
+    ['10-20/5 * * * *', '2027-01-01T00:20Z', '2027-01-01T01:10'],
+  ] as const) {
+    assert.equal(next(schedule, after), expected, schedule);
+  }
+});
+
 test('what is wrong with a schedule is said', () => {
   for (const [schedule, message] of [
     ['0 3 * *', /has 5 fields, and this one 4; write minute, hour/],

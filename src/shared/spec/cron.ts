@@ -60,9 +60,19 @@ function isZone(zone: string): boolean {
   }
 }
 
+/** The last value of each field. */
+const FIELD_ENDS = [59, 23, 31, 12, 6];
+
+/** Writes `5/15` as `5-59/15`, which is what it means to Kubernetes. Croner accepts only the second form. */
+const withStepRanges = (pattern: string): string =>
+  pattern
+    .split(/\s+/)
+    .map((field, at) => field.replaceAll(/(?<=^|,)(\d+|[a-z]{3})\//gi, `$1-${FIELD_ENDS[at]}/`))
+    .join(' ');
+
 function read(pattern: string, timezone: string): Cron {
   try {
-    return new Cron(pattern, { timezone, mode: '5-part', paused: true });
+    return new Cron(withStepRanges(pattern), { timezone, mode: '5-part', paused: true });
   } catch (error) {
     const why = error instanceof Error ? error.message.replace(/^\w+: /, '') : String(error);
     throw new ScheduleError(`${why}; ${HOW}`, { cause: error });

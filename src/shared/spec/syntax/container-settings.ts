@@ -74,7 +74,8 @@ export function hostOf(text: string): string {
   const colon = text.indexOf(':');
   const [host, address] = [text.slice(0, Math.max(0, colon)), text.slice(colon + 1)];
   if (host === '' || address === '') throw notA(text, 'a host', 'db:10.0.0.5');
-  return `${address} ${host}`;
+  // Docker Engine rejects an IPv6 address in brackets.
+  return `${address.replace(/^\[(.+)\]$/, '$1')} ${host}`;
 }
 
 /** Capability names as the kernel has them: upper case, with `CAP_` in front; `ALL` stands alone. */

@@ -56,7 +56,8 @@ export function portsOf(text: string): readonly Publication[] {
 
 /** Takes `ADDRESS:` or `[ADDRESS]:` off the front. */
 function addressOf(text: string): readonly [address: string, rest: string] {
-  const match = /^(?:\[([^\]]*)\]|([^:]*)):([^:]*:[^:]*)$/.exec(text);
+  const match =
+    /^(?:\[([^\]]*)\]|([^:]*|[\da-fA-F.]*:[\da-fA-F.]*:[\da-fA-F.:]*)):([^:]*:[^:]*)$/.exec(text);
   const address = match?.[1] ?? match?.[2];
   return match === null || address === undefined
     ? ['', text]
@@ -90,16 +91,17 @@ function shortPorts(text: string): readonly Publication[] {
   const parts = numbers.split(':');
   if (parts.length > 2) throw notA(text, 'a published port', EXAMPLE);
   const target = rangeOf(parts.at(-1) ?? '', text);
-  const isChosen = parts.length === 1 || (parts[0] === '' && address !== '');
+  const isChosen = parts.length === 1 || parts[0] === '' || parts[0] === '0';
   const published = isChosen ? undefined : rangeOf(parts[0] ?? '', text);
-  if (published !== undefined && published.count !== target.count) {
+  if (published !== undefined && target.count > 1 && published.count !== target.count) {
     throw new SyntaxProblem(`"${text}": both ranges must be of one size, e.g. 8000-8002:80-82`);
   }
   const options = { ...NO_PORT_OPTIONS, address };
-  return Array.from({ length: target.count }, (_, at) => {
+  return Array.from({ length: published?.count ?? target.count }, (_, at) => {
     const port = PortConfig.create({
       protocol,
-      targetPort: target.first + at,
+      // Every port of a published range leads to a single target, as with `docker stack deploy`.
+      targetPort: target.first + (at % target.count),
       publishedPort: published === undefined ? 0 : published.first + at,
     });
     return withNumber({ port, options }, text);

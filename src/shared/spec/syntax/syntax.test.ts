@@ -96,6 +96,15 @@ test('ports: short, ranges, long', () => {
     ['80', [[0, 80, 0, 0]]],
     ['8080:80', [[8080, 80, 0, 0]]],
     ['53:53/udp', [[53, 53, 1, 0]]],
+    ['0:80', [[0, 80, 0, 0]]],
+    [':80', [[0, 80, 0, 0]]],
+    [
+      '8000-8001:80',
+      [
+        [8000, 80, 0, 0],
+        [8001, 80, 0, 0],
+      ],
+    ],
     [
       '8000-8001:80-81',
       [
@@ -116,7 +125,8 @@ test('ports: short, ranges, long', () => {
     ['127.0.0.1::80', /has an address and no port there; write e\.g\. 127\.0\.0\.1:8080:80/],
     ['80:80:80', /is not an address of a node/],
     ['target=80,published=80,balance=even', /is not a balance/],
-    ['80-81:90', /one size/],
+    ['80-82:90-91', /one size/],
+    ['80:90-91', /one size/],
     ['80/icmp', /is not a protocol; write one of tcp, udp, sctp/],
     ['published=80', /has no target/],
     ['target=80,mode=bridge', /is not a publish mode/],
@@ -127,6 +137,7 @@ test('ports: short, ranges, long', () => {
   for (const [text, address, shown] of [
     ['127.0.0.1:8080:80', '127.0.0.1', '127.0.0.1:8080->80/tcp'],
     ['[::1]:8080:80', '::1', '[::1]:8080->80/tcp'],
+    ['::1:8080:80', '::1', '[::1]:8080->80/tcp'],
     ['0.0.0.0:8080:80', '', '*:8080->80/tcp'],
     ['target=80,published=8080,host_ip=10.0.0.7', '10.0.0.7', '10.0.0.7:8080->80/tcp'],
   ] as const) {
@@ -229,6 +240,7 @@ test('small settings', () => {
     assert.throws(() => offeredResourcesOf(text), why, text);
   }
   assert.equal(hostOf('db:10.0.0.5'), '10.0.0.5 db');
+  assert.equal(hostOf('db:[fd00::7]'), 'fd00::7 db');
   assert.throws(() => hostOf('db'), /is not a host/);
   assert.equal(capabilityOf('net_admin'), 'CAP_NET_ADMIN');
   assert.deepEqual(environmentFileOf('# note\nA=1\n\nB\nC\n', { B: 'two' }), ['A=1', 'B=two']);

@@ -49,10 +49,14 @@ export function editDistance(from: string, to: string): number {
 
 /** More letters than that are not mistyped in one word. */
 const DISTANCE_MAX = 3;
+/** A longer text is no mistyped name, and comparing it would take quadratic time. */
+const WORD_MAX = 100;
 
 /** The known word that was probably meant; undefined when none is near. */
 export function nearest(word: string, known: readonly string[]): string | undefined {
+  if (word.length > WORD_MAX) return undefined;
   const ranked = known
+    .filter((candidate) => Math.abs(candidate.length - word.length) <= DISTANCE_MAX)
     .map((candidate) => ({ candidate, distance: editDistance(word.toLowerCase(), candidate) }))
     .toSorted((a, b) => a.distance - b.distance);
   const best = ranked[0];
