@@ -12,6 +12,14 @@ export const MESH_PLUGIN = 'Mesh';
  */
 export const TUNNEL_PLUGIN = 'Tunnel';
 
+/** The name of the tunnel plugin of a node that can encrypt them too. */
+export const WIREGUARD_TUNNEL = 'wireguard';
+
+/** Type of the plugin that names such a node's public key. */
+export const WIREGUARD_KEY_PLUGIN = 'WireGuardKey';
+
+const WIREGUARD_KEY = /^[A-Za-z\d+/]{42}[AEIMQUYcgkosw048]=$/;
+
 type Described = Pick<Node, 'description' | 'status'>;
 
 /** Whether a node is a stock Docker Engine, as far as it has described itself. */
@@ -47,6 +55,13 @@ export function tunnelAddress(node: Described & Pick<Node, 'managerStatus'>): st
     hostOf(address),
   );
   return found.find((host) => parseAddress(host)?.family === 4 && !isLoopback(host));
+}
+
+/** The public key of a node that can encrypt networks. Other nodes write it into a file, so it is validated. */
+export function wireGuardKey({ description }: Pick<Node, 'description'>): string | undefined {
+  const plugins = description?.engine?.plugins ?? [];
+  const key = plugins.find(({ type }) => type === WIREGUARD_KEY_PLUGIN)?.name;
+  return key !== undefined && WIREGUARD_KEY.test(key) ? key : undefined;
 }
 
 const hostOf = (address: string): string =>

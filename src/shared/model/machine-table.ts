@@ -2,13 +2,15 @@
  * Who else is on the networks of this machine's engine, put together from what the leader told: the same
  * on both threads of a node that know it.
  */
-import { NetworkChanges, type NetworkMachine } from '../wire/gen/routes.ts';
+import { NetworkChanges, type NetworkMachine, type WireGuardPeer } from '../wire/gen/routes.ts';
 
 export class MachineTable {
   /** By network, and there by machine. */
   readonly #networks = new Map<string, Map<string, NetworkMachine>>();
+  #own: WireGuardPeer | undefined;
 
-  merge({ complete, networks, machines }: NetworkChanges): void {
+  merge({ complete, networks, machines, own }: NetworkChanges): void {
+    this.#own = own;
     if (complete) this.#networks.clear();
     const there = new Set(networks);
     for (const id of this.#networks.keys()) if (!there.has(id)) this.#networks.delete(id);
@@ -30,10 +32,22 @@ export class MachineTable {
     return [...(this.#networks.get(networkId)?.values() ?? [])];
   }
 
+  /** This host as a WireGuard peer; undefined if the leader has not said. */
+  get own(): WireGuardPeer | undefined {
+    return this.#own;
+  }
+
+  /** The hosts that share an encrypted network with this one, once for each such network. */
+  peers(): readonly WireGuardPeer[] {
+    const machines = [...this.#networks.keys()].flatMap((id) => this.machines(id));
+    return machines.flatMap(({ wireguard }) => wireguard ?? []);
+  }
+
   /** All of it, for whoever knows nothing. */
   complete(): Uint8Array {
     const networks = [...this.#networks.keys()];
     const machines = networks.flatMap((id) => this.machines(id));
-    return NetworkChanges.encode(NetworkChanges.create({ complete: true, networks, machines }));
+    const all = NetworkChanges.create({ complete: true, networks, machines });
+    return NetworkChanges.encode({ ...all, own: this.#own });
   }
 }

@@ -6,6 +6,21 @@
 /** UDP, on every machine; beside 4789, which is that of an engine in a swarm. */
 export const TUNNEL_PORT = 7947;
 
+/** UDP, on every host that shares an encrypted network with another. */
+export const WIREGUARD_PORT = 7948;
+
+/**
+ * The names of a host's WireGuard interface, and of the network namespace that holds it. They contain the
+ * number of the host's own network namespace, because several of those can share one `/run`.
+ *
+ * @param link the target of `/proc/self/ns/net`
+ */
+export function wireGuardNames(link: string): Record<'device' | 'namespace' | 'path', string> {
+  const number = link.replaceAll(/\D/g, '');
+  const namespace = `skein-${number}`;
+  return { device: `skwg${number}`, namespace, path: `/run/netns/${namespace}` };
+}
+
 /** The first part of the names of tunnels' interfaces. */
 export const TUNNEL_PREFIX = 'skvx';
 /** The kernel's limit for names of interfaces. */

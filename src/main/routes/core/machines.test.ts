@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
-import { TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
+import { TUNNEL_PLUGIN, WIREGUARD_KEY_PLUGIN } from '../../../shared/model/engines.ts';
 import { MachineTable } from '../../../shared/model/machine-table.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { Network, NetworkAttachment, Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -19,13 +19,14 @@ const NETWORKS = ['a', 'b', 'sealed'] as const;
 const HOSTS: Readonly<Record<string, string>> = { n1: 'x', n2: 'x', n3: 'y', n4: 'z', n5: '' };
 const NODE_IDS = Object.keys(HOSTS);
 
-function nodeOf(id: string): Node {
+function nodeOf(id: string, key = ''): Node {
   const addr = `10.9.0.${NODE_IDS.indexOf(id)}`;
   const tunnel = HOSTS[id] === '' ? [] : [{ type: TUNNEL_PLUGIN, name: 'vxlan' }];
   const plugins = [
     { type: 'Mesh', name: '7947' },
     { type: HOST_PLUGIN, name: HOSTS[id] || 'other' },
     ...tunnel,
+    ...(key === '' ? [] : [{ type: WIREGUARD_KEY_PLUGIN, name: key }]),
   ];
   return Node.create({
     id,
@@ -199,4 +200,63 @@ test('[LIVE9] a task that is kept on a node that timed out is not healthy until 
       [isHealthy],
     );
   }
+});
+
+const keyOf = (byte: number): string => Buffer.alloc(32, byte).toString('base64');
+
+/** Nodes with these keys, each with one task on the encrypted network. */
+async function encryptedCluster(keys: Readonly<Record<string, string>>) {
+  const { store } = openMemoryStore(realEnv);
+  const book = store.view((view) => new MachineBook(view));
+  store.watch(({ changes }) => store.view((view) => void book.commit(changes, view)));
+  await store.update((tx) => {
+    for (const [id, key] of Object.entries(keys)) {
+      tx.nodes.create(nodeOf(id, key));
+      tx.tasks.create(taskOn(Number(id.slice(1)), id, ['sealed', 'a']));
+    }
+  });
+  const followers = new Map(Object.keys(keys).map((id) => [id, new Follower(id)]));
+  const seenBy = (id: string): { own: string | undefined; peers: string[] } => {
+    const follower = followers.get(id) ?? assert.fail(id);
+    follower.hear(book);
+    const peers = follower.table.peers().map(({ address, publicKey }) => `${address} ${publicKey}`);
+    return { own: follower.table.own?.publicKey, peers: peers.toSorted() };
+  };
+  const change = (id: string, patch: Partial<Node>): Promise<unknown> =>
+    store.update((tx) => tx.nodes.update({ ...(tx.nodes.get(id) ?? assert.fail(id)), ...patch }));
+  return { store, seenBy, change, followers };
+}
+
+test('hosts on an encrypted network get each other’s keys, through renewal and removal', async () => {
+  const { store, seenBy, change } = await encryptedCluster({ n1: keyOf(1), n3: keyOf(3) });
+  assert.deepEqual(seenBy('n1'), { own: keyOf(1), peers: [`10.9.0.2 ${keyOf(3)}`] });
+  assert.deepEqual(seenBy('n3'), { own: keyOf(3), peers: [`10.9.0.0 ${keyOf(1)}`] });
+  await change('n3', { description: nodeOf('n3', keyOf(4)).description });
+  assert.deepEqual(seenBy('n1').peers, [`10.9.0.2 ${keyOf(4)}`]);
+  assert.equal(seenBy('n3').own, keyOf(4));
+  await store.update((tx) => tx.nodes.remove('n3'));
+  assert.deepEqual(seenBy('n1'), { own: keyOf(1), peers: [] });
+  await store.update((tx) => tx.tasks.remove('t1'));
+  assert.deepEqual(seenBy('n1'), { own: '', peers: [] });
+});
+
+test('a node without a valid key is on an encrypted network alone', async () => {
+  const keys = { n1: keyOf(1), n3: '', n4: `${keyOf(4)}\nAllowedIPs = 0.0.0.0/0` };
+  const { seenBy, followers } = await encryptedCluster(keys);
+  assert.deepEqual(seenBy('n1'), { own: keyOf(1), peers: [] });
+  assert.deepEqual(seenBy('n3'), { own: undefined, peers: [] });
+  for (const id of ['n1', 'n3']) {
+    const { table } = followers.get(id) ?? assert.fail(id);
+    assert.deepEqual([table.machines('sealed').length, table.machines('a').length], [0, 2]);
+  }
+});
+
+test('two workers of one host use one key: that of a worker that responds', async () => {
+  const { seenBy, change } = await encryptedCluster({ n1: keyOf(1), n2: keyOf(2), n3: keyOf(3) });
+  assert.deepEqual([seenBy('n1').own, seenBy('n2').own], [keyOf(1), keyOf(1)]);
+  assert.deepEqual(seenBy('n3').peers, [`10.9.0.0 ${keyOf(1)}`]);
+  const down = { state: NodeStatusState.DOWN, message: NODE_MESSAGE.lost };
+  await change('n1', { status: { ...nodeOf('n1').status, ...down } });
+  assert.equal(seenBy('n2').own, keyOf(2));
+  assert.deepEqual(seenBy('n3').peers, [`10.9.0.1 ${keyOf(2)}`]);
 });

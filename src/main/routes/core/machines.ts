@@ -4,7 +4,7 @@
  * workers cost a look at each change. Pure.
  */
 import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
-import { tunnelAddress } from '../../../shared/model/engines.ts';
+import { tunnelAddress, wireGuardKey } from '../../../shared/model/engines.ts';
 import { namedPlaces } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
 import { isUnresponsive } from '../../../shared/model/node-status.ts';
@@ -13,11 +13,15 @@ import { NetworkChanges, type NeighbourTask } from '../../../shared/wire/gen/rou
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
+import { HostKeys } from './host-keys.ts';
 
 /** A node whose containers are reached from other machines. */
 type Seat = {
+  readonly nodeId: string;
   readonly host: string;
   readonly address: string;
+  /** Its public WireGuard key. Without one, its tasks on encrypted networks are sent to no other node. */
+  readonly key: string | undefined;
   /** It or its engine does not respond: its tasks may be kept, but DNS does not return them. */
   readonly isUnresponsive: boolean;
 };
@@ -40,10 +44,12 @@ export class MachineBook {
   readonly #sites = new Map<string, Map<string, Site>>();
   /** The networks that an engine has tasks on. */
   readonly #networks = new Map<string, Set<string>>();
+  readonly #keys = new HostKeys();
   #edition = 1;
 
   constructor(view: View) {
     for (const node of view.nodes.all()) this.#node(node.id, node, view);
+    this.#publishKeys();
   }
 
   /** Takes what was committed; `view` is the state after it. Returns whether any node may have to hear of it. */
@@ -58,6 +64,7 @@ export class MachineBook {
     for (const { kind, action, object } of changes) {
       if (kind === 'node') this.#node(object.id, action === 'remove' ? undefined : object, view);
     }
+    this.#publishKeys();
     return this.#edition !== before;
   }
 
@@ -69,15 +76,18 @@ export class MachineBook {
     nodeId: string,
     known: Known | undefined,
   ): { readonly known: Known; readonly message: Uint8Array } | undefined {
-    const host = this.#seats.get(nodeId)?.host ?? '';
+    const seat = this.#seats.get(nodeId);
+    const host = seat?.host ?? '';
     const networks = [...(this.#networks.get(host) ?? [])];
     const sites = networks.flatMap((id) => this.#newer(id, host, known?.get(id) ?? 0));
     const isSame = networks.length === known?.size && networks.every((id) => known.has(id));
-    if (sites.length === 0 && isSame) return undefined;
+    const hasNewKey = networks.some((id) => this.#keys.editionOf(host) > (known?.get(id) ?? 0));
+    if (sites.length === 0 && isSame && !hasNewKey) return undefined;
+    const own = seat?.key === undefined ? undefined : this.#keys.peerOf(host);
     const head = NetworkChanges.create({ complete: known === undefined, networks });
     return {
       known: new Map(networks.map((id) => [id, this.#edition])),
-      message: Buffer.concat([NetworkChanges.encode(head), ...sites]),
+      message: Buffer.concat([NetworkChanges.encode({ ...head, own }), ...sites]),
     };
   }
 
@@ -86,10 +96,20 @@ export class MachineBook {
     const found: Uint8Array[] = [];
     for (const [id, site] of this.#sites.get(networkId) ?? []) {
       if (id === exceptHost || site.edition <= since) continue;
-      const { address, tasks } = site;
+      const { tasks } = site;
+      const peer = this.#keys.isOn(id, networkId) ? this.#keys.peerOf(id) : undefined;
+      const address = peer?.address ?? site.address;
       site.encoded ??= NetworkChanges.encode(
         NetworkChanges.create({
-          machines: [{ networkId, id, address, tasks: [...tasks.values()] }],
+          machines: [
+            {
+              networkId,
+              id,
+              address,
+              tasks: [...tasks.values()],
+              ...(peer && { wireguard: peer }),
+            },
+          ],
         }),
       );
       found.push(site.encoded);
@@ -97,15 +117,30 @@ export class MachineBook {
     return found;
   }
 
+  /** A host's key is part of each of its sites on encrypted networks. */
+  #publishKeys(): void {
+    for (const { host, networkIds } of this.#keys.takeChanged(this.#edition + 1)) {
+      this.#edition += 1;
+      for (const networkId of networkIds) {
+        const site = this.#sites.get(networkId)?.get(host);
+        if (site === undefined) continue;
+        site.edition = this.#edition;
+        site.encoded = undefined;
+      }
+    }
+  }
+
   #node(id: string, node: Node | undefined, view: View): void {
     const before = this.#seats.get(id);
     const now = node === undefined ? undefined : seatOf(node);
-    const hasMoved = before?.host !== now?.host || before?.address !== now?.address;
+    const hasMoved =
+      before?.host !== now?.host || before?.address !== now?.address || before?.key !== now?.key;
     if (!hasMoved && before?.isUnresponsive === now?.isUnresponsive) return;
     const rows = view.tasks.byNode(id).filter(({ attached }) => attached);
     if (before !== undefined && hasMoved) for (const row of rows) this.#task(before, row, true);
     if (now === undefined) this.#seats.delete(id);
     else this.#seats.set(id, now);
+    if (now !== undefined) this.#keys.update(now);
     if (now !== undefined) for (const row of rows) this.#task(now, row, false);
   }
 
@@ -117,6 +152,7 @@ export class MachineBook {
     const networks = this.#networks.get(seat.host) ?? new Set<string>();
     const known = [...networks].filter((network) => this.#site(network, seat).tasks.has(id));
     if (!isThere) {
+      this.#keys.delete(seat, id);
       for (const network of known) this.#change(network, seat, (tasks) => tasks.delete(id));
       return;
     }
@@ -126,7 +162,9 @@ export class MachineBook {
       this.#change(network, seat, (tasks) => tasks.set(id, { ...old, healthy }));
     }
     if (known.length > 0) return;
-    for (const place of placesBetween(row.toTask())) {
+    const task = row.toTask();
+    this.#keys.add(seat, id, encryptedNetworks(task));
+    for (const place of placesBetween(task, seat)) {
       const told = { id, healthy, places: [place] };
       this.#change(place.networkId, seat, (tasks) => tasks.set(id, told));
     }
@@ -166,15 +204,22 @@ function seatOf(node: Node): Seat | undefined {
   const address = tunnelAddress(node);
   return host === undefined || address === undefined
     ? undefined
-    : { host, address, isUnresponsive: isUnresponsive(node) };
+    : {
+        nodeId: node.id,
+        host,
+        address,
+        key: wireGuardKey(node),
+        isUnresponsive: isUnresponsive(node),
+      };
 }
 
-/** Where others find the task, on networks that may cross from one machine to another. */
-function placesBetween(task: Task): NeighbourTask['places'] {
-  const kept = new Set(
-    task.networks.flatMap(({ network }) =>
-      network === undefined || isEncrypted(network.spec) ? [] : [network.id],
-    ),
+const encryptedNetworks = ({ networks }: Task): readonly string[] =>
+  networks.flatMap(({ network }) =>
+    network !== undefined && isEncrypted(network.spec) && !network.spec.ingress ? [network.id] : [],
   );
-  return namedPlaces(task).filter(({ networkId }) => kept.has(networkId));
+
+/** Where others find the task, on networks that may cross from its machine to another. */
+function placesBetween(task: Task, { key }: Seat): NeighbourTask['places'] {
+  const local = key === undefined ? encryptedNetworks(task) : [];
+  return namedPlaces(task).filter(({ networkId }) => !local.includes(networkId));
 }

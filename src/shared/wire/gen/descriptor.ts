@@ -1613,12 +1613,19 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['complete', 'complete', 1, 'bool', 'optional'],
     ['networks', 'networks', 2, 'string', 'repeated'],
     ['machines', 'machines', 3, 'skein.v1.NetworkMachine', 'repeated'],
+    ['own', 'own', 10, 'skein.v1.WireGuardPeer', 'optional'],
   ],
   'skein.v1.NetworkMachine': [
     ['network_id', 'networkId', 1, 'string', 'optional'],
     ['id', 'id', 2, 'string', 'optional'],
     ['address', 'address', 3, 'string', 'optional'],
     ['tasks', 'tasks', 4, 'skein.v1.NeighbourTask', 'repeated'],
+    ['wireguard', 'wireguard', 10, 'skein.v1.WireGuardPeer', 'optional'],
+  ],
+  'skein.v1.WireGuardPeer': [
+    ['address', 'address', 1, 'string', 'optional'],
+    ['public_key', 'publicKey', 2, 'string', 'optional'],
+    ['unresponsive', 'unresponsive', 3, 'bool', 'optional'],
   ],
   'skein.v1.VolumeRecord': [
     ['name', 'name', 1, 'string', 'optional'],

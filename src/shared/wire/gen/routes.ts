@@ -922,9 +922,10 @@ export type NetworkChanges = {
   readonly complete: boolean;
   readonly networks: readonly string[];
   readonly machines: readonly NetworkMachine[];
+  readonly own: WireGuardPeer | undefined;
 };
 
-const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10]);
 export const NetworkChanges: Codec<NetworkChanges> = {
   name: 'skein.v1.NetworkChanges',
   create(init: Init<NetworkChanges> = {}): NetworkChanges {
@@ -932,12 +933,19 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       complete: init.complete ?? false,
       networks: [...(init.networks ?? [])],
       machines: (init.machines ?? []).map((v) => NetworkMachine.create(v)),
+      own: init.own === undefined ? undefined : WireGuardPeer.create(init.own),
     };
   },
   encode: (message) => encodeWith(NetworkChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.NetworkChanges', NetworkChanges.read, bytes),
   write(w: Writer, m: NetworkChanges): void {
     let mark = 0;
+    if (m.own !== undefined) {
+      mark = w.length;
+      WireGuardPeer.write(w, m.own);
+      w.close(mark);
+      w.varint(82);
+    }
     for (let i = m.machines.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       NetworkMachine.write(w, m.machines[i]!);
@@ -958,6 +966,7 @@ export const NetworkChanges: Codec<NetworkChanges> = {
     let _complete: boolean = false;
     const _networks: string[] = [];
     const _machines: NetworkMachine[] = [];
+    let _own: WireGuardPeer | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -971,6 +980,10 @@ export const NetworkChanges: Codec<NetworkChanges> = {
           _machines.push(NetworkMachine.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 82:
+          _own = WireGuardPeer.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NetworkChanges);
       }
@@ -979,6 +992,7 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       complete: _complete,
       networks: _networks,
       machines: _machines,
+      own: _own,
     };
   },
 };
@@ -988,9 +1002,10 @@ export type NetworkMachine = {
   readonly id: string;
   readonly address: string;
   readonly tasks: readonly NeighbourTask[];
+  readonly wireguard: WireGuardPeer | undefined;
 };
 
-const KNOWN_NetworkMachine: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_NetworkMachine: ReadonlySet<number> = new Set([1, 2, 3, 4, 10]);
 export const NetworkMachine: Codec<NetworkMachine> = {
   name: 'skein.v1.NetworkMachine',
   create(init: Init<NetworkMachine> = {}): NetworkMachine {
@@ -999,12 +1014,19 @@ export const NetworkMachine: Codec<NetworkMachine> = {
       id: init.id ?? '',
       address: init.address ?? '',
       tasks: (init.tasks ?? []).map((v) => NeighbourTask.create(v)),
+      wireguard: init.wireguard === undefined ? undefined : WireGuardPeer.create(init.wireguard),
     };
   },
   encode: (message) => encodeWith(NetworkMachine.write, message),
   decode: (bytes) => decodeWith('skein.v1.NetworkMachine', NetworkMachine.read, bytes),
   write(w: Writer, m: NetworkMachine): void {
     let mark = 0;
+    if (m.wireguard !== undefined) {
+      mark = w.length;
+      WireGuardPeer.write(w, m.wireguard);
+      w.close(mark);
+      w.varint(82);
+    }
     for (let i = m.tasks.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       NeighbourTask.write(w, m.tasks[i]!);
@@ -1030,6 +1052,7 @@ export const NetworkMachine: Codec<NetworkMachine> = {
     let _id: string = '';
     let _address: string = '';
     const _tasks: NeighbourTask[] = [];
+    let _wireguard: WireGuardPeer | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1046,6 +1069,10 @@ export const NetworkMachine: Codec<NetworkMachine> = {
           _tasks.push(NeighbourTask.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 82:
+          _wireguard = WireGuardPeer.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NetworkMachine);
       }
@@ -1055,6 +1082,67 @@ export const NetworkMachine: Codec<NetworkMachine> = {
       id: _id,
       address: _address,
       tasks: _tasks,
+      wireguard: _wireguard,
+    };
+  },
+};
+
+export type WireGuardPeer = {
+  readonly address: string;
+  readonly publicKey: string;
+  readonly unresponsive: boolean;
+};
+
+const KNOWN_WireGuardPeer: ReadonlySet<number> = new Set([1, 2, 3]);
+export const WireGuardPeer: Codec<WireGuardPeer> = {
+  name: 'skein.v1.WireGuardPeer',
+  create(init: Init<WireGuardPeer> = {}): WireGuardPeer {
+    return {
+      address: init.address ?? '',
+      publicKey: init.publicKey ?? '',
+      unresponsive: init.unresponsive ?? false,
+    };
+  },
+  encode: (message) => encodeWith(WireGuardPeer.write, message),
+  decode: (bytes) => decodeWith('skein.v1.WireGuardPeer', WireGuardPeer.read, bytes),
+  write(w: Writer, m: WireGuardPeer): void {
+    if (m.unresponsive !== false) {
+      w.bool(m.unresponsive);
+      w.varint(24);
+    }
+    if (m.publicKey !== '') {
+      w.string(m.publicKey);
+      w.varint(18);
+    }
+    if (m.address !== '') {
+      w.string(m.address);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): WireGuardPeer {
+    let _address: string = '';
+    let _publicKey: string = '';
+    let _unresponsive: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _address = r.string();
+          break;
+        case 18:
+          _publicKey = r.string();
+          break;
+        case 24:
+          _unresponsive = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_WireGuardPeer);
+      }
+    }
+    return {
+      address: _address,
+      publicKey: _publicKey,
+      unresponsive: _unresponsive,
     };
   },
 };
