@@ -23,11 +23,21 @@ test('a delay can be taken back, also in its later steps', ({ mock }) => {
   for (let day = 0; day < 50; day += 1) mock.timers.tick(DAY_MS);
 });
 
-test('a short piece of work has time at first, and then none', () => {
-  const hasTime = REAL_TURNS.turn();
-  assert.ok(hasTime());
-  while (hasTime());
-  assert.ok(!hasTime());
+test('a short piece of work has time at first, and then none', async ({ mock }) => {
+  let nowMs = performance.now();
+  mock.method(performance, 'now', () => nowMs);
+  // In the queue, because another test may have used up the current turn.
+  await new Promise<void>((resolve) => {
+    REAL_TURNS.soon(() => {
+      const hasTime = REAL_TURNS.turn();
+      assert.ok(hasTime());
+      nowMs += 3;
+      assert.ok(hasTime());
+      nowMs += 2;
+      assert.ok(!hasTime());
+      resolve();
+    });
+  });
 });
 
 test('pieces that use up a turn run in order, and what else is due comes between them', async () => {
