@@ -28,15 +28,15 @@ type SecretHandlers = Pick<
 
 export function secretHandlers(context: ControlContext): SecretHandlers {
   return {
-    CreateSecret: async (request) => ({ secret: redacted(await create(context, request)) }),
-    GetSecret: (request) => ({ secret: redacted(get(context, request)) }),
-    ListSecrets: (request) => ({ secrets: list(context, request).map(redacted) }),
-    UpdateSecret: async (request) => ({ secret: redacted(await update(context, request)) }),
+    CreateSecret: async (request) => ({ secret: redactedSecret(await create(context, request)) }),
+    GetSecret: (request) => ({ secret: redactedSecret(get(context, request)) }),
+    ListSecrets: (request) => ({ secrets: list(context, request).map(redactedSecret) }),
+    UpdateSecret: async (request) => ({ secret: redactedSecret(await update(context, request)) }),
     RemoveSecret: async (request) => remove(context, request),
   };
 }
 
-function redacted(secret: Secret): Secret {
+export function redactedSecret(secret: Secret): Secret {
   return { ...secret, spec: { ...secret.spec, data: EMPTY_BYTES } };
 }
 

@@ -10,7 +10,8 @@ import { until } from '../../../test/support/until.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
 import { Node, type NodeOptions } from '../node/node.ts';
-import type { LeaderThreads, Manager } from './manager.ts';
+import type { LeaderThreads } from './components.ts';
+import type { Manager } from './manager.ts';
 
 const PATIENCE_MS = 30_000;
 const TURNS = 7;

@@ -1,60 +1,41 @@
 /**
- * A manager: the replicated store on its log, the services that stand on it, and what the leader runs.
- *
- * While this manager leads, the leader's parts run; they start in the order of `#leaderStages` and stop
- * in the reverse, one change of leadership after the other.
+ * A manager: the replicated store on its raft log, its listeners, and the components of `components.ts`.
  */
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import { randomBytes, type X509Certificate } from 'node:crypto';
+import type { X509Certificate } from 'node:crypto';
 import type { Env } from '../../shared/kit/env.ts';
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
-import type { WeightedPeer } from '../../shared/wire/gen/types.ts';
-import { authoritiesFor } from '../ca/external.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
-import { CertificateAuthority } from '../ca/service.ts';
-import { attachments } from '../attachments/attachments.ts';
 import { isManagersLast } from '../ca/returning.ts';
 import { isOnRecord } from '../ca/rotation.ts';
-import { newJoinToken } from '../ca/tokens.ts';
-import { controlHandlers } from '../control/control.ts';
-import { Dispatcher } from '../dispatcher/dispatcher.ts';
-import { GossipSeed } from '../gossip/seed.ts';
 import type { Log } from '../log.ts';
 import { FeatureGate } from '../operations/feature-gate.ts';
 import { leaveRefusal } from '../operations/leave-refusal.ts';
 import type { GroupFeatures } from '../operations/group-features.ts';
 import { Operations } from '../operations/operations.ts';
-import { PLUGIN_DIRECTORIES } from '../plugins/find-plugin.ts';
-import { type SecretDrivers, secretDrivers } from '../plugins/secret-drivers.ts';
 import type { Policy } from '../rpc/authorise.ts';
+import { Components } from '../kit/components.ts';
 import { REAL_TURNS } from '../kit/turns.ts';
 import { LeaderClock } from '../leader/clock.ts';
-import { type ManagerControllers, managerControllers } from '../leader/leader.ts';
-import { LeaderLoop } from '../leader/loop.ts';
-import { LogBroker } from '../logbroker/broker.ts';
 import { foundLog } from '../raft/found-log.ts';
 import { type Joining, RaftGroup } from '../raft/group.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { newRaftId } from '../raft/raft-id.ts';
 import { ReadsEnded } from '../raft/reads.ts';
-import { Routes } from '../routes/routes.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Health } from '../rpc/health.ts';
 import { listenSocket, listenTcp, type Listener } from '../rpc/listener.ts';
 import { type Leader, LeaderRelay } from '../rpc/relay.ts';
 import type { LeaderNeeds } from '../rpc/relay-routes.ts';
-import { implement, type Implementation } from '../rpc/service.ts';
 import { stopping } from '../../shared/rpc/unavailable.ts';
 import { refusal } from '../store/refusals.ts';
 import { ReplicatedStore } from '../store/store.ts';
 import { TermStore } from '../store/term-store.ts';
 import { heldBy, heldText } from '../volumes/held.ts';
-import { NodeVolumes } from '../volumes/node-volumes.ts';
-import { volumesService } from '../volumes/service.ts';
+import { type LeaderThreads, ManagerComponents } from './components.ts';
 import { CLUSTER_DEFAULTS, type Founder, foundingEntry } from './founding.ts';
+import { Leadership } from './leadership.ts';
 import { Managers } from './managers.ts';
 import { Moves } from './moves.ts';
-import { startAll, type Stage } from './stages.ts';
 
 export type ManagerOptions = {
   readonly security: SecurityContext;
@@ -85,9 +66,6 @@ export type ManagerOptions = {
   readonly onFatal: (error: unknown) => void;
 };
 
-/** The leader's controllers with threads: for counters, and for tests that kill them. */
-export type LeaderThreads = Pick<ManagerControllers, 'allocation' | 'placement'>;
-
 /** What calls under way get to end when this manager stops; streams are ended before. */
 const STOP_GRACE_MS = 2000;
 
@@ -100,7 +78,6 @@ const PATIENCE = { ticks: 10, msMin: 10_000 } as const;
 export class Manager {
   readonly store: ReplicatedStore;
   readonly #options: ManagerOptions;
-  readonly #clock: LeaderClock;
   /** That of what is written here, and decided by what was. Certificates go by the machine's own time. */
   readonly #env: Env;
   readonly #group: RaftGroup;
@@ -114,14 +91,10 @@ export class Manager {
   });
   readonly #relay: LeaderRelay;
   readonly #health = new Health(['Raft', 'ControlAPI', 'Skein']);
-  readonly #dispatcher: Dispatcher;
-  readonly #secretDrivers: SecretDrivers;
-  readonly #broker: LogBroker;
-  readonly #authority: CertificateAuthority;
-  readonly #authorities = authoritiesFor(() => this.#options.security.credentials);
-  readonly #gossip: GossipSeed;
-  readonly #routes: Routes;
-  readonly #nodeVolumes: NodeVolumes;
+  readonly #components: ManagerComponents;
+  readonly #leadership: Leadership;
+  /** The components that run on every manager, once the log is replayed. */
+  readonly #running = new Components();
   #listeners: Listener[] = [];
   #advertised = '';
   /** Present once the log is replayed. */
@@ -131,30 +104,18 @@ export class Manager {
   #stopped: Promise<void> | undefined;
   /** Why it cannot go on. */
   #failure: unknown;
-  /** What those parts see that serve whenever this manager leads. */
-  readonly #served: TermStore;
-  /** What the parts of this term see, from the moment in which leadership was gained until it is lost. */
-  #term: TermStore | undefined;
-  /** All that a leader runs, once it is up; of a term that is over until it has been stopped. */
-  #leading: { readonly term: TermStore; readonly parts: AsyncDisposable } | undefined;
-  #threads: LeaderThreads | undefined;
-  /** Changes of leadership, one after the other. */
-  #transition: Promise<void> = Promise.resolve();
-  readonly #firstLead = Promise.withResolvers<void>();
 
   private constructor(options: ManagerOptions) {
     this.#options = options;
     const { log, security } = options;
-    const clock = (this.#clock = new LeaderClock(options.env.nowMs));
+    const clock = new LeaderClock(options.env.nowMs);
     const env = (this.#env = { ...options.env, nowMs: clock.nowMs });
-    // Whoever has to know hears it by `onFatal` too.
-    this.#firstLead.promise.catch(() => undefined);
     this.#relay = new LeaderRelay({
       leader: (needs) => this.#leader(needs),
       credentials: () => security.credentials,
       policy: this.#policy(),
       readIndex: (signal) => this.#readIndex(signal),
-      leadership: () => this.#leadership(),
+      leadership: () => this.#termCheck(),
       checkOf: this.#gate.relayCheckOf,
       patienceMs: Math.max(PATIENCE.msMin, PATIENCE.ticks * options.tickMs),
     });
@@ -172,30 +133,28 @@ export class Manager {
       defer: REAL_TURNS.soon,
       turn: REAL_TURNS.turn,
     });
-    const { nodeId, organization } = security.identity;
-    const managers = (): readonly WeightedPeer[] => this.#managers.peers();
-    const store = (this.#served = new TermStore(this.store));
-    this.#secretDrivers = secretDrivers(options.pluginDirectories ?? PLUGIN_DIRECTORIES);
-    this.#dispatcher = new Dispatcher({
-      store,
-      env,
-      log,
-      nodeId,
-      managers,
-      secretDrivers: this.#secretDrivers,
-      callsWait: () => this.#listeners.some(({ callsInLine }) => callsInLine > 0),
+    const served = new TermStore(this.store);
+    this.#components = new ManagerComponents({
+      ...options,
+      store: this.store,
+      served,
+      clock,
+      clusterEnv: env,
+      managers: this.#managers,
+      gate: this.#gate,
+      listeners: () => this.#listeners,
+      readIndex: (signal) => this.#readIndex(signal),
+      isRemoved: (nodeId) => this.#isRemoved(nodeId),
     });
-    this.#broker = new LogBroker(store, env);
-    this.#routes = new Routes(store);
-    this.#nodeVolumes = new NodeVolumes(store, env, log);
-    this.#authority = new CertificateAuthority({
-      store,
-      clusterId: organization,
-      env: options.env,
+    this.#leadership = new Leadership({
+      store: this.store,
+      served,
+      components: (term) => this.#components.whileLeading(term),
+      nodeId: security.identity.nodeId,
       log,
+      onChange: () => this.#relay.leaderChanged(),
+      onFatal: (error) => this.#onFatal(error),
     });
-    const { host } = options.listen;
-    this.#gossip = new GossipSeed({ store: this.store, host, randBelow: env.randBelow, log });
   }
 
   #newGroup(options: ManagerOptions): RaftGroup {
@@ -216,7 +175,7 @@ export class Manager {
       records: { mayBeExpired: this.#mayBeExpired },
       address: () => this.#advertised,
       snapshotEvery: () => this.#snapshotEvery(),
-      onLeadership: (leads) => this.#onLeadership(leads),
+      onLeadership: (leads) => this.#leadership.change(leads),
       onLeader: () => this.#relay.leaderChanged(),
       onMembers: () => this.#onMembers(),
       mayJoin: (nodeId) => this.#managers.isWanted(nodeId),
@@ -250,7 +209,7 @@ export class Manager {
 
   /** Present once this manager leads. */
   get threads(): LeaderThreads | undefined {
-    return this.#threads;
+    return this.#components.threads;
   }
 
   /**
@@ -278,13 +237,13 @@ export class Manager {
       known: () => this.#group.known(),
       nodes: () => this.store.view((view) => [...view.nodes.all()]),
       appliedIndex: () => this.store.appliedIndex,
-      hasSession: (nodeId) => this.#dispatcher.hasSession(nodeId),
+      hasSession: (nodeId) => this.#components.dispatcher.hasSession(nodeId),
       nowMs: this.#env.nowMs,
       log: this.#options.log,
     });
-    this.#gossip.start();
+    for (const component of this.#components.always) await this.#running.start(component);
     this.#health.set('Raft', true);
-    if (this.#group.isAlone) await this.#firstLead.promise;
+    if (this.#group.isAlone) await this.#leadership.first;
     this.#health.set('ControlAPI', true);
   }
 
@@ -307,25 +266,19 @@ export class Manager {
   }
 
   async #stop(): Promise<void> {
-    this.#firstLead.reject(new Error('this manager stops'));
-    await (this.#transition = this.#transition
-      .then(() => this.#unlead())
-      .catch((error: unknown) => {
-        // Of a log that takes no writes, say: all that follows is to be closed the more.
-        this.#options.log.warn({ error }, 'this manager could not end its lead in order');
-      }));
+    await this.#leadership.stop();
     await this.#leaveToOthers();
     this.#group.giveUp();
     await this.#started?.catch(() => undefined);
     this.#relay.drain(stopping(this.#failure));
-    this.#gossip.stop();
     this.#unwatch?.();
     await using parts = new AsyncDisposableStack(); // from the bottom up
     parts.use(this.#options.raftLog);
-    parts.defer(() => this.#transition);
+    parts.defer(() => this.#leadership.settled());
     parts.defer(() => this.#group.stop());
     parts.defer(() => this.#relay.close());
     for (const listener of this.#listeners) parts.defer(() => listener.stop(STOP_GRACE_MS));
+    parts.use(this.#running);
   }
 
   /** So that nobody has to find out by himself, while this manager lets its calls end, that it leads no more. */
@@ -340,12 +293,12 @@ export class Manager {
 
   #onMembers(): void {
     this.#moves?.membersChanged();
-    this.#dispatcher.managersChanged();
+    this.#components.dispatcher.managersChanged();
   }
 
   async #listen(): Promise<void> {
     const { security, log, listen, advertise, controlSocket } = this.#options;
-    const services = this.#services();
+    const services = [this.#health.service, ...this.#components.services];
     const operations = this.#operations();
     const { credentials } = security;
     const common = { credentials, services, log };
@@ -407,39 +360,6 @@ export class Manager {
     this.#options.onLeave();
   }
 
-  #services(): readonly Implementation[] {
-    const env = this.#env;
-    return [
-      this.#health.service,
-      ...this.#authority.services,
-      ...this.#dispatcher.implementations,
-      ...this.#broker.implementations,
-      this.#routes.implementation,
-      this.#nodeVolumes.implementation,
-      volumesService({
-        store: this.store,
-        env,
-        nodes: this.#nodeVolumes,
-        requireSupport: () => this.#gate.require([{ feature: 'volumes', of: 'managers' }]),
-      }),
-      attachments({ store: this.store, env }),
-      implement(
-        'Control',
-        this.#gate.guard(
-          controlHandlers({
-            store: this.store,
-            env,
-            members: this.#managers.members(),
-            keys: { newJoinToken, newUnlockKey: () => randomBytes(32) },
-            authorities: this.#authorities,
-            secretDriverProblem: this.#secretDrivers.problem,
-            nextTurn: () => nextTurn(),
-          }),
-        ),
-      ),
-    ];
-  }
-
   readonly #mayBeExpired = (leaf: X509Certificate): boolean =>
     this.store.view((view) => isManagersLast(leaf, view.nodes));
 
@@ -457,8 +377,7 @@ export class Manager {
   #leader(needs: LeaderNeeds): Leader | undefined {
     const { nodeId } = this.#options.security.identity;
     const { driver } = this.#group;
-    const areUp = this.#leading?.term.signal.aborted === false;
-    const isUp = needs === 'store' ? driver.leading : areUp;
+    const isUp = needs === 'store' ? driver.leading : this.#leadership.isUp;
     // Most calls come to the leader, and each asks: no list of members is made for them.
     if (isUp && driver.isLeader) return { nodeId, address: this.#advertised, self: true };
     const member = this.#group.leader();
@@ -467,7 +386,7 @@ export class Manager {
   }
 
   /** Of the term in which it was called. */
-  #leadership(): (signal: AbortSignal) => Promise<void> {
+  #termCheck(): (signal: AbortSignal) => Promise<void> {
     const { driver } = this.#group;
     const term = driver.leadingTerm;
     return async (signal) => {
@@ -501,102 +420,12 @@ export class Manager {
     };
   }
 
-  /** What ran in a term that is over writes nothing any more from this moment on; ending it takes longer. */
-  #onLeadership(leads: boolean): void {
-    const term = leads ? new TermStore(this.store) : undefined;
-    this.#endTerm();
-    this.#term = term;
-    this.#relay.leaderChanged(); // the store takes writes, or does no more
-    this.#transition = this.#transition
-      .then(() => (term === undefined ? this.#unlead() : this.#lead(term)))
-      .catch((error: unknown) => this.#onFatal(error));
-  }
-
-  /** Whoever waits for the first lead waits no more. */
   #onFatal(error: unknown): void {
     this.#failure ??= error;
-    this.#firstLead.reject(error);
+    this.#leadership.fail(error);
     this.#options.onFatal(error);
   }
-
-  #endTerm(): void {
-    this.#term?.end();
-    this.#term = undefined;
-    this.#served.end();
-  }
-
-  async #lead(term: TermStore): Promise<void> {
-    if (term.signal.aborted || this.#stopped !== undefined) return;
-    this.#served.begin();
-    try {
-      this.#leading = { term, parts: await startAll(this.#leaderStages(term), term.signal) };
-    } catch (error) {
-      if (!term.signal.aborted) throw error;
-      this.#options.log.info({ error }, 'leadership was lost while this manager began to lead');
-      return;
-    }
-    this.#options.log.info({ node: this.#options.security.identity.nodeId }, 'this manager leads');
-    this.#firstLead.resolve();
-    this.#relay.leaderChanged();
-  }
-
-  async #unlead(): Promise<void> {
-    const leading = this.#leading;
-    this.#leading = undefined;
-    this.#threads = undefined;
-    this.#relay.leaderChanged();
-    await leading?.parts[Symbol.asyncDispose]();
-  }
-
-  #leaderStages(store: TermStore): readonly Stage[] {
-    const { log, security, env } = this.#options;
-    const part = { store, env: this.#env, log };
-    const loop = new LeaderLoop({ store, clock: this.#clock, turns: REAL_TURNS, log });
-    const signer = {
-      wallMs: env.nowMs,
-      shown: () => security.credentials.certificatePem,
-      authorities: this.#authorities,
-    };
-    const controllers = managerControllers(part, {
-      group: this.#managers.roleGroup(),
-      signer,
-      inventory: this.#nodeVolumes,
-      hearing: {
-        nodeId: security.identity.nodeId,
-        callersWait: () => this.#listeners.some(({ isBehind }) => isBehind),
-        turns: REAL_TURNS,
-      },
-    });
-    this.#threads = controllers;
-    const dispatcher: Stage = {
-      name: 'dispatcher',
-      start: () => this.#dispatcher.start(controllers.nodes),
-      stop: () => this.#dispatcher.stop(!store.signal.aborted),
-    };
-    return [
-      stageOf('certificate authority', this.#authority),
-      {
-        name: 'controllers',
-        // A new leader serves nobody until its threads run.
-        start: () => {
-          loop.start(controllers.all);
-          return loop.open();
-        },
-        stop: () => loop.close(),
-      },
-      stageOf('log broker', this.#broker),
-      stageOf('routes', this.#routes),
-      stageOf('volumes', this.#nodeVolumes),
-      dispatcher,
-    ];
-  }
 }
-
-const stageOf = (name: string, part: Omit<Stage, 'name'>): Stage => ({
-  name,
-  start: () => part.start(),
-  stop: () => part.stop(),
-});
 
 /** `host:port`, an IPv6 host in brackets. */
 export const hostPort = (host: string, port: number): string =>

@@ -10,15 +10,7 @@ import type { StopReason } from '../../shared/model/node-status.ts';
 import type { Node as NodeObject } from '../../shared/wire/gen/objects.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { IssuanceStatusState, Peer } from '../../shared/wire/gen/types.ts';
-import type { OpenTask } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
-import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
-import { Agent, type AgentControllers } from '../agent/agent.ts';
-import { Dependencies } from '../agent/dependencies.ts';
 import { Remotes } from '../agent/core/remotes.ts';
-import { noControllers } from '../agent/no-controllers.ts';
-import { PatientStorage } from '../agent/patient-storage.ts';
-import { TaskDatabase } from '../agent/task-database.ts';
 import { joinCluster } from '../ca/bootstrap.ts';
 import { KeyFiles, LockedError } from '../ca/key-files.ts';
 import { Renewer } from '../ca/renewer.ts';
@@ -29,35 +21,32 @@ import {
   roleOf,
   type SecurityContext,
 } from '../ca/security-context.ts';
+import { Components } from '../kit/components.ts';
 import type { Log } from '../log.ts';
 import { hostPort, type Manager } from '../manager/manager.ts';
 import type { MeshThread } from './mesh.ts';
-import { TaskThreads, type StatusUpdate } from '../agent/tasks.ts';
+import type { TaskThreads } from '../agent/tasks.ts';
 import { askStatus } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Channel, type ChannelTarget } from '../rpc/client.ts';
 import { StartAvailability } from './availability.ts';
 import { ClockBehindError, waitForClock } from './clock-wait.ts';
-import { ConnectionLog } from './connection-log.ts';
-import { VolumeAgent } from '../volumes/worker/volume-agent.ts';
 import { RoleWatch } from './core/role-watch.ts';
 import { newJoiningHeaders } from './data-key.ts';
-import { type ExecutorRequest, settleExecutor } from './executor/choice.ts';
-import { EngineMonitor } from './executor/engine-monitor.ts';
-import { readExecutorHistory } from './executor/record.ts';
+import type { ExecutorRequest } from './executor/choice.ts';
 import { ForceRefusedError, forceNewCluster, forgetForce } from './force-new-cluster.ts';
 import { forgetCluster, stepDown } from './leaving.ts';
 import { loadIdentity } from './identity-files.ts';
 import { headersOnRenewal, ManagerFiles, type OpenLog } from './manager-files.ts';
 import { untilUnlocked } from './locked-socket.ts';
 import { ManagerPart, type ManagerSettings } from './manager-part.ts';
-import { MeshFile } from './mesh-file.ts';
-import { type MeshSettings, NodeMesh } from './node-mesh.ts';
-import { type NodeOffer, withOffer } from './offer.ts';
+import type { MeshSettings } from './node-mesh.ts';
+import type { NodeOffer } from './offer.ts';
 import { readPeers, writePeers } from './peers-file.ts';
 import { lockStateDir, makeStateDir } from './state-lock.ts';
 import { loadTaskKey, taskKeyHeaders } from './task-key.ts';
+import { WorkerPart } from './worker-part.ts';
 
 export type NodeOptions = {
   readonly stateDir: string;
@@ -105,13 +94,10 @@ export class Node {
   readonly #availability: StartAvailability;
   #part: ManagerPart | undefined;
   #renewer: Renewer | undefined;
-  #agent: Agent | undefined;
-  #controllers: TaskThreads | undefined;
-  #engineMonitor: EngineMonitor | undefined;
-  #mesh: NodeMesh | undefined;
-  #volumes: VolumeAgent | undefined;
-  #running: Promise<void> = Promise.resolve();
-  #stops: (() => Promise<void> | void)[] = [];
+  #worker: WorkerPart | undefined;
+  /** Released after everything has stopped. */
+  #lock: AsyncDisposable | undefined;
+  readonly #components = new Components();
 
   private constructor(options: NodeOptions, remotes: Remotes) {
     this.#options = options;
@@ -153,8 +139,7 @@ export class Node {
       await node.stop();
       throw error;
     }
-    // The last thing that a stop does.
-    node.#stops.unshift(async () => lock[Symbol.asyncDispose]());
+    node.#lock = lock;
     return node;
   }
 
@@ -169,12 +154,12 @@ export class Node {
 
   /** What feeds the controller threads, where tasks run: for counters, and for tests that kill them. */
   get controllers(): TaskThreads | undefined {
-    return this.#controllers;
+    return this.#worker?.controllers;
   }
 
   /** What serves published ports, for tests that kill it. */
   get mesh(): MeshThread | undefined {
-    return this.#mesh?.thread;
+    return this.#worker?.mesh?.thread;
   }
 
   /** Resolves when the agent has registered for the first time. */
@@ -201,10 +186,10 @@ export class Node {
     await this.#startManager();
     if (this.manager !== undefined) await this.#availability.applyIfNew(this.manager, this.nodeId);
     const taskKey = await loadTaskKey(this.#keys);
-    this.#startRenewer(taskKey);
+    await this.#startRenewer(taskKey);
     // No key outlives the certificate that it was made for by long.
     if (expired !== undefined) this.#renewer?.force();
-    await this.#startAgent(taskKey, isNewNode);
+    await this.#startWorker(taskKey, isNewNode);
     this.#part?.supervise();
   }
 
@@ -294,13 +279,13 @@ export class Node {
       env,
       log,
       renew: () => this.#renewer?.force(),
-      onChange: () => this.#agent?.reconnect(),
+      onChange: () => this.#worker?.agent?.reconnect(),
       onLeave: () => this.#options.onLeave?.(),
-      heldVolumes: async () => (await this.#volumes?.held()) ?? [],
+      heldVolumes: async () => (await this.#worker?.volumes?.held()) ?? [],
       onFatal,
     });
     this.#part = part;
-    this.#stops.push(() => part.stop());
+    await this.#components.start({ name: 'manager', stop: () => part.stop() });
     if (opened === undefined) return;
     // A former member may have been demoted, which only its agent can hear: it joins beside that, if at all.
     const wasRemoved = opened.joins && (await this.#files.raftIdsHeld()).size > 0;
@@ -349,7 +334,7 @@ export class Node {
     return { to: 'manager', address: peer.addr, rootPem, identity };
   }
 
-  #startRenewer(taskKey: Uint8Array): void {
+  async #startRenewer(taskKey: Uint8Array): Promise<void> {
     const { env, log } = this.#options;
     const security = this.#identity;
     const renewer = new Renewer({
@@ -362,10 +347,16 @@ export class Node {
       env,
       log,
     });
-    renewer.start();
     this.#renewer = renewer;
-    this.#stops.push(() => renewer.stop());
-    this.#stops.push(security.watch(() => this.#agent?.refresh()));
+    const unwatch = security.watch(() => this.#worker?.agent?.refresh());
+    await this.#components.start({
+      name: 'certificate renewal',
+      start: () => renewer.start(),
+      stop: () => {
+        unwatch();
+        return renewer.stop();
+      },
+    });
   }
 
   /** A manager asks itself first, and another one if that fails and there is one. */
@@ -375,131 +366,27 @@ export class Node {
     return attempt === 1 || other === undefined ? this.#target(other) : this.#remoteTarget(other);
   }
 
-  async #startAgent(taskKey: Uint8Array, isNewNode: boolean): Promise<void> {
-    const { stateDir, hostname, env, log } = this.#options;
-    const history = await readExecutorHistory(stateDir);
-    const database = await TaskDatabase.open(join(stateDir, 'worker'), taskKey, log);
-    this.#stops.push(() => database[Symbol.asyncDispose]());
-    const context = { stateDir, history, tasks: database.all(), log };
-    const executor = await settleExecutor(this.#options.executor, context);
-    const dependencies = new Dependencies();
-    const mesh = await this.#startMesh(taskKey, isNewNode);
-    const bare = await this.#startControllers(executor, database, dependencies);
-    const controllers = mesh?.guard(bare) ?? bare;
-    if (executor?.kind === 'docker' && this.#controllers !== undefined) {
-      this.#volumes = new VolumeAgent(this.#controllers.volumes, log);
-    }
-    const agent = new Agent({
-      env,
-      log,
-      database: new PatientStorage(database, log),
-      dependencies,
-      controllers,
+  async #startWorker(taskKey: Uint8Array, isNewNode: boolean): Promise<void> {
+    const worker = new WorkerPart({
+      ...this.#options,
+      security: this.#identity,
       remotes: this.#remotes,
       joinAddress: this.#options.join?.address,
-      hostname,
-      tlsInfo: () => this.#identity.identity.tlsInfo,
+      taskKey,
+      isNewNode,
       connect: (peer) => new Channel(this.#target(peer)),
-      sessions: new ConnectionLog({
-        log,
-        nowMs: env.nowMs,
-        identity: () => this.#identity.identity,
-      }),
-      onRemotes: (peers) => writePeers(stateDir, peers),
-      beside: async (channel, signal) => {
-        await Promise.all([mesh?.follow(channel, signal), this.#volumes?.follow(channel, signal)]);
-      },
-      onNode: async (node) => this.#onNode(node),
+      onNode: (node) => this.#onNode(node),
       onRootCa: (pem) => this.#onRootCa(pem),
-      onReady: () => {
-        log.info({ node: this.nodeId }, 'node is ready');
-        this.#ready.resolve();
-      },
+      onReady: () => this.#ready.resolve(),
     });
-    this.#agent = agent;
-    this.#running = agent.run();
-    this.#stops.push(async () => {
-      agent.stop();
-      await this.#running;
-    });
-  }
-
-  async #startMesh(key: Uint8Array, isNewNode: boolean): Promise<NodeMesh | undefined> {
-    const { mesh: settings, stateDir, log } = this.#options;
-    if (settings === undefined) return undefined;
-    const file = await MeshFile.open({ directory: join(stateDir, 'worker'), key, isNewNode, log });
-    const mesh = new NodeMesh({ settings, security: this.#identity, file, log });
-    this.#stops.push(() => mesh.stop());
-    await mesh.start();
-    this.#mesh = mesh;
-    return mesh;
-  }
-
-  get #markersDir(): string {
-    return join(this.#options.stateDir, 'worker', 'volumes');
-  }
-
-  async #startControllers(
-    executor: ExecutorChoice | undefined,
-    database: TaskDatabase,
-    dependencies: Dependencies,
-  ): Promise<AgentControllers> {
-    const { hostname, taskThreads, env, log } = this.#options;
-    const events = {
-      onOpen: (tasks: readonly OpenTask[]) => this.#mesh?.opened(tasks),
-      onNames: (tasks: readonly NamedTask[]) => this.#mesh?.named(tasks),
-      onBridge: async (bridge: Bridge) => (await this.#mesh?.bridge(bridge)) ?? false,
-      onStatuses: async (updates: readonly StatusUpdate[]) => {
-        this.#mesh?.statuses(updates);
-        await this.#engineMonitor?.beforeReport(updates);
-        return this.#agent?.statuses(updates);
-      },
-      onRemoved: (ids: readonly string[]) => {
-        this.#mesh?.removed(ids);
-        this.#agent?.removed(ids);
-      },
-    };
-    if (executor === undefined) return noControllers({ env, ...events });
-    const markersDir = this.#markersDir;
-    const controllers = new TaskThreads({
-      nodeId: this.nodeId,
-      hostname,
-      executor: executor.kind === 'docker' ? { ...executor, markersDir } : executor,
-      threads: taskThreads,
-      log,
-      source: {
-        tasks: () => database.all(),
-        secrets: () => dependencies.secrets(),
-        configs: () => dependencies.configs(),
-      },
-      ...events,
-    });
-    this.#controllers = controllers;
-    await controllers.start();
-    this.#stops.push(() => controllers.stop());
-    const { offer } = this.#options;
-    const watched = this.#watchEngine(executor, controllers);
-    return offer === undefined ? watched : withOffer(watched, offer);
-  }
-
-  #watchEngine(executor: ExecutorChoice, controllers: AgentControllers): AgentControllers {
-    if (executor.kind !== 'docker') return controllers;
-    const monitor = new EngineMonitor({
-      socketPath: executor.socketPath ?? '/var/run/docker.sock',
-      controllers,
-      log: this.#options.log,
-      onChange: () => this.#agent?.reconnect(),
-    });
-    this.#engineMonitor = monitor;
-    this.#stops.push(() => monitor.stop());
-    return monitor.controllers;
+    this.#worker = worker;
+    await this.#components.start(worker);
   }
 
   /** The cluster wants this node's certificate renewed, or another role for it. */
   #onNode(node: NodeObject): void {
     const { certificate, spec, role } = node;
     this.#availability.check(node);
-    this.#engineMonitor?.onNode(node);
     this.#part?.hear(roleOf(spec.desiredRole));
     const told = { desired: spec.desiredRole, observed: role };
     const wanted = this.#roles.hear(told, nodeRoleOf(this.#identity.identity.role));
@@ -518,13 +405,13 @@ export class Node {
 
   /** Tells the leader why this node stops, then stops. Its tasks keep running. */
   async stopFor(reason: StopReason): Promise<void> {
-    await this.#agent?.announceStop(reason);
+    await this.#worker?.agent?.announceStop(reason);
     await this.stop();
   }
 
   /** Ends this node's tasks, then stops. */
   async leave(): Promise<void> {
-    await this.#agent?.leave(LEAVE_TIMEOUT_MS);
+    await this.#worker?.agent?.leave(LEAVE_TIMEOUT_MS);
     await this.stop();
   }
 
@@ -546,7 +433,10 @@ export class Node {
   /** Stops; tasks go on running where their runtime lets them. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    await using parts = new AsyncDisposableStack(); // the last first, and each whatever befalls others
-    for (const stop of this.#stops.splice(0)) parts.defer(stop);
+    const lock = this.#lock;
+    this.#lock = undefined;
+    await using parts = new AsyncDisposableStack();
+    parts.use(lock);
+    parts.use(this.#components);
   }
 }

@@ -15,5 +15,6 @@ export const clusterOver = (channel: Channel): Cluster => ({
   operations: channel.service('Operations'),
   routes: channel.service('Routes'),
   volumes: channel.service('Volumes'),
+  watch: channel.service('Watch'),
   clock: realClock,
 });

@@ -28,6 +28,10 @@ class CallSink implements Sink<unknown> {
     return this.#live.signal;
   }
 
+  header(name: string): readonly string[] {
+    return this.#live.header(name);
+  }
+
   write(message: unknown): Promise<void> {
     if (this.#live.over) return Promise.reject(new CallEnded());
     const bytes = encode(this.#method, message);
@@ -58,6 +62,7 @@ class CallSink implements Sink<unknown> {
 
 export class ServerStreamCall extends OneRequestCall {
   protected answer(request: Buffer, live: LiveCall): void {
+    live.metadata = this.metadata;
     const send = (bytes: Buffer, sent: () => void): void => this.base.sendMessage(bytes, sent);
     void this.#end(this.#route(request, new CallSink(this.bound.method, live, send)), live);
   }

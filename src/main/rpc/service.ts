@@ -16,6 +16,8 @@ import type { CallContext } from './live-calls.ts';
 
 /** Where a server stream goes. */
 export type Sink<T> = {
+  /** Values of a request header. */
+  header?(name: string): readonly string[];
   /** Aborted when the caller is gone, its deadline has passed, or the listener was stopped. */
   readonly signal: AbortSignal;
   /**

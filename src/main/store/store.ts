@@ -53,6 +53,7 @@ export class ReplicatedStore implements Store, LogFollower {
   readonly #session = new Session();
   readonly #listeners = new Set<(commit: Commit) => void>();
   #appliedIndex = 0;
+  #restoredIndex = 0;
   #restoring = false;
 
   constructor(options: StoreOptions) {
@@ -69,6 +70,11 @@ export class ReplicatedStore implements Store, LogFollower {
 
   get appliedIndex(): number {
     return this.#appliedIndex;
+  }
+
+  /** Index of the last snapshot that replaced the state. */
+  get restoredIndex(): number {
+    return this.#restoredIndex;
   }
 
   /** What the tasks take: for metrics, and to find leaks. */
@@ -190,6 +196,7 @@ export class ReplicatedStore implements Store, LogFollower {
       assert(this.#pipeline.idle, 'something was written while a snapshot was taken in');
       this.#tables = next;
       this.#appliedIndex = index;
+      this.#restoredIndex = index;
       this.#publish(index, changes);
     } finally {
       this.#restoring = false;

@@ -21,5 +21,7 @@ export type Cluster = {
   readonly routes: ServiceClient<'Routes'>;
   /** Named volumes: where their data is, and their modes. */
   readonly volumes: ServiceClient<'Volumes'>;
+  /** Changes of the cluster's objects. Older managers answer Unimplemented; `Changes` handles that. */
+  readonly watch: ServiceClient<'Watch'>;
   readonly clock: Clock;
 };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startAll, type Stage } from './stages.ts';
+import { startAll, type Component } from './components.ts';
 
 const GOES_ON = new AbortController().signal;
 
-const stage = (log: string[], name: string, fails = false): Stage => ({
+const stage = (log: string[], name: string, fails = false): Component => ({
   name,
   start() {
     if (fails) throw new Error(`${name} fails`);
@@ -36,11 +36,11 @@ test('[MGR1] a failed start undoes the earlier ones', async () => {
 test('[MGR1] what is over before all has started starts no further, and undoes the earlier ones', async () => {
   const log: string[] = [];
   const over = new AbortController();
-  const ends: Stage = { ...stage(log, 'b'), start: () => over.abort(new Error('over')) };
+  const ends: Component = { ...stage(log, 'b'), start: () => over.abort(new Error('over')) };
   await assert.rejects(startAll([stage(log, 'a'), ends, stage(log, 'c')], over.signal), /over/);
   assert.deepEqual(log.splice(0), ['+a', '-b', '-a']);
   const late = new AbortController();
-  const last: Stage = { ...stage(log, 'b'), start: () => late.abort(new Error('late')) };
+  const last: Component = { ...stage(log, 'b'), start: () => late.abort(new Error('late')) };
   await assert.rejects(startAll([stage(log, 'a'), last], late.signal), /late/);
   assert.deepEqual(log, ['+a', '-b', '-a']);
 });

@@ -1,0 +1,226 @@
+/**
+ * What a manager runs, as two lists: on every manager, and on the leader only. A component's gRPC services are
+ * registered on every manager; `rpc/relay-routes.ts` decides which manager answers a call.
+ */
+import { randomBytes } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Env } from '../../shared/kit/env.ts';
+import { NodeRole } from '../../shared/wire/gen/types.ts';
+import { attachments } from '../attachments/attachments.ts';
+import { authoritiesFor } from '../ca/external.ts';
+import type { SecurityContext } from '../ca/security-context.ts';
+import { CertificateAuthority } from '../ca/service.ts';
+import { newJoinToken } from '../ca/tokens.ts';
+import { controlHandlers } from '../control/control.ts';
+import { Dispatcher } from '../dispatcher/dispatcher.ts';
+import { GossipSeed } from '../gossip/seed.ts';
+import type { Component } from '../kit/components.ts';
+import { REAL_TURNS } from '../kit/turns.ts';
+import type { LeaderClock } from '../leader/clock.ts';
+import { type ManagerControllers, managerControllers } from '../leader/leader.ts';
+import { LeaderLoop } from '../leader/loop.ts';
+import type { Log } from '../log.ts';
+import { LogBroker } from '../logbroker/broker.ts';
+import type { FeatureGate } from '../operations/feature-gate.ts';
+import { PLUGIN_DIRECTORIES } from '../plugins/find-plugin.ts';
+import { type SecretDrivers, secretDrivers } from '../plugins/secret-drivers.ts';
+import { Routes } from '../routes/routes.ts';
+import type { Listener } from '../rpc/listener.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
+import type { ReplicatedStore } from '../store/store.ts';
+import type { TermStore } from '../store/term-store.ts';
+import { NodeVolumes } from '../volumes/node-volumes.ts';
+import { volumesService } from '../volumes/service.ts';
+import { WatchService } from '../watch/service.ts';
+import type { Managers } from './managers.ts';
+
+export type ComponentContext = {
+  readonly store: ReplicatedStore;
+  /** The store of the leader's components. It is open only while this manager leads. */
+  readonly served: TermStore;
+  readonly security: SecurityContext;
+  readonly listen: { readonly host: string };
+  readonly pluginDirectories?: readonly string[] | undefined;
+  /** With the host's clock, which certificates use. */
+  readonly env: Env;
+  /** With the leader's clock, for everything that is written to the store. */
+  readonly clusterEnv: Env;
+  readonly clock: LeaderClock;
+  readonly log: Log;
+  readonly managers: Managers;
+  readonly gate: FeatureGate;
+  readonly listeners: () => readonly Listener[];
+  readonly readIndex: (signal: AbortSignal) => Promise<void>;
+  readonly isRemoved: (nodeId: string) => boolean;
+};
+
+/** The leader's controllers that have threads: for counters, and for tests that kill them. */
+export type LeaderThreads = Pick<ManagerControllers, 'allocation' | 'placement'>;
+
+type ManagerComponent = Component & { readonly services?: readonly Implementation[] };
+
+/** What the leader's components share in one term. */
+type Term = {
+  readonly store: TermStore;
+  readonly loop: LeaderLoop;
+  readonly controllers: ManagerControllers;
+};
+
+type LeaderComponent = Omit<ManagerComponent, 'start' | 'stop'> & {
+  start(term: Term): void | Promise<void>;
+  stop(term: Term): void | Promise<void>;
+};
+
+const component = (
+  name: string,
+  part: Required<Omit<Component, 'name'>>,
+  services: readonly Implementation[] = [],
+): ManagerComponent & LeaderComponent => ({
+  name,
+  services,
+  start: () => part.start(),
+  stop: () => part.stop(),
+});
+
+export class ManagerComponents {
+  readonly dispatcher: Dispatcher;
+  readonly always: readonly ManagerComponent[];
+  readonly #leading: readonly LeaderComponent[];
+  readonly #context: ComponentContext;
+  readonly #authorities = authoritiesFor(() => this.#context.security.credentials);
+  readonly #secretDrivers: SecretDrivers;
+  readonly #nodeVolumes: NodeVolumes;
+  #threads: LeaderThreads | undefined;
+
+  constructor(context: ComponentContext) {
+    this.#context = context;
+    const { served: store, clusterEnv: env, log, security, managers, listeners } = context;
+    this.#secretDrivers = secretDrivers(context.pluginDirectories ?? PLUGIN_DIRECTORIES);
+    this.#nodeVolumes = new NodeVolumes(store, env, log);
+    this.dispatcher = new Dispatcher({
+      store,
+      env,
+      log,
+      nodeId: security.identity.nodeId,
+      managers: () => managers.peers(),
+      secretDrivers: this.#secretDrivers,
+      callsWait: () => listeners().some(({ callsInLine }) => callsInLine > 0),
+    });
+    this.always = this.#onEveryManager();
+    this.#leading = this.#onLeader();
+  }
+
+  get services(): readonly Implementation[] {
+    return [...this.always, ...this.#leading].flatMap(({ services = [] }) => services);
+  }
+
+  /** Present while this manager leads. */
+  get threads(): LeaderThreads | undefined {
+    return this.#threads;
+  }
+
+  /** The leader's components, bound to the store of one term. */
+  whileLeading(store: TermStore): readonly Component[] {
+    const term = this.#newTerm(store);
+    return this.#leading.map((part) => ({
+      name: part.name,
+      start: () => part.start(term),
+      stop: () => part.stop(term),
+    }));
+  }
+
+  #onEveryManager(): readonly ManagerComponent[] {
+    const { store, clusterEnv: env, log, listen, gate, readIndex, isRemoved } = this.#context;
+    const watch = new WatchService({
+      store,
+      turns: REAL_TURNS,
+      catchUp: readIndex,
+      hasLostAccess: (nodeId) =>
+        isRemoved(nodeId) || store.view((view) => view.nodes.get(nodeId)?.role === NodeRole.WORKER),
+    });
+    const volumes = volumesService({
+      store,
+      env,
+      nodes: this.#nodeVolumes,
+      requireSupport: () => gate.require([{ feature: 'volumes', of: 'managers' }]),
+    });
+    const gossip = new GossipSeed({ store, host: listen.host, randBelow: env.randBelow, log });
+    return [
+      { name: 'control API', services: [this.#control()] },
+      { name: 'volumes API', services: [volumes] },
+      { name: 'attachments', services: [attachments({ store, env })] },
+      { name: 'watch', services: [watch.implementation], stop: () => watch.stop() },
+      component('gossip seed', gossip),
+    ];
+  }
+
+  #onLeader(): readonly LeaderComponent[] {
+    const { served: store, security, env, clusterEnv, log } = this.#context;
+    const clusterId = security.identity.organization;
+    const authority = new CertificateAuthority({ store, clusterId, env, log });
+    const broker = new LogBroker(store, clusterEnv);
+    const routes = new Routes(store);
+    return [
+      component('certificate authority', authority, authority.services),
+      {
+        name: 'controllers',
+        // A new leader serves no node until its threads run.
+        start: async ({ loop, controllers }) => {
+          loop.start(controllers.all);
+          await loop.open();
+          this.#threads = controllers;
+        },
+        stop: ({ loop }) => {
+          this.#threads = undefined;
+          return loop.close();
+        },
+      },
+      component('log broker', broker, broker.implementations),
+      component('routes', routes, [routes.implementation]),
+      component('volumes', this.#nodeVolumes, [this.#nodeVolumes.implementation]),
+      {
+        name: 'dispatcher',
+        services: this.dispatcher.implementations,
+        start: ({ controllers }) => this.dispatcher.start(controllers.nodes),
+        stop: (term) => this.dispatcher.stop(!term.store.signal.aborted),
+      },
+    ];
+  }
+
+  #control(): Implementation {
+    const { store, clusterEnv: env, gate, managers } = this.#context;
+    const handlers = controlHandlers({
+      store,
+      env,
+      members: managers.members(),
+      keys: { newJoinToken, newUnlockKey: () => randomBytes(32) },
+      authorities: this.#authorities,
+      secretDriverProblem: this.#secretDrivers.problem,
+      nextTurn: () => nextTurn(),
+    });
+    return implement('Control', gate.guard(handlers));
+  }
+
+  #newTerm(store: TermStore): Term {
+    const { log, security, env, clusterEnv, clock, managers, listeners } = this.#context;
+    const loop = new LeaderLoop({ store, clock, turns: REAL_TURNS, log });
+    const controllers = managerControllers(
+      { store, env: clusterEnv, log },
+      {
+        group: managers.roleGroup(),
+        signer: {
+          wallMs: env.nowMs,
+          shown: () => security.credentials.certificatePem,
+          authorities: this.#authorities,
+        },
+        inventory: this.#nodeVolumes,
+        hearing: {
+          nodeId: security.identity.nodeId,
+          callersWait: () => listeners().some(({ isBehind }) => isBehind),
+          turns: REAL_TURNS,
+        },
+      },
+    );
+    return { store, loop, controllers };
+  }
+}

@@ -1,0 +1,224 @@
+/** The components that every node runs for its tasks: task database, mesh, controllers, volumes and agent. */
+import { join } from 'node:path';
+import type { Env } from '../../shared/kit/env.ts';
+import type { OpenTask } from '../../shared/lanes/mesh.ts';
+import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import type { Peer } from '../../shared/wire/gen/types.ts';
+import { Agent, type AgentControllers } from '../agent/agent.ts';
+import type { Remotes } from '../agent/core/remotes.ts';
+import { Dependencies } from '../agent/dependencies.ts';
+import { noControllers } from '../agent/no-controllers.ts';
+import { PatientStorage } from '../agent/patient-storage.ts';
+import { TaskDatabase } from '../agent/task-database.ts';
+import { type StatusUpdate, TaskThreads } from '../agent/tasks.ts';
+import type { SecurityContext } from '../ca/security-context.ts';
+import { type Component, Components } from '../kit/components.ts';
+import type { Log } from '../log.ts';
+import type { Channel } from '../rpc/client.ts';
+import { VolumeAgent } from '../volumes/worker/volume-agent.ts';
+import { ConnectionLog } from './connection-log.ts';
+import { type ExecutorRequest, settleExecutor } from './executor/choice.ts';
+import { EngineMonitor } from './executor/engine-monitor.ts';
+import { readExecutorHistory } from './executor/record.ts';
+import { MeshFile } from './mesh-file.ts';
+import { type MeshSettings, NodeMesh } from './node-mesh.ts';
+import { type NodeOffer, withOffer } from './offer.ts';
+import { writePeers } from './peers-file.ts';
+
+export type WorkerOptions = {
+  readonly stateDir: string;
+  readonly hostname: string;
+  readonly executor: ExecutorRequest;
+  readonly taskThreads: number;
+  readonly offer?: NodeOffer;
+  readonly mesh?: MeshSettings;
+  readonly security: SecurityContext;
+  readonly remotes: Remotes;
+  readonly joinAddress: string | undefined;
+  /** Encrypts the task database and the mesh file. */
+  readonly taskKey: Uint8Array;
+  readonly isNewNode: boolean;
+  readonly env: Env;
+  readonly log: Log;
+  readonly connect: (peer: Peer | undefined) => Channel;
+  readonly onNode: (node: Node) => void;
+  readonly onRootCa: (pem: Uint8Array) => Promise<void>;
+  readonly onReady: () => void;
+};
+
+/** Events reach the components in the order of the list, so the agent reports a status last. */
+type WorkerComponent = Component & {
+  /** Runs during each session with a manager, until the signal aborts. */
+  follow?(channel: Channel, signal: AbortSignal): Promise<void>;
+  onStatuses?(updates: readonly StatusUpdate[]): void | Promise<void>;
+  onRemoved?(taskIds: readonly string[]): void;
+  /** The cluster's record of this node has changed. */
+  onNode?(node: Node): void;
+};
+
+export class WorkerPart implements Component {
+  readonly name = 'worker';
+  agent: Agent | undefined;
+  controllers: TaskThreads | undefined;
+  mesh: NodeMesh | undefined;
+  volumes: VolumeAgent | undefined;
+  readonly #options: WorkerOptions;
+  readonly #directory: string;
+  readonly #components = new Components<WorkerComponent>();
+  readonly #dependencies = new Dependencies();
+
+  constructor(options: WorkerOptions) {
+    this.#options = options;
+    this.#directory = join(options.stateDir, 'worker');
+  }
+
+  async start(): Promise<void> {
+    await using onFailure = new AsyncDisposableStack();
+    onFailure.use(this.#components);
+    const { stateDir, taskKey, log } = this.#options;
+    const history = await readExecutorHistory(stateDir);
+    const database = await TaskDatabase.open(this.#directory, taskKey, log);
+    await this.#components.start({
+      name: 'task database',
+      stop: () => database[Symbol.asyncDispose](),
+    });
+    const context = { stateDir, history, tasks: database.all(), log };
+    const executor = await settleExecutor(this.#options.executor, context);
+    await this.#startMesh();
+    const controllers = await this.#startControllers(executor, database);
+    await this.#startAgent(database, this.mesh?.guard(controllers) ?? controllers);
+    onFailure.move();
+  }
+
+  stop(): Promise<void> {
+    return this.#components[Symbol.asyncDispose]();
+  }
+
+  async #startMesh(): Promise<void> {
+    const { mesh: settings, taskKey: key, isNewNode, security, log } = this.#options;
+    if (settings === undefined) return;
+    const file = await MeshFile.open({ directory: this.#directory, key, isNewNode, log });
+    const mesh = new NodeMesh({ settings, security, file, log });
+    await this.#components.start({
+      name: 'mesh',
+      start: () =>
+        mesh.start().catch(async (error: unknown) => {
+          await mesh.stop();
+          throw error;
+        }),
+      stop: () => mesh.stop(),
+      follow: (channel, signal) => mesh.follow(channel, signal),
+      onStatuses: (updates) => mesh.statuses(updates),
+      onRemoved: (ids) => mesh.removed(ids),
+    });
+    this.mesh = mesh;
+  }
+
+  async #startControllers(
+    executor: ExecutorChoice | undefined,
+    database: TaskDatabase,
+  ): Promise<AgentControllers> {
+    const { hostname, taskThreads, offer, security, env, log } = this.#options;
+    const events = {
+      onOpen: (tasks: readonly OpenTask[]) => this.mesh?.opened(tasks),
+      onNames: (tasks: readonly NamedTask[]) => this.mesh?.named(tasks),
+      onBridge: async (bridge: Bridge) => (await this.mesh?.bridge(bridge)) ?? false,
+      onStatuses: async (updates: readonly StatusUpdate[]) => {
+        for (const component of this.#components.all) await component.onStatuses?.(updates);
+      },
+      onRemoved: (ids: readonly string[]) => {
+        for (const component of this.#components.all) component.onRemoved?.(ids);
+      },
+    };
+    if (executor === undefined) return noControllers({ env, ...events });
+    const markersDir = join(this.#directory, 'volumes');
+    const threads = new TaskThreads({
+      nodeId: security.identity.nodeId,
+      hostname,
+      executor: executor.kind === 'docker' ? { ...executor, markersDir } : executor,
+      threads: taskThreads,
+      log,
+      source: {
+        tasks: () => database.all(),
+        secrets: () => this.#dependencies.secrets(),
+        configs: () => this.#dependencies.configs(),
+      },
+      ...events,
+    });
+    this.controllers = threads;
+    await this.#components.start({
+      name: 'controllers',
+      start: () => threads.start(),
+      stop: () => threads.stop(),
+    });
+    const controllers =
+      executor.kind === 'docker' ? await this.#startDockerParts(executor, threads) : threads;
+    return offer === undefined ? controllers : withOffer(controllers, offer);
+  }
+
+  async #startDockerParts(
+    { socketPath = '/var/run/docker.sock' }: Extract<ExecutorChoice, { kind: 'docker' }>,
+    controllers: TaskThreads,
+  ): Promise<AgentControllers> {
+    const { log } = this.#options;
+    const onChange = (): void => this.agent?.reconnect();
+    const monitor = new EngineMonitor({ socketPath, controllers, log, onChange });
+    await this.#components.start({
+      name: 'engine monitor',
+      stop: () => monitor.stop(),
+      onStatuses: (updates) => monitor.beforeReport(updates),
+      onNode: (node) => monitor.onNode(node),
+    });
+    const volumes = (this.volumes = new VolumeAgent(controllers.volumes, log));
+    await this.#components.start({
+      name: 'volumes',
+      follow: (channel, signal) => volumes.follow(channel, signal),
+    });
+    return monitor.controllers;
+  }
+
+  async #startAgent(database: TaskDatabase, controllers: AgentControllers): Promise<void> {
+    const { stateDir, hostname, security, remotes, joinAddress, env, log } = this.#options;
+    const { connect, onNode, onRootCa, onReady } = this.#options;
+    const agent = new Agent({
+      env,
+      log,
+      database: new PatientStorage(database, log),
+      dependencies: this.#dependencies,
+      controllers,
+      remotes,
+      joinAddress,
+      hostname,
+      tlsInfo: () => security.identity.tlsInfo,
+      connect,
+      sessions: new ConnectionLog({ log, nowMs: env.nowMs, identity: () => security.identity }),
+      onRemotes: (peers) => writePeers(stateDir, peers),
+      beside: async (channel, signal) => {
+        await Promise.all(this.#components.all.map(async (part) => part.follow?.(channel, signal)));
+      },
+      onNode: async (node) => {
+        for (const component of this.#components.all) component.onNode?.(node);
+        onNode(node);
+      },
+      onRootCa,
+      onReady: () => {
+        log.info({ node: security.identity.nodeId }, 'node is ready');
+        onReady();
+      },
+    });
+    this.agent = agent;
+    let running: Promise<void> | undefined;
+    await this.#components.start({
+      name: 'agent',
+      start: () => void (running = agent.run()),
+      stop: async () => {
+        agent.stop();
+        await running;
+      },
+      onStatuses: (updates) => agent.statuses(updates),
+      onRemoved: (ids) => agent.removed(ids),
+    });
+  }
+}

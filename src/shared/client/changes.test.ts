@@ -1,0 +1,105 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Code, RpcError } from '../rpc/errors.ts';
+import { Changes, POLL_MS, WAIT_MS_MAX } from './changes.ts';
+
+/** A manager whose streams the test ends, and a clock that jumps over a sleep when nothing else is left to do. */
+function setUp() {
+  const state = { nowMs: 0, refusal: undefined, requests: [], streams: [], open: 0 };
+  const clock = {
+    nowMs: () => state.nowMs,
+    sleep: (ms: number, signal?: AbortSignal) =>
+      new Promise<void>((resolve, reject) => {
+        setImmediate(() => {
+          if (signal?.aborted) return reject(new Error('aborted'));
+          state.nowMs += ms;
+          resolve();
+        });
+      }),
+  };
+  async function* Watch(request) {
+    state.requests.push(request);
+    if (state.refusal !== undefined) throw state.refusal;
+    const stream = Promise.withResolvers();
+    state.streams.push(stream);
+    state.open += 1;
+    try {
+      yield { events: [] };
+      yield await stream.promise;
+    } finally {
+      state.open -= 1;
+    }
+  }
+  const timed = async (wait: Promise<void>, from = state.nowMs): Promise<number> => {
+    await wait;
+    return state.nowMs - from;
+  };
+  return { state, cluster: { clock, watch: { Watch } }, timed };
+}
+
+test('a change during a read ends the next wait, and a new watch is open before it returns', async () => {
+  const { state, cluster, timed } = setUp();
+  using changes = await Changes.open(cluster, { kinds: ['node'] });
+  state.streams[0].resolve({ events: [{}] });
+  assert.equal(await timed(changes.next()), 50);
+  assert.deepEqual([state.streams.length, state.open], [2, 1]);
+});
+
+test('without a change the wait ends at the deadline and keeps its watch', async () => {
+  const { state, cluster, timed } = setUp();
+  using changes = await Changes.open(cluster, { kinds: ['node'] });
+  assert.equal(await timed(changes.next(700)), 700);
+  assert.equal(await timed(changes.next(Infinity)), WAIT_MS_MAX);
+  assert.equal(state.requests.length, 1);
+});
+
+test('a slow read is followed by a longer pause', async () => {
+  const { state, cluster, timed } = setUp();
+  using changes = await Changes.open(cluster, { kinds: ['task'] });
+  state.streams[0].resolve({ events: [{}] });
+  state.nowMs += 300;
+  assert.equal(await timed(changes.next()), 1200);
+});
+
+test('an older manager is polled, and is asked for a watch only once', async () => {
+  const { state, cluster, timed } = setUp();
+  state.refusal = new RpcError(Code.UNIMPLEMENTED, 'unknown service');
+  using changes = await Changes.open(cluster, { kinds: ['node'] });
+  assert.equal(await timed(changes.next()), POLL_MS);
+  assert.equal(await timed(changes.next()), POLL_MS);
+  assert.equal(state.requests.length, 1);
+});
+
+test('a manager that restarts is polled until it serves a watch again', async () => {
+  const { state, cluster, timed } = setUp();
+  using changes = await Changes.open(cluster, { kinds: ['node'] });
+  state.refusal = new RpcError(Code.UNAVAILABLE, 'this manager is stopping');
+  state.streams[0].reject(state.refusal);
+  assert.equal(await timed(changes.next()), 50);
+  state.refusal = undefined;
+  assert.equal(await timed(changes.next()), POLL_MS);
+  assert.equal(await timed(changes.next()), WAIT_MS_MAX);
+});
+
+test('a refusal is thrown, and so is the reason of the signal', async () => {
+  const { state, cluster } = setUp();
+  const cancel = new AbortController();
+  using changes = await Changes.open(cluster, { kinds: ['node'] }, cancel.signal);
+  cancel.abort(new Error('Ctrl-C'));
+  await assert.rejects(changes.next(), /Ctrl-C/);
+  state.refusal = new RpcError(Code.PERMISSION_DENIED, 'not a manager');
+  await assert.rejects(Changes.open(cluster, { kinds: ['node'] }), /not a manager/);
+});
+
+test('a few services are watched by id, many by kind', async () => {
+  const { state, cluster } = setUp();
+  const kinds = ['service', 'task', 'node'];
+  for (const length of [1, 101]) {
+    using _ = await Changes.open(cluster, { kinds, serviceIds: Array(length).fill('s') });
+  }
+  const [few, many] = state.requests.map(({ entries }) => [
+    ...new Set(entries.map(({ kind, filters }) => `${kind}:${filters[0]?.by.case ?? ''}`)),
+  ]);
+  assert.deepEqual(few, ['service:id', 'task:serviceId', 'node:']);
+  assert.deepEqual(many, ['service:', 'task:', 'node:']);
+});
