@@ -115,6 +115,39 @@ test('[SVC40] a stalled rollback keeps its cause in the message, and stays a rol
   );
 });
 
+test('[SVC23] an update of crashed tasks is not complete while no new task has a node', async () => {
+  const spec = specOf(STOP_FIRST);
+  const fleet = await running(spec);
+  fleet.roomPerNode = 0;
+  for (const row of fleet.wanted) fleet.endTask(row, TaskState.FAILED);
+  await fleet.pass(1000);
+  void fleet.apply('b', spec);
+  await fleet.pass(200_000);
+  assert.equal(fleet.service?.updateStatus?.state, UPDATING, fleet.print());
+  assert.match(stall(fleet) ?? '', /no suitable node/);
+  fleet.begin();
+  await fleet.pass(200_000);
+  assert.match(stall(fleet) ?? '', /no suitable node/, 'a new leader agrees');
+  fleet.roomPerNode = Infinity;
+  fleet.addNode('n4');
+  await fleet.pass(60_000);
+  assert.equal(fleet.service.updateStatus.state, COMPLETED, fleet.print());
+  assert.equal(fleet.running('b'), 3);
+});
+
+test('[SVC23] a rollback of crashed tasks is not complete while no new task has a node', async () => {
+  const spec = { ...specOf(STOP_FIRST), update: { ...specOf(STOP_FIRST).update, parallelism: 0 } };
+  const fleet = await running(spec);
+  void fleet.apply('b', spec);
+  await fleet.pass(1000);
+  assert.equal(fleet.running('b'), 3);
+  fleet.roomPerNode = 0;
+  for (const row of fleet.wanted) fleet.endTask(row, TaskState.FAILED);
+  await fleet.pass(200_000);
+  assert.equal(fleet.service?.updateStatus?.state, ROLLBACK_STARTED, fleet.print());
+  assert.match(stall(fleet) ?? '', /no suitable node/);
+});
+
 test('[SVC40] a task that starts slowly does not stall an update', async () => {
   const spec = specOf(START_FIRST);
   const fleet = await running(spec);

@@ -56,6 +56,11 @@ export class Ledger {
     return hasLostNone ? this.stuck.size : this.stuck.intersection(this.idle).size;
   }
 
+  /** Whether the update has new tasks and none of them has run or ended. */
+  get hasStartedNone(): boolean {
+    return this.busy.size > 0 && this.#settled.size === 0;
+  }
+
   /** When the last slot settled. */
   settledMs = 0;
 

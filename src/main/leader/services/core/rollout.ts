@@ -54,6 +54,8 @@ export function planRollout(
   const busy = ledger.busy.size - ledger.harmless(running);
   if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
   if (!isUnderWay || busy > 0) return NOTHING;
+  // Slots that find no node hold no other up, but an update that has nothing to show is no success (SVC23).
+  if (running === 0 && ledger.hasStartedNone) return NOTHING;
   const provenAtMs = Math.max(ledger.settledMs + monitorMsOf(service), toldAtMs);
   if (provenAtMs > nowMs) return { ...NOTHING, againMs: provenAtMs };
   return { ...NOTHING, status: completion(service, ledger) };
