@@ -5,17 +5,16 @@ import {
   type GenericOffer,
   type GenericRequest,
   type NodeFacts,
-  type Plugin,
   type Profile,
   RUNTIME_NONE,
   RUNTIME_PLUGIN,
 } from '../../../shared/lanes/placement.ts';
 import { constraintSubject } from '../../../shared/model/constraints.ts';
 import { awaitsOthers } from '../../../shared/model/node-status.ts';
+import { pluginsNeededBy } from '../../../shared/model/plugins.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import {
-  MountType,
   NodeStatusState,
   PortConfigPublishMode,
   type GenericResource,
@@ -116,7 +115,7 @@ export function profileOf(task: Task): Profile {
     ),
     replicasMax: placement?.maxReplicas ?? 0,
     hostPorts: hostPortsOf(task.endpoint),
-    plugins: [...volumePlugins(task), ...networkPlugins(task), ...logPlugins(task)],
+    plugins: pluginsNeededBy(task),
     runtime: task.serviceAnnotations.labels[RUNTIME_LABEL] ?? '',
   };
 }
@@ -127,30 +126,6 @@ function requests(resources: readonly GenericResource[]): GenericRequest[] {
     kind,
     count: count + names.length,
   }));
-}
-
-function volumePlugins(task: Task): Plugin[] {
-  const { runtime } = task.spec;
-  if (runtime?.case !== 'container') return [];
-  return runtime.value.mounts
-    .filter((mount) => mount.type === MountType.VOLUME)
-    .map((mount) => mount.volumeOptions?.driverConfig?.name ?? '')
-    .filter((name) => name !== '' && name !== 'local')
-    .map((name) => ({ type: 'Volume', name }));
-}
-
-function networkPlugins(task: Task): Plugin[] {
-  return task.networks.flatMap(({ network }) => {
-    // Every node takes part in published ports, by its own means.
-    if (network?.spec.ingress === true) return [];
-    const name = network?.driverState?.name ?? '';
-    return name === '' ? [] : [{ type: 'Network', name }];
-  });
-}
-
-function logPlugins(task: Task): Plugin[] {
-  const name = task.spec.logDriver?.name ?? '';
-  return name === '' || name === 'none' ? [] : [{ type: 'Log', name }];
 }
 
 /** The ports of its node that a task with this endpoint has for itself. */

@@ -7,10 +7,10 @@ import {
   RUNTIME_NONE,
   RUNTIME_PLUGIN,
   type NodeFacts,
-  type Plugin,
 } from '../../../shared/lanes/placement.ts';
 import { matchesConstraints } from '../../../shared/model/constraints.ts';
 import { isOutagePlugin } from '../../../shared/model/engine-outage.ts';
+import { hasPlugin } from '../../../shared/model/plugins.ts';
 import { architectureName, type CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
 
@@ -53,7 +53,7 @@ export const FILTERS = [
   {
     name: 'plugin',
     asks: 'node',
-    passes: (facts, { plugins }) => plugins.every((plugin) => hasPlugin(facts, plugin)),
+    passes: (facts, { plugins }) => plugins.every((plugin) => hasPlugin(facts.plugins, plugin)),
     says: (nodes) => `missing plugin on ${nodes}`,
   },
   {
@@ -152,14 +152,6 @@ function isEngineDown({ plugins }: NodeFacts): boolean {
 /** Whether the node has the data of the profile's tasks, or they need none. */
 export function isHome({ subject }: NodeFacts, { homes }: CompiledProfile): boolean {
   return homes === undefined || homes.includes(subject.id);
-}
-
-function hasPlugin(facts: NodeFacts, wanted: Plugin): boolean {
-  if (facts.plugins === undefined) return true;
-  const ofType = facts.plugins.filter((plugin) => plugin.type === wanted.type);
-  // Engines older than log plugins list none of them, and have the usual drivers all the same.
-  if (wanted.type === 'Log' && ofType.length === 0) return true;
-  return ofType.some(({ name }) => name === wanted.name || name === `${wanted.name}:latest`);
 }
 
 function hasRuntime(facts: NodeFacts, wanted: string): boolean {
