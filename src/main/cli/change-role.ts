@@ -6,7 +6,7 @@ import { realEnv } from '../env.ts';
 import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import type { Control } from '../../shared/client/cluster.ts';
-import { judgeRoleChange, type RoleChange } from './core/role-change.ts';
+import { judgeRoleChange, type RoleChange } from '../../shared/client/role-change.ts';
 
 const POLL_MS = 200;
 /** What happens within this time is not worth a line. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TaskState } from '../../shared/wire/gen/types.ts';
-import type { Judgement } from './core/convergence.ts';
+import type { Judgement } from '../../shared/client/convergence.ts';
 import { progressOn } from './progress.ts';
 import { FakeTerminal } from './testing/control-socket.ts';
 

@@ -1,12 +1,14 @@
 /** Shows how services come up: a bar for each on a terminal, a line for each transition elsewhere. */
 import { TaskState } from '../../shared/wire/gen/types.ts';
-import type { Judgement } from './core/convergence.ts';
+import type { Judgement } from '../../shared/client/convergence.ts';
 import { wordFor } from '../../shared/spec/message-json.ts';
 import { wrap } from './present/table.ts';
 import { paint, type Terminal } from './terminal.ts';
 
 export type Progress = {
   readonly update: (service: string, judgement: Judgement) => void;
+  /** Prints lines that stay, also when progress is not shown. */
+  readonly note: (text: string) => void;
   /** Nothing more will be shown; what was shown stays. */
   readonly end: () => void;
 };
@@ -24,7 +26,8 @@ const BESIDE_BAR = 2 * '  '.length + 11;
 
 /** For a terminal, a file, or nobody. */
 export function progressOn(terminal: Terminal, isQuiet: boolean): Progress {
-  if (isQuiet) return { update: () => undefined, end: () => undefined };
+  if (isQuiet)
+    return { update: () => undefined, note: (text) => terminal.err(text), end: () => undefined };
   return terminal.live ? new Bars(terminal) : new Lines(terminal);
 }
 
@@ -47,6 +50,10 @@ class Lines implements Progress {
     if (this.#counts.get(service) === count) return;
     this.#counts.set(service, count);
     this.#terminal.err(`${service}: ${count} ready\n`);
+  }
+
+  note(text: string): void {
+    this.#terminal.err(text);
   }
 
   end(): void {
@@ -87,6 +94,18 @@ class Bars implements Progress {
     const before = this.#services.get(service);
     this.#ready += Number(isReady(judgement)) - Number(before !== undefined && isReady(before));
     this.#services.set(service, judgement);
+    this.#redraw();
+  }
+
+  /** The text takes the place of the bars, which are drawn again below it. */
+  note(text: string): void {
+    this.#terminal.redraw(this.#drawn, '');
+    this.#terminal.err(text);
+    this.#drawn = 0;
+    if (this.#services.size > 0) this.#redraw();
+  }
+
+  #redraw(): void {
     const shown = this.#shown();
     // A line that wraps would not be drawn over. The last column is left free: some terminals wrap after it.
     const room = (this.#terminal.progressColumns ?? WIDTH_DEFAULT) - 1 - BESIDE_BAR;

@@ -4,7 +4,7 @@ import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { CommandError } from './command-error.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { containerOf } from '../../shared/spec/edit.ts';
-import { PortMesh } from './service/port-mesh.ts';
+import { PortMesh } from '../../shared/client/published-ports.ts';
 import { portText } from '../../shared/spec/syntax/ports.ts';
 
 /**

@@ -2,16 +2,27 @@
 import { realEnv } from '../env.ts';
 import { ClientCommand, type ListFlags } from './client-command.ts';
 import type { Control } from '../../shared/client/cluster.ts';
-import { taskColumns, taskJson, type TaskRow } from './present/tasks.ts';
-import { listTaskIds, listTasks, type TaskQuery } from './task-list.ts';
+import { taskColumns, taskJson } from './present/tasks.ts';
+import { listTaskIds, listTasks, type TaskRow } from '../../shared/client/lists.ts';
+import type { FilterWords } from './filters.ts';
+import { taskHints } from './present/diagnoses.ts';
+import { taskQueryOf } from './task-filters.ts';
+
+type Selection = {
+  readonly filters: FilterWords;
+  readonly serviceIds?: readonly string[];
+  /** Also tasks that are no longer meant to run. */
+  readonly all: boolean;
+};
 
 export abstract class TasksCommand extends ClientCommand {
   /** Gives what it shows; nothing where ids were enough. */
   protected async showTasks(
     control: Control,
     flags: ListFlags,
-    query: TaskQuery,
+    { filters, ...selection }: Selection,
   ): Promise<readonly TaskRow[]> {
+    const query = { ...(await taskQueryOf(control, filters)), ...selection };
     if (flags.quiet) {
       const ids = await listTaskIds(control, query);
       this.terminal.out(ids.map((id) => `${id}\n`).join(''));
@@ -24,6 +35,7 @@ export abstract class TasksCommand extends ClientCommand {
       columns: taskColumns(realEnv.nowMs()),
       json: taskJson,
     });
+    this.terminal.err(taskHints(rows));
     return rows;
   }
 }

@@ -3,21 +3,24 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { BRIEF } from '../../shared/rpc/brief.ts';
 import { realEnv } from '../env.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import type { Control } from '../../shared/client/cluster.ts';
+import type { Cluster, Control } from '../../shared/client/cluster.ts';
 import { forFlag } from './flag-map.ts';
 import {
   Convergence,
   CONVERGENCE_DEFAULTS,
   type Judgement,
   type Observation,
-} from './core/convergence.ts';
-import { isGone, Outage } from './outage.ts';
+} from '../../shared/client/convergence.ts';
+import { isGone, Outage } from '../../shared/client/outage.ts';
 import type { Progress } from './progress.ts';
 import type { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { durationMs } from '../../shared/model/time.ts';
 import { durationOf } from '../../shared/spec/syntax/quantities.ts';
+import { lastLines } from '../../shared/client/last-lines.ts';
+import { slotName } from '../../shared/client/task-order.ts';
+import { lastLinesText } from './present/diagnoses.ts';
 
 const POLL_MS = 200;
 const WATCH_MS = 1000;
@@ -225,14 +228,11 @@ async function pause(signal: AbortSignal): Promise<void> {
 /** Services that are not as asked, each with its reason; the exit code is that of the first. */
 export class NotConverged extends CommandError {
   readonly services: readonly Waited[];
-  /** The failed tasks that caused it, at most one for each service. */
-  readonly failedTasks: readonly Task[];
 
   constructor(failures: readonly Failure[]) {
     const texts = failures.map(({ error }) => error.message);
     super(texts.join('\n'), failures[0]?.error.exitCode);
     this.services = failures.map(({ service }) => service);
-    this.failedTasks = failures.flatMap(({ task }) => task ?? []);
   }
 }
 
@@ -272,7 +272,7 @@ function failureOf({ name }: Waited, judgement: Judgement): CommandError | undef
  * nothing in the cluster
  */
 export async function waitForServices(
-  control: Control,
+  cluster: Cluster,
   services: readonly Waited[],
   options: WaitOptions,
 ): Promise<void> {
@@ -284,12 +284,16 @@ export async function waitForServices(
     ...(options.signal === undefined ? [] : [options.signal]),
   ]);
   try {
-    const ends = await waitForAll(control, services, { ...options, signal });
+    const ends = await waitForAll(cluster.control, services, { ...options, signal });
     const failures = services.flatMap((service): Failure[] => {
       const judgement = ends.get(service.id);
       const error = judgement && failureOf(service, judgement);
       return error === undefined ? [] : [{ service, error, task: judgement?.failedTask }];
     });
+    for (const { task } of failures) {
+      if (task === undefined) continue;
+      options.progress.note(lastLinesText(slotName(task), await lastLines(cluster, task.id)));
+    }
     if (failures.length > 0) throw new NotConverged(failures);
   } catch (error) {
     if (!signal.aborted) throw error;

@@ -8,7 +8,7 @@ import type { Cluster } from '../../shared/client/cluster.ts';
 import { withCluster } from '../cli/connection.ts';
 import { serviceColumns } from '../cli/present/services.ts';
 import { tableOf } from '../cli/present/table.ts';
-import { serviceRows } from '../cli/service-list.ts';
+import { serviceRows } from '../../shared/client/lists.ts';
 import { obstacles } from '../cli/takeover/core/obstacles.ts';
 import { serviceNotes } from '../cli/takeover/core/service-findings.ts';
 import type { EngineSwarm, ManagingEngine } from '../cli/takeover/engine-api.ts';

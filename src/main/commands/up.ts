@@ -12,7 +12,6 @@ import { serviceColumns } from '../cli/present/services.ts';
 import { tableOf } from '../cli/present/table.ts';
 import { progressOn } from '../cli/progress.ts';
 import { waitFlags } from '../cli/service/flags.ts';
-import { PortMesh } from '../cli/service/port-mesh.ts';
 import { processTerminal, type Terminal } from '../cli/terminal.ts';
 import { addressLines } from '../cli/up/addresses.ts';
 import { bringUp, type BroughtUp } from '../cli/up/bring-up.ts';
@@ -22,6 +21,7 @@ import { LocalCluster } from '../cli/up/local-cluster.ts';
 import { poll } from '../cli/up/processes.ts';
 import { realEnv } from '../env.ts';
 import { timeoutMsOf, watchServices } from '../cli/wait.ts';
+import { serviceRows } from '../../shared/client/lists.ts';
 
 const SHORT_ID = 12;
 const WATCH_PERIOD_MS = 500;
@@ -165,15 +165,7 @@ export class UpCommand extends Command {
     const { control } = ways;
     const { nodes } = await control.ListNodes({});
     const { services } = await control.ListServices({});
-    const { statuses } = await control.ListServiceStatuses({
-      services: services.map(({ id }) => id),
-    });
-    const mesh = await PortMesh.of(ways);
-    const rows = services.map((service) => ({
-      service,
-      mesh,
-      status: statuses.find(({ serviceId }) => serviceId === service.id),
-    }));
+    const rows = await serviceRows(ways, services);
     const { columns } = this.terminal;
     return `\n${tableOf(nodesInOrder(nodes), nodeColumns(short), columns)}\n${tableOf(rows, serviceColumns(short), columns)}`;
   }

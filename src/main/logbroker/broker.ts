@@ -22,7 +22,7 @@ import { CallEnded } from '../rpc/live-calls.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Commit, Store } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
-import { HeardLines } from './core/heard-lines.ts';
+import { HeardLines } from '../../shared/model/heard-lines.ts';
 import { Subscription } from './core/subscription.ts';
 
 type Reader = {

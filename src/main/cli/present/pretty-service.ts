@@ -15,7 +15,7 @@ import {
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import { portsOfService } from '../service/port-mesh.ts';
+import { portsOfService } from '../../../shared/client/published-ports.ts';
 import { ageText } from './age.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
 import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';

@@ -1,21 +1,13 @@
 /** Services as lists show them. */
 import { protocolWord } from '../../../shared/model/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import type { ListServiceStatusesResponseServiceStatus as Status } from '../../../shared/wire/gen/control.ts';
-import { PortConfig } from '../../../shared/wire/gen/types.ts';
+import { PortConfig, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import { type PortMesh, portsOfService, servedPortText } from '../service/port-mesh.ts';
+import { portsOfService, servedPortText } from '../../../shared/client/published-ports.ts';
 import { type Json, messageJson, timeText } from '../../../shared/spec/message-json.ts';
 import type { Column } from './table.ts';
-
-export type ServiceRow = {
-  readonly service: Service;
-  readonly status: Status | undefined;
-  readonly mesh: PortMesh;
-  /** What its tasks wait for before they start; empty when they do not. */
-  readonly waits?: string;
-};
+import type { ServiceRow } from '../../../shared/client/lists.ts';
 
 const MODE_WORDS = {
   replicated: 'replicated',
@@ -27,8 +19,20 @@ const MODE_WORDS = {
 export const modeWord = ({ spec }: Service): string =>
   spec.mode === undefined ? '' : MODE_WORDS[spec.mode.case];
 
-const replicasText = (row: ServiceRow): string =>
-  `${countText(row)}${row.waits ? ` (${row.waits})` : ''}`;
+function replicasText(row: ServiceRow): string {
+  const notes = [updateText(row), row.waits ?? ''].filter((note) => note !== '');
+  return notes.length === 0 ? countText(row) : `${countText(row)} (${notes.join('; ')})`;
+}
+
+function updateText({ service, status, haltedUpdate }: ServiceRow): string {
+  if (haltedUpdate === undefined) return '';
+  const { ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
+  const state = service.updateStatus?.state;
+  const isRollback = state === ROLLBACK_STARTED || state === ROLLBACK_PAUSED;
+  const halt = haltedUpdate.diagnosis.code === 'update-paused' ? 'paused' : 'stalled';
+  const count = `${haltedUpdate.upToDate}/${status?.desiredTasks ?? '?'}`;
+  return isRollback ? `rollback ${halt}, ${count} rolled back` : `update ${halt}, ${count} new`;
+}
 
 function countText({ service, status }: ServiceRow): string {
   if (status === undefined) return '?';
@@ -37,9 +41,11 @@ function countText({ service, status }: ServiceRow): string {
   if (mode?.case === 'replicatedJob') {
     return `${running}/${desired} (${completed}/${mode.value.totalCompletions} completed)`;
   }
-  return mode?.case === 'globalJob'
-    ? `${running}/${desired} (${completed}/${desired + completed} completed)`
-    : `${running}/${desired}`;
+  if (mode?.case === 'globalJob') {
+    return `${running}/${desired} (${completed}/${desired + completed} completed)`;
+  }
+  const done = completed === 0 ? '' : ` (${completed}/${desired} completed)`;
+  return `${running}/${desired}${done}`;
 }
 
 const portsText = ({ service, mesh }: ServiceRow): string =>
@@ -66,7 +72,7 @@ const unservedJson = ({ service, mesh }: ServiceRow): Json[] =>
   });
 
 export function serviceJson(row: ServiceRow): Json {
-  const { service, status, waits } = row;
+  const { service, status, waits, haltedUpdate } = row;
   const { createdAt, updatedAt } = service.meta;
   return {
     id: service.id,
@@ -76,6 +82,7 @@ export function serviceJson(row: ServiceRow): Json {
     running: status?.runningTasks ?? 0,
     completed: status?.completedTasks ?? 0,
     waits: waits || null,
+    haltedUpdate: haltedUpdate ?? null,
     image: containerOf(service.spec).image,
     ports: portsOfService(service).map((port) => messageJson(PortConfig, port)),
     unservedPorts: unservedJson(row),

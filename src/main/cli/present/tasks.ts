@@ -1,13 +1,8 @@
 /** Tasks as lists show them; why a task is not where it should be is never cut. */
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import {
-  isHeld,
-  isRestarting,
-  isTimedOut,
-  isUnresponsive,
-} from '../../../shared/model/node-status.ts';
-import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
+import { isRestarting } from '../../../shared/model/node-status.ts';
+import type { Task } from '../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,
   PortConfig,
@@ -15,15 +10,14 @@ import {
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
-import { taskError } from '../core/task-error.ts';
 import { portText } from '../../../shared/spec/syntax/ports.ts';
 import { ageText } from './age.ts';
 import { type Json, messageJson, timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import { statusMessage, statusWord } from './nodes.ts';
 import type { Column } from './table.ts';
-import { isOver, slotName } from '../../../shared/client/task-order.ts';
-
-export type TaskRow = { readonly task: Task; readonly node: Node | undefined };
+import { slotName } from '../../../shared/client/task-order.ts';
+import type { TaskRow } from '../../../shared/client/lists.ts';
+import { diagnoseTask } from '../../../shared/client/diagnose-task.ts';
 
 export const stateWord = (state: TaskState): string => wordFor(TaskState, state);
 const imageOf = ({ spec }: Task): string =>
@@ -43,16 +37,8 @@ function doubtOf({ task, node }: TaskRow): string | undefined {
   return node?.status.state === NodeStatusState.DOWN ? 'node down' : undefined;
 }
 
-/** The task's error, or why it is not replaced although its node is away. */
-function errorText({ task, node }: TaskRow): string {
-  const error = taskError(task);
-  if (error !== '' || isOver(task) || task.status.state > TaskState.RUNNING) return error;
-  if (isUnresponsive(node)) {
-    const cause = isTimedOut(node) ? 'node is unreachable' : 'Docker Engine is down';
-    return `${cause}; the task is kept until its replacement has a node`;
-  }
-  return isHeld(node) || isRestarting(node) ? `node: ${node?.status.message}` : '';
-}
+const errorText = ({ task, node, diagnosis = diagnoseTask(task, node) }: TaskRow): string =>
+  diagnosis?.message ?? '';
 
 function currentText(row: TaskRow, nowMs: number): string {
   const { state, timestamp } = row.task.status;
@@ -81,7 +67,7 @@ export const taskColumns =
     },
   ];
 
-export function taskJson({ task, node }: TaskRow): Json {
+export function taskJson({ task, node, diagnosis }: TaskRow): Json {
   const { status } = task;
   const container = status.runtimeStatus?.value;
   return {
@@ -100,6 +86,7 @@ export function taskJson({ task, node }: TaskRow): Json {
     since: status.timestamp === undefined ? null : timeText(status.timestamp),
     message: status.message,
     error: status.err,
+    diagnosis: diagnosis ?? null,
     exitCode:
       container === undefined || status.state < TaskState.COMPLETE ? null : container.exitCode,
     containerId: container?.containerId ?? null,

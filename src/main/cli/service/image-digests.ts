@@ -12,7 +12,7 @@ import type { Control } from '../../../shared/client/cluster.ts';
 import { type Engine, findEngine } from '../engine.ts';
 import { Logins } from './registry-auth.ts';
 import type { Manifest } from './registry-lookup.ts';
-import { hasOnlyProcesses } from './runnable.ts';
+import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 
 export const resolveImageFlag = Flags.option({
   description:

@@ -2,7 +2,7 @@
 import { protocolWord } from '../../../shared/model/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigProtocol, type PortConfig } from '../../../shared/wire/gen/types.ts';
-import { addressOf, portsOfService } from '../service/port-mesh.ts';
+import { addressOf, portsOfService } from '../../../shared/client/published-ports.ts';
 
 /** By the port that the program has: what a browser is not made for is shown without a scheme. */
 const NOT_HTTP = new Set([

@@ -6,10 +6,9 @@ import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
 import { withVolumeModes } from '../../config/volume-modes.ts';
 import { CommandError } from '../command-error.ts';
 import type { Cluster, Control } from '../../../shared/client/cluster.ts';
-import { lastLinesOf } from '../last-lines.ts';
 import { progressOn } from '../progress.ts';
-import { unservedPorts } from '../service/port-mesh.ts';
-import { hasOnlyProcesses, refuseCommandless } from '../service/runnable.ts';
+import { unservedPorts } from '../../../shared/client/published-ports.ts';
+import { hasOnlyProcesses, refuseCommandless } from '../../../shared/client/runnable.ts';
 import type { Terminal } from '../terminal.ts';
 import { driverChangesIn } from '../volume/driver-changes.ts';
 import { deployNotes } from '../volume/notes.ts';
@@ -53,10 +52,9 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
   const isWhole = options.wish.owner.label === CLUSTER_LABEL;
   const progress = progressOn(terminal, isQuiet);
   try {
-    await waitForServices(control, applied.services, { timeoutMs, progress, signal });
+    await waitForServices(ways, applied.services, { timeoutMs, progress, signal });
   } catch (error) {
     if (!(error instanceof NotConverged)) throw error;
-    terminal.err(await lastLinesOf(ways, error.failedTasks));
     if (isWhole || error.services.length === applied.services.length) throw error;
     missing.push(...error.message.split('\n').map(needIn));
   }

@@ -5,7 +5,7 @@ import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { type ResolveOptions, withDigests } from '../service/image-digests.ts';
 import { withLogins } from '../service/registry-auth.ts';
-import { hasOnlyProcesses } from '../service/runnable.ts';
+import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import { IMAGE_LABEL } from '../../../shared/stack/labels.ts';
 
 /** The cluster runs on the user's own host, so its nodes get the logins without a flag. */

@@ -6,7 +6,7 @@ import { needsOf } from '../../../shared/model/depends-on.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
 import { containerOf, withTask } from '../../../shared/spec/edit.ts';
-import { hasCommand } from '../service/runnable.ts';
+import { hasCommand } from '../../../shared/client/runnable.ts';
 
 export type Fitting = {
   /** What can run here. */

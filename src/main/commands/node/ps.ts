@@ -4,7 +4,7 @@ import { listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { findNodeOrSelf } from '../../../shared/client/lookup.ts';
-import { TASK_FILTERS } from '../../cli/task-list.ts';
+import { TASK_FILTERS } from '../../cli/task-filters.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 
 const KEYS = TASK_FILTERS.filter((key) => key !== 'node');

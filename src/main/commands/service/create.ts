@@ -7,10 +7,10 @@ import { progressOn } from '../../cli/progress.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { createFlags, waitFlags } from '../../cli/service/flags.ts';
 import { withDigest } from '../../cli/service/image-digests.ts';
-import { meshWarnings } from '../../cli/service/port-mesh.ts';
+import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
-import { refuseCommandless } from '../../cli/service/runnable.ts';
+import { refuseCommandless } from '../../../shared/client/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
 import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
@@ -67,7 +67,7 @@ export class ServiceCreateCommand extends ClientCommand {
       this.terminal.err(await meshWarnings(cluster, [id]));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
-      await waitForServices(control, [{ id, name: spec.annotations.name }], {
+      await waitForServices(cluster, [{ id, name: spec.annotations.name }], {
         timeoutMs,
         progress,
       });

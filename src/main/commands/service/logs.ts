@@ -12,8 +12,8 @@ import { CommandError } from '../../cli/command-error.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService, findTask, tasksNamed } from '../../../shared/client/lookup.ts';
-import { type Line, LogLines } from '../../cli/log-lines.ts';
-import { PatientLogs } from '../../cli/patient-logs.ts';
+import { type Line, LogLines } from '../../../shared/client/log-lines.ts';
+import { LogReader } from '../../../shared/client/logs.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
 import { slotName } from '../../../shared/client/task-order.ts';
 import { integerOf, SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
@@ -88,13 +88,12 @@ export class ServiceLogsCommand extends ClientCommand {
           const to = stream === LogStream.LOG_STREAM_STDERR ? 'err' : 'out';
           await this.terminal.pour(to, Buffer.concat([Buffer.from(`${time}${prefix}`), bytes]));
         };
-        const messages = new PatientLogs(
-          cluster.logs,
+        const messages = new LogReader(
+          cluster,
           { selector, options },
           {
-            nowMs: realEnv.nowMs,
             signal: interrupt.signal,
-            tell: (text) => this.terminal.err(`${text}\n`),
+            onOutage: (text) => this.terminal.err(`${text}\n`),
             before: async (message) => void (flags.raw || (await names.of(message))),
           },
         );

@@ -3,7 +3,7 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf, nameFilters } from '../../cli/filters.ts';
 import { modeWord, serviceColumns, serviceJson } from '../../cli/present/services.ts';
-import { serviceRows } from '../../cli/service-list.ts';
+import { serviceRows } from '../../../shared/client/lists.ts';
 
 export class ServiceLsCommand extends ClientCommand {
   static override summary = 'List services';

@@ -3,16 +3,16 @@ import { Flags } from '@oclif/core';
 import { listFlags } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { PortMesh } from '../../cli/service/port-mesh.ts';
-import { reachNotes } from '../../cli/service/reach-notes.ts';
+import { PortMesh } from '../../../shared/client/published-ports.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { TASK_FILTERS } from '../../cli/task-list.ts';
+import { TASK_FILTERS } from '../../cli/task-filters.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 import { scheduleText } from '../../cli/present/schedule.ts';
-import { stallText } from '../../cli/present/update-stall.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { taskNotes } from '../../cli/volume/notes.ts';
 import { realEnv } from '../../env.ts';
+import { noteLines, updateNote } from '../../cli/present/diagnoses.ts';
+import { diagnoseReach } from '../../../shared/client/diagnose.ts';
 
 export class ServicePsCommand extends TasksCommand {
   static override summary = 'List the tasks of services';
@@ -46,8 +46,8 @@ export class ServicePsCommand extends TasksCommand {
       );
       const mesh = await PortMesh.of(cluster);
       for (const service of services) {
-        this.terminal.err(reachNotes(service, rows, mesh));
-        this.terminal.err(stallText(service));
+        this.terminal.err(noteLines(diagnoseReach(service, rows, mesh)));
+        this.terminal.err(updateNote(service));
         this.terminal.err(scheduleText(service, realEnv.nowMs()));
       }
     });

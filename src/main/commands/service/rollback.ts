@@ -17,7 +17,8 @@ export class ServiceRollbackCommand extends ClientCommand {
   async run(): Promise<void> {
     const { args, flags } = await this.parse(ServiceRollbackCommand);
     const timeoutMs = timeoutMsOf(flags.timeout);
-    await withCluster(flags.socket, async ({ control }) => {
+    await withCluster(flags.socket, async (cluster) => {
+      const { control } = cluster;
       const { id, spec, meta } = await findService(control, args.service);
       const rollback = UpdateServiceRequestRollback.PREVIOUS;
       await control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec, rollback });
@@ -25,7 +26,7 @@ export class ServiceRollbackCommand extends ClientCommand {
       if (flags.detach) return;
       const waited = { id, name: spec.annotations.name, acceptsRollback: true };
       const progress = progressOn(this.terminal, flags.quiet);
-      await waitForServices(control, [waited], { timeoutMs, progress });
+      await waitForServices(cluster, [waited], { timeoutMs, progress });
     });
   }
 }

@@ -56,7 +56,7 @@ export class ServiceScaleCommand extends ClientCommand {
       }
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
-      await waitForServices(control, waited, { timeoutMs, progress });
+      await waitForServices(cluster, waited, { timeoutMs, progress });
     });
   }
 }

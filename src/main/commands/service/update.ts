@@ -13,7 +13,7 @@ import { unpinned } from '../../../shared/spec/image-names.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { updateFlags, waitFlags } from '../../cli/service/flags.ts';
 import { withDigest } from '../../cli/service/image-digests.ts';
-import { meshWarnings } from '../../cli/service/port-mesh.ts';
+import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { networksByName } from '../../cli/service/network-flags.ts';
 import { withNetworkNames, withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
@@ -83,7 +83,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;
       const waited = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
-      await waitForServices(control, [waited], { timeoutMs, progress });
+      await waitForServices(cluster, [waited], { timeoutMs, progress });
     });
   }
 }

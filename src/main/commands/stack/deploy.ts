@@ -2,23 +2,21 @@
 import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
-import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { requireFeaturesOf } from '../../../shared/client/features.ts';
-import { lastLinesOf } from '../../cli/last-lines.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { resolveImageFlag, withDigests } from '../../cli/service/image-digests.ts';
-import { meshWarnings } from '../../cli/service/port-mesh.ts';
+import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
-import { refuseCommandless } from '../../cli/service/runnable.ts';
+import { refuseCommandless } from '../../../shared/client/runnable.ts';
 import { openPorts, socketNotes } from '../../cli/stack-cautions.ts';
 import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
 import { driverChangesIn } from '../../cli/volume/driver-changes.ts';
 import { deployNotes } from '../../cli/volume/notes.ts';
-import { NotConverged, timeoutMsOf, waitForServices, type WaitOptions } from '../../cli/wait.ts';
+import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { Application } from '../../config/apply.ts';
-import { type Applied, planOf, summaryOf } from '../../config/changes.ts';
+import { planOf, summaryOf } from '../../config/changes.ts';
 import { rehearsalOf } from '../../config/rehearsal.ts';
 import { withVolumeModes } from '../../config/volume-modes.ts';
 
@@ -80,7 +78,7 @@ export class StackDeployCommand extends ClientCommand {
       this.terminal.err(await meshWarnings(cluster, ids));
       if (!flags.detach) {
         const progress = progressOn(this.terminal, flags.quiet);
-        await this.#converge(cluster, applied, { timeoutMs, progress });
+        await waitForServices(cluster, applied.services, { timeoutMs, progress });
       }
       // After the wait: a new volume has no record until its first task is placed.
       this.terminal.err(await deployNotes(cluster, wish.services));
@@ -90,16 +88,5 @@ export class StackDeployCommand extends ClientCommand {
       const count = ids.length === 1 ? '1 service runs' : `${ids.length} services run`;
       if (!flags.quiet) this.terminal.err(`${args.name}: ${count} as the files say\n`);
     });
-  }
-
-  async #converge(cluster: Cluster, { services }: Applied, options: WaitOptions): Promise<void> {
-    try {
-      await waitForServices(cluster.control, services, options);
-    } catch (error) {
-      if (error instanceof NotConverged) {
-        this.terminal.err(await lastLinesOf(cluster, error.failedTasks));
-      }
-      throw error;
-    }
   }
 }

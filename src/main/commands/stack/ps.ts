@@ -3,10 +3,10 @@ import { argument } from '../../cli/arguments.ts';
 import { listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
-import { stallText } from '../../cli/present/update-stall.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
-import { TASK_FILTERS } from '../../cli/task-list.ts';
+import { TASK_FILTERS } from '../../cli/task-filters.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
+import { updateNote } from '../../cli/present/diagnoses.ts';
 
 export class StackPsCommand extends TasksCommand {
   static override summary = 'List the tasks of a stack';
@@ -21,7 +21,7 @@ export class StackPsCommand extends TasksCommand {
       const services = await stackServices(control, args.stack);
       const serviceIds = services.map(({ id }) => id);
       await this.showTasks(control, flags, { filters, serviceIds, all: true });
-      for (const service of services) this.terminal.err(stallText(service));
+      for (const service of services) this.terminal.err(updateNote(service));
     });
   }
 }

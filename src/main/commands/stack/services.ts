@@ -4,7 +4,7 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { serviceColumns, serviceJson } from '../../cli/present/services.ts';
-import { serviceRows } from '../../cli/service-list.ts';
+import { serviceRows } from '../../../shared/client/lists.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
 
 export class StackServicesCommand extends ClientCommand {

@@ -1,5 +1,12 @@
 /** What stands in the way of a service whose tasks start only once others have come to something. */
-import { type Condition, HAS_FAILED, type Need } from '../../../../shared/model/depends-on.ts';
+import {
+  type Condition,
+  HAS_ENDED,
+  HAS_FAILED,
+  type Need,
+  NEVER_COMPLETES,
+  WAITS_FOR,
+} from '../../../../shared/model/depends-on.ts';
 import type { Outcome } from './progress.ts';
 
 /** How the service that is waited for fares. */
@@ -30,14 +37,14 @@ export function obstacleOf({ name, condition }: Need, standing: Standing): strin
   const { runs, hasStarted, ends, outcome } = standing;
   const hasCompleted = ends && outcome.kind === 'completed';
   if (condition === 'completed') {
-    if (!ends) return `${goal}, but it is started again whenever it ends`;
+    if (!ends) return `${goal}${NEVER_COMPLETES}`;
     return hasCompleted ? undefined : `${goal}${failureText(outcome)}`;
   }
   if (condition === 'started') {
     return hasStarted || hasCompleted ? undefined : `${goal}${failureText(outcome)}`;
   }
   if (runs) return undefined;
-  return hasCompleted ? `${goal}, but it has ended` : `${goal}${failureText(outcome)}`;
+  return hasCompleted ? `${goal}${HAS_ENDED}` : `${goal}${failureText(outcome)}`;
 }
 
 const failureText = (outcome: Outcome): string =>
@@ -45,4 +52,4 @@ const failureText = (outcome: Outcome): string =>
 
 /** `waits for db to be healthy and migrate to complete`; empty when nothing is in the way. */
 export const waitText = (obstacles: readonly string[]): string =>
-  obstacles.length === 0 ? '' : `waits for ${obstacles.join('; and for ')}`;
+  obstacles.length === 0 ? '' : `${WAITS_FOR}${obstacles.join('; and for ')}`;

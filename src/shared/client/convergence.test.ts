@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { timestampOf } from '../../../shared/model/time.ts';
-import { Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { timestampOf } from '../model/time.ts';
+import { Service, Task } from '../wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,
   UpdateStatusUpdateState,
-} from '../../../shared/wire/gen/types.ts';
-import type { Init } from '../../../shared/wire/runtime.ts';
+} from '../wire/gen/types.ts';
+import type { Init } from '../wire/runtime.ts';
 import { Convergence, type Judgement, type Observation } from './convergence.ts';
-import { taskError } from './task-error.ts';
+import { taskError } from './diagnose-task.ts';
 
 const { NEW, PENDING, READY, RUNNING, COMPLETE, FAILED, REJECTED, SHUTDOWN } = TaskState;
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;

@@ -6,18 +6,18 @@
  * none of an older spec is meant to run, and that has held for a while. Tasks that were to run once
  * and have completed count as running; a job has converged when it is complete.
  */
-import { HAS_FAILED } from '../../../shared/model/depends-on.ts';
-import { taskName } from '../../../shared/model/names.ts';
-import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
-import { durationMs, millisOf } from '../../../shared/model/time.ts';
-import { stallOf } from '../../../shared/model/update-stall.ts';
-import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { HAS_FAILED } from '../model/depends-on.ts';
+import { taskName } from '../model/names.ts';
+import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
+import { durationMs, millisOf } from '../model/time.ts';
+import { stallOf } from '../model/update-stall.ts';
+import type { Service, Task } from '../wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,
   UpdateStatusUpdateState,
-} from '../../../shared/wire/gen/types.ts';
-import { taskError } from './task-error.ts';
+} from '../wire/gen/types.ts';
+import { taskError } from './diagnose-task.ts';
 
 /** What is seen of a service at one moment. */
 export type Observation = {
@@ -259,7 +259,7 @@ function counted(seen: Observation, current: readonly Task[]): Count {
   const running = live.filter(
     ({ status, nodeId }) => status.state === TaskState.RUNNING && !seen.downNodes.has(nodeId),
   ).length;
-  const done = completedSlots(seen.service, current, live).size;
+  const done = completedSlots(seen.service, current).size;
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
   const isKept = (task: Task): boolean =>
     mode?.case === 'global' && seen.pausedNodes.has(task.nodeId);
@@ -283,19 +283,20 @@ function runningOlder({ tasks, upToDate }: Observation): number {
   return tasks.filter((task) => isOlder(task) && task.status.state === TaskState.RUNNING).length;
 }
 
-/** Slots whose task has completed and is not run again. */
-function completedSlots(
-  service: Service,
-  current: readonly Task[],
-  live: readonly Task[],
-): ReadonlySet<string> {
-  const condition = service.spec.task.restart?.condition;
-  if (condition === undefined || condition === RestartPolicyRestartCondition.ANY) return new Set();
+/** Whether a service is no job, and yet does not restart a task that exits successfully. */
+export function isOneOff(service: Service): boolean {
+  const { ANY } = RestartPolicyRestartCondition;
+  return !isJob(service) && (service.spec.task.restart?.condition ?? ANY) !== ANY;
+}
+
+/** Slots whose task has completed and is not run again. @param current the tasks that have the newest spec */
+export function completedSlots(service: Service, current: readonly Task[]): ReadonlySet<string> {
+  if (!isOneOff(service)) return new Set();
   const slotOf = slotsOf(service);
   const slots = new Set(
     current.filter(({ status }) => status.state === TaskState.COMPLETE).map(slotOf),
   );
-  for (const task of live) slots.delete(slotOf(task));
+  for (const task of current.filter(isLive)) slots.delete(slotOf(task));
   return slots;
 }
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LogSubscriptionOptions, SubscribeLogsMessage } from '../../shared/wire/gen/logbroker.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { noLeader, redirected, stopping } from '../../shared/rpc/unavailable.ts';
-import { PatientLogs } from './patient-logs.ts';
+import { LogSubscriptionOptions, SubscribeLogsMessage } from '../wire/gen/logbroker.ts';
+import { Code, RpcError } from '../rpc/errors.ts';
+import { noLeader, redirected, stopping } from '../rpc/unavailable.ts';
+import { LogReader } from './logs.ts';
 
 const linesOf = (...seconds: readonly number[]): SubscribeLogsMessage =>
   SubscribeLogsMessage.create({ messages: seconds.map((at) => ({ timestamp: { seconds: at } })) });
@@ -21,8 +21,12 @@ function followOver(ending: RpcError): Promise<(number | undefined)[]> {
   };
   const request = { selector: {}, options: LogSubscriptionOptions.create({ follow: true }) };
   const { signal } = new AbortController();
-  const parts = { nowMs: () => 0, signal, tell: assert.fail, before: () => Promise.resolve() };
-  return Array.fromAsync(new PatientLogs(logs, request, parts), (line) => line.timestamp?.seconds);
+  const clock = { nowMs: () => 0, sleep: () => Promise.resolve() };
+  const parts = { signal, onOutage: assert.fail, before: () => Promise.resolve() };
+  return Array.fromAsync(
+    new LogReader({ logs, clock }, request, parts),
+    (line) => line.timestamp?.seconds,
+  );
 }
 
 for (const [what, error] of [

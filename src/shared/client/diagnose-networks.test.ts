@@ -1,18 +1,12 @@
 /** What lists say of ports that nobody serves, and of names that do not lead everywhere. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import {
-  Network,
-  NetworkAttachment,
-  Node,
-  Service,
-  Task,
-} from '../../../shared/wire/gen/objects.ts';
-import { NodePorts } from '../../../shared/wire/gen/routes.ts';
-import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
-import type { TaskRow } from '../present/tasks.ts';
-import { PortMesh, servedPortText } from './port-mesh.ts';
-import { reachNotes } from './reach-notes.ts';
+import { Network, NetworkAttachment, Node, Service, Task } from '../wire/gen/objects.ts';
+import { NodePorts } from '../wire/gen/routes.ts';
+import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import type { TaskRow } from './lists.ts';
+import { PortMesh, servedPortText } from './published-ports.ts';
+import { diagnoseReach } from './diagnose.ts';
 
 const ports = [{ targetPort: 80, publishedPort: 8080 }];
 const web = Service.create({
@@ -61,7 +55,9 @@ const notesOf = (nodes: readonly Node[], options = {}): string => {
   const running = Task.create({ serviceId: 'web', status: { state: TaskState.RUNNING } });
   const task = { ...running, networks: onNetwork(options) };
   const rows = nodes.map((where): TaskRow => ({ node: where, task }));
-  return reachNotes(web, rows, new PortMesh([], said('')));
+  return diagnoseReach(web, rows, new PortMesh([], said('')))
+    .map(({ message }) => `${message}\n`)
+    .join('');
 };
 
 test('service ps says where names end', () => {

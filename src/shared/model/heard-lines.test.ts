@@ -1,11 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import {
-  LogMessage,
-  LogStream,
-  LogSubscriptionOptions,
-} from '../../../shared/wire/gen/logbroker.ts';
+import { millisOf, timestampOf } from './time.ts';
+import { LogMessage, LogStream, LogSubscriptionOptions } from '../wire/gen/logbroker.ts';
 import { HeardLines } from './heard-lines.ts';
 
 const START_MS = 1_800_000_000_000;

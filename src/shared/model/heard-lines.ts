@@ -2,8 +2,8 @@
  * Which lines of tasks have been heard, so that a reader who was interrupted goes on with each line once.
  * Sources then repeat themselves from a time on. Several lines may be of one moment, so they are counted. Pure.
  */
-import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import type { LogMessage, LogSubscriptionOptions } from '../../../shared/wire/gen/logbroker.ts';
+import { millisOf, timestampOf } from './time.ts';
+import type { LogMessage, LogSubscriptionOptions } from '../wire/gen/logbroker.ts';
 
 /** Sources do not send in step: what another one has sent by now may be so much older, and is still on its way. */
 const OVERLAP_MS = 10_000;

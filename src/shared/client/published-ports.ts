@@ -2,26 +2,22 @@
  * Whether anybody answers on ports published in ingress mode. Skein's nodes say of each port whether they
  * serve it, and why not; a stock Docker Engine serves them all.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { isEngineNode, MESH_PLUGIN } from '../../../shared/model/engines.ts';
-import { portOptionsOf } from '../../../shared/model/port-options.ts';
-import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import type { NodePorts } from '../../../shared/wire/gen/routes.ts';
-import {
-  NodeStatusState,
-  type PortConfig,
-  PortConfigPublishMode,
-} from '../../../shared/wire/gen/types.ts';
-import { Code, hasCode } from '../../../shared/rpc/errors.ts';
-import { BRIEF } from '../../../shared/rpc/brief.ts';
-import type { Cluster } from '../../../shared/client/cluster.ts';
-import { portText } from '../../../shared/spec/syntax/ports.ts';
+import { isEngineNode, MESH_PLUGIN } from '../model/engines.ts';
+import { portOptionsOf } from '../model/port-options.ts';
+import type { Node, Service } from '../wire/gen/objects.ts';
+import type { NodePorts } from '../wire/gen/routes.ts';
+import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../wire/gen/types.ts';
+import { Code, hasCode } from '../rpc/errors.ts';
+import { BRIEF } from '../rpc/brief.ts';
+import type { Cluster } from './cluster.ts';
+import { portText } from '../spec/syntax/ports.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
 const OPEN_MS = 10_000;
 const POLL_MS = 100;
 
-type Ways = Pick<Cluster, 'control' | 'routes'>;
+type Clients = Pick<Cluster, 'control' | 'routes'>;
 
 const isMeshPort = ({ publishMode }: PortConfig): boolean =>
   publishMode === PortConfigPublishMode.INGRESS;
@@ -60,12 +56,12 @@ export class PortMesh {
   }
 
   /** Asks nobody where these services have no such port. */
-  static async for(services: readonly Service[], ways: Ways): Promise<PortMesh> {
+  static async for(services: readonly Service[], cluster: Clients): Promise<PortMesh> {
     const isAsked = services.some((service) => meshPorts(service).length > 0);
-    return isAsked ? PortMesh.of(ways) : new PortMesh([], []);
+    return isAsked ? PortMesh.of(cluster) : new PortMesh([], []);
   }
 
-  static async of({ control, routes }: Ways): Promise<PortMesh> {
+  static async of({ control, routes }: Clients): Promise<PortMesh> {
     const { nodes } = await control.ListNodes({});
     try {
       const told = (await routes.ListPorts({})).nodes;
@@ -113,46 +109,42 @@ export function servedPortText(service: Service, port: PortConfig, mesh: PortMes
   return `${text} (not served${problem === '' ? '' : `: ${problem}`})`;
 }
 
+/** One diagnosis for each published port of the service on which no node listens. */
+export const diagnosePorts = (service: Service, mesh: PortMesh): Diagnosis[] =>
+  portsOfService(service)
+    .filter((port) => mesh.problemOf(service, port) !== undefined)
+    .map((port) => ({
+      code: 'port-not-served',
+      object: serviceObject(service),
+      message: `port ${servedPortText(service, port, mesh)}`,
+      command: skeinCommand('service', 'inspect', '--pretty', service.spec.annotations.name),
+    }));
+
 type Unserved = { readonly service: Service; readonly port: PortConfig; readonly problem: string };
 
 /** Waits until somebody answers on all ports of these services; gives those where that is not to be. */
 export async function unservedPorts(
-  ways: Ways,
+  cluster: Cluster,
   serviceIds: readonly string[],
   { signal }: { readonly signal?: AbortSignal } = {},
 ): Promise<readonly Unserved[]> {
-  const untilMs = performance.now() + OPEN_MS;
+  const untilMs = cluster.clock.nowMs() + OPEN_MS;
   for (;;) {
     const found = await Promise.all(
-      serviceIds.map((serviceId) => ways.control.GetService({ serviceId })),
+      serviceIds.map((serviceId) => cluster.control.GetService({ serviceId })),
     );
     const services = found.flatMap(({ service }) => service ?? []);
     const ports = services.flatMap((service) =>
       meshPorts(service).map((port) => ({ service, port })),
     );
     if (ports.length === 0) return [];
-    const mesh = await PortMesh.of(ways);
+    const mesh = await PortMesh.of(cluster);
     const unserved = ports.flatMap(({ service, port }) => {
       const problem = mesh.problemOf(service, port);
       return problem === undefined ? [] : [{ service, port, problem }];
     });
     const isSettled = unserved.every(({ problem }) => problem !== '') || !mesh.isThere;
-    if (isSettled || performance.now() > untilMs) return unserved;
-    await sleep(POLL_MS, undefined, signal && { signal });
+    if (isSettled || cluster.clock.nowMs() > untilMs) return unserved;
+    await cluster.clock.sleep(POLL_MS, signal);
   }
-}
-
-/** A line for each service with ports on which nobody answers; empty when somebody does on all. */
-export async function meshWarnings(ways: Ways, serviceIds: readonly string[]): Promise<string> {
-  const unserved = await unservedPorts(ways, serviceIds);
-  const lines = Map.groupBy(unserved, ({ service }) => service)
-    .entries()
-    .map(([service, ports]) => {
-      const { name } = service.spec.annotations;
-      const list = ports.map(({ port }) => portText(port, addressOf(service, port))).join(', ');
-      const reasons = [...new Set(ports.map(({ problem }) => problem))].filter((p) => p !== '');
-      const why = reasons.length > 0 ? reasons.join('; ') : 'no node of this cluster serves it';
-      return `Warning: nobody answers on the ports of service ${name} (${list}): ${why}\n`;
-    });
-  return [...lines].join('');
 }

@@ -1,10 +1,6 @@
 /** How far a promotion or a demotion has come, and what it waits for, from the nodes that a manager shows. */
-import type { Node } from '../../../shared/wire/gen/objects.ts';
-import {
-  NodeRole,
-  NodeStatusState,
-  RaftMemberStatusReachability,
-} from '../../../shared/wire/gen/types.ts';
+import type { Node } from '../wire/gen/objects.ts';
+import { NodeRole, NodeStatusState, RaftMemberStatusReachability } from '../wire/gen/types.ts';
 
 export type RoleChange =
   | { readonly state: 'done' }

@@ -1,9 +1,9 @@
-/** The time without a manager, for commands that go on when it is back or another leads. */
-import { Code, type RpcError, hasCode } from '../../shared/rpc/errors.ts';
-import { isBetweenLeaders } from '../../shared/rpc/unavailable.ts';
-import { CommandError } from './command-error.ts';
+/** Times a manager outage, for calls that continue after a restart or a leader change. */
+import { Code, type RpcError, hasCode } from '../rpc/errors.ts';
+import { isBetweenLeaders } from '../rpc/unavailable.ts';
+import { ClientError } from './errors.ts';
 
-/** A restart or an election is over by then, and nobody wants to hear of it. */
+/** A restart or an election is over by then; shorter outages are not reported. */
 const SILENT_MS = 3000;
 /** Longer than any restart takes. */
 const PATIENCE_MS = 60_000;
@@ -15,7 +15,7 @@ export const isGone = (error: unknown): error is RpcError =>
 export type OutageWords = {
   /** Called once for an outage that is long enough to be noticed. */
   readonly lasts?: (why: string) => void;
-  /** The text of the command's error. */
+  /** The message of the error. */
   readonly givenUp: (why: string, seconds: number) => string;
 };
 
@@ -36,15 +36,15 @@ export class Outage {
   }
 
   /**
-   * @param isLate whether the command has no more time, however short the outage is
-   * @throws CommandError when it is too long
+   * @param isLate whether the caller has no more time, however short the outage is
+   * @throws ClientError when it is too long
    */
   goesOn({ message }: RpcError, isLate = false): void {
     this.#sinceMs ??= this.#nowMs();
     const pastMs = this.#nowMs() - this.#sinceMs;
     if (isLate || pastMs > PATIENCE_MS) {
       const seconds = Math.round(Math.min(pastMs, PATIENCE_MS) / 1000);
-      throw new CommandError(this.#words.givenUp(message, seconds));
+      throw new ClientError('unavailable', this.#words.givenUp(message, seconds));
     }
     if (pastMs <= SILENT_MS || this.#isTold) return;
     this.#isTold = true;

@@ -1,12 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Node } from '../../../shared/wire/gen/objects.ts';
-import {
-  NodeRole,
-  NodeStatusState,
-  RaftMemberStatusReachability,
-} from '../../../shared/wire/gen/types.ts';
-import type { Init } from '../../../shared/wire/runtime.ts';
+import { Node } from '../wire/gen/objects.ts';
+import { NodeRole, NodeStatusState, RaftMemberStatusReachability } from '../wire/gen/types.ts';
+import type { Init } from '../wire/runtime.ts';
 import { judgeRoleChange } from './role-change.ts';
 
 const { MANAGER, WORKER } = NodeRole;

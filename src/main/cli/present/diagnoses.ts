@@ -1,0 +1,71 @@
+/** Diagnoses as lines for standard error. */
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
+import type { Diagnosis } from '../../../shared/client/diagnosis.ts';
+import type { LastLines } from '../../../shared/client/last-lines.ts';
+import type { TaskRow } from '../../../shared/client/lists.ts';
+import { addressOf, unservedPorts } from '../../../shared/client/published-ports.ts';
+import { isOver } from '../../../shared/client/task-order.ts';
+import { portText } from '../../../shared/spec/syntax/ports.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+
+export const noteLines = (diagnoses: readonly Diagnosis[]): string =>
+  diagnoses.map(({ object, message }) => `${object.name}: ${message}\n`).join('');
+
+export const hintLine = (service: string, { command }: Diagnosis): string =>
+  `${service}: try: ${command}\n`;
+
+/** The codes whose command removes the cause. The others only show more, which `ps` has just done. */
+const FIXABLE: ReadonlySet<Diagnosis['code']> = new Set([
+  'constraint-unmet',
+  'node-drained',
+  'node-paused',
+  'network-driver-missing',
+] as const);
+
+/** One line for each distinct command that would let a listed task run. */
+export function taskHints(rows: readonly TaskRow[]): string {
+  const lines = rows.flatMap(({ task, diagnosis }) =>
+    diagnosis !== undefined && FIXABLE.has(diagnosis.code) && !isOver(task)
+      ? hintLine(task.serviceAnnotations.name, diagnosis)
+      : [],
+  );
+  return [...new Set(lines)].join('');
+}
+
+/** Empty unless the update is stalled or paused. */
+export function updateNote(service: Service): string {
+  const diagnosis = diagnoseUpdate(service);
+  if (diagnosis === undefined || diagnosis.code === 'update-rolled-back') return '';
+  const { code, object, message } = diagnosis;
+  const subject = `the update of service ${object.name}`;
+  if (code === 'update-stalled') return `${subject} is stalled: ${message}\n`;
+  return `${subject} is paused: ${message}\n` + hintLine(object.name, diagnosis);
+}
+
+export function lastLinesText(task: string, { lines, error }: LastLines): string {
+  if (lines.length > 0) {
+    return `${task} has failed; its last lines:\n${lines.map((line) => `    ${line}`).join('')}`;
+  }
+  return error === undefined
+    ? `${task} has failed without any output\n`
+    : `${task} has failed, and its output cannot be read: ${error}\n`;
+}
+
+/** Waits for the published ports of these services to open. Returns a warning for each service with one that does not. */
+export async function meshWarnings(
+  cluster: Cluster,
+  serviceIds: readonly string[],
+): Promise<string> {
+  const unserved = await unservedPorts(cluster, serviceIds);
+  const lines = Map.groupBy(unserved, ({ service }) => service)
+    .entries()
+    .map(([service, ports]) => {
+      const { name } = service.spec.annotations;
+      const list = ports.map(({ port }) => portText(port, addressOf(service, port))).join(', ');
+      const reasons = [...new Set(ports.map(({ problem }) => problem))].filter((p) => p !== '');
+      const why = reasons.length > 0 ? reasons.join('; ') : 'no node of this cluster serves it';
+      return `Warning: nobody answers on the ports of service ${name} (${list}): ${why}\n`;
+    });
+  return [...lines].join('');
+}

@@ -1,0 +1,56 @@
+/** Why running tasks of a service cannot reach each other on its networks. */
+import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { tunnelAddress } from '../model/engines.ts';
+import { isEncrypted } from '../model/networks.ts';
+import type { Node, Service } from '../wire/gen/objects.ts';
+import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
+import type { TaskRow } from './lists.ts';
+
+/** @param running the service's running tasks */
+export function diagnoseNetworks(service: Service, running: readonly TaskRow[]): Diagnosis[] {
+  const message = splitOf(running);
+  if (message === undefined) return [];
+  const command = skeinCommand('node', 'ls');
+  return [{ code: 'network-split', object: serviceObject(service), message, command }];
+}
+
+function splitOf(running: readonly TaskRow[]): string | undefined {
+  const nodes = running.flatMap(({ node }) => node ?? []);
+  const networks = running.flatMap(({ task }) => task.networks.filter(isOfCluster));
+  const isApart = new Set(nodes.map(hostOf)).size > 1 && nodes.some(runsOurs);
+  if (!isApart || networks.length === 0) return undefined;
+  if (!nodes.every(hasTunnels)) {
+    return `its containers are on several machines, and by name not all of them are found everywhere: ${endsText(nodes)}`;
+  }
+  if (!networks.some(({ network }) => network && isEncrypted(network.spec))) return undefined;
+  return (
+    'its containers are on several machines: on an encrypted network each is found by those of its ' +
+    'own alone, as Skein’s workers encrypt nothing between them'
+  );
+}
+
+type Attachment = TaskRow['task']['networks'][number];
+
+const isOfCluster = ({ network, addresses }: Attachment): boolean =>
+  network?.spec.ingress === false && addresses.length > 0;
+
+/** Which nodes' networks end at their own machine, or are an engine's. */
+function endsText(nodes: readonly Node[]): string {
+  const engines = nodes.filter((node) => !runsOurs(node));
+  const ending = nodes.filter((node) => runsOurs(node) && !hasTunnels(node));
+  return [
+    ...(ending.length > 0 ? [`the networks of ${nodeNames(ending)} end there`] : []),
+    ...(engines.length > 0
+      ? [`stock engines (${nodeNames(engines)}) have theirs among themselves`]
+      : []),
+  ].join('; ');
+}
+
+const hasTunnels = (node: Node): boolean => tunnelAddress(node) !== undefined;
+
+const pluginOf = ({ description }: Node, type: string): string | undefined =>
+  description?.engine?.plugins.find((plugin) => plugin.type === type)?.name;
+
+const runsOurs = (node: Node): boolean => pluginOf(node, RUNTIME_PLUGIN) === 'docker';
+
+const hostOf = (node: Node): string => pluginOf(node, HOST_PLUGIN) ?? node.id;

@@ -1,0 +1,24 @@
+/** Why the last update of a service did not complete. */
+import { stallOf } from '../model/update-stall.ts';
+import type { Service } from '../wire/gen/objects.ts';
+import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
+
+const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+
+/** Undefined while the update makes progress, and after it has completed. */
+export function diagnoseUpdate(service: Service): Diagnosis | undefined {
+  const object = serviceObject(service);
+  const { state, message = '' } = service.updateStatus ?? {};
+  const stall = stallOf(service.updateStatus);
+  const showTasks = skeinCommand('service', 'ps', '--no-trunc', object.name);
+  if (stall !== undefined) {
+    return { code: 'update-stalled', object, message: stall, command: showTasks };
+  }
+  if (state === PAUSED || state === ROLLBACK_PAUSED) {
+    const command = skeinCommand('service', 'update', '--force', object.name);
+    return { code: 'update-paused', object, message, command };
+  }
+  if (state !== ROLLBACK_COMPLETED) return undefined;
+  return { code: 'update-rolled-back', object, message, command: showTasks };
+}

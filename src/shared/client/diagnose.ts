@@ -1,0 +1,55 @@
+/** Everything that is wrong with services now. The `diagnose-*` modules and `published-ports.ts` have the rules. */
+import type { Service } from '../wire/gen/objects.ts';
+import { TaskState } from '../wire/gen/types.ts';
+import type { Cluster } from './cluster.ts';
+import { diagnoseNetworks } from './diagnose-networks.ts';
+import { diagnoseUpdate } from './diagnose-update.ts';
+import type { Diagnosis } from './diagnosis.ts';
+import { listTasks, type TaskRow } from './lists.ts';
+import { diagnosePorts, PortMesh } from './published-ports.ts';
+import { isOver, slotName } from './task-order.ts';
+
+/** By service: its update, its tasks, its ports and its networks. Empty if all is well. */
+export async function diagnoseServices(
+  cluster: Pick<Cluster, 'control' | 'routes'>,
+  services: readonly Service[],
+): Promise<readonly Diagnosis[]> {
+  if (services.length === 0) return [];
+  const serviceIds = services.map(({ id }) => id);
+  const [rows, mesh] = await Promise.all([
+    listTasks(cluster.control, { serviceIds, all: true }),
+    PortMesh.for(services, cluster),
+  ]);
+  const rowsOf = Map.groupBy(rows, ({ task }) => task.serviceId);
+  return services.flatMap((service) => {
+    const own = rowsOf.get(service.id) ?? [];
+    const update = diagnoseUpdate(service);
+    return [...(update ? [update] : []), ...ofSlots(own), ...diagnoseReach(service, own, mesh)];
+  });
+}
+
+/** Why running tasks of a service cannot be reached, by port or by name. */
+export function diagnoseReach(
+  service: Service,
+  rows: readonly TaskRow[],
+  mesh: PortMesh,
+): readonly Diagnosis[] {
+  const running = rows.filter(
+    ({ task }) => task.serviceId === service.id && task.status.state === TaskState.RUNNING,
+  );
+  if (running.length === 0) return [];
+  return [...diagnosePorts(service, mesh), ...diagnoseNetworks(service, running)];
+}
+
+/** For each slot the diagnosis of a task that should run or, if none runs, of the last that failed. */
+function ofSlots(rows: readonly TaskRow[]): readonly Diagnosis[] {
+  const present = rows.filter(({ task }) => task.desiredState < TaskState.REMOVE);
+  return [...Map.groupBy(present, ({ task }) => slotName(task)).values()].flatMap((slot) => {
+    const wanted = slot.filter(({ task }) => !isOver(task));
+    const current = wanted.find(({ diagnosis }) => diagnosis !== undefined);
+    if (wanted.some(({ task }) => task.status.state === TaskState.RUNNING)) {
+      return current?.diagnosis ?? [];
+    }
+    return (current ?? slot.find(({ task }) => isOver(task)))?.diagnosis ?? [];
+  });
+}

@@ -1,0 +1,166 @@
+/** Services and tasks, with what a list shows beside them. */
+import { byAlphabet } from '../kit/alphabet.ts';
+import { needsOf } from '../model/depends-on.ts';
+import { BRIEF } from '../rpc/brief.ts';
+import type {
+  ListServiceStatusesResponseServiceStatus as Status,
+  ListTasksRequestFilters,
+} from '../wire/gen/control.ts';
+import type { Node, Service, Task } from '../wire/gen/objects.ts';
+import { TaskState } from '../wire/gen/types.ts';
+import type { Init } from '../wire/runtime.ts';
+import type { Cluster, Control } from './cluster.ts';
+import { completedSlots, isOneOff } from './convergence.ts';
+import { taskDiagnoser } from './diagnose-task.ts';
+import { diagnoseUpdate } from './diagnose-update.ts';
+import type { Diagnosis } from './diagnosis.ts';
+import { PortMesh } from './published-ports.ts';
+import { inOrder, isOver, type Place } from './task-order.ts';
+
+export type ServiceRow = {
+  readonly service: Service;
+  /** `completedTasks` also counts the finished tasks of a service that does not restart them. */
+  readonly status: Status | undefined;
+  readonly mesh: PortMesh;
+  /** The services that its tasks wait for, as a sentence; empty if they do not wait. */
+  readonly waits?: string;
+  /** Set while an update is paused or stalled. */
+  readonly haltedUpdate?: HaltedUpdate | undefined;
+};
+
+export type HaltedUpdate = {
+  readonly diagnosis: Diagnosis;
+  /** Running tasks that have the newest spec. */
+  readonly upToDate: number;
+};
+
+/** Sorted by name. Tasks are read only for the services whose counts do not explain their state. */
+export async function serviceRows(
+  cluster: Pick<Cluster, 'control' | 'routes'>,
+  services: readonly Service[],
+): Promise<readonly ServiceRow[]> {
+  const { control } = cluster;
+  const dependent = services.filter(({ spec }) => needsOf(spec.annotations.labels).length > 0);
+  const [{ statuses }, mesh, held] = await Promise.all([
+    control.ListServiceStatuses({ services: services.map(({ id }) => id) }),
+    PortMesh.for(services, cluster),
+    tasksByService(control, dependent, { desiredStates: [TaskState.READY] }),
+  ]);
+  const statusOf = new Map(statuses.map((status) => [status.serviceId, status]));
+  const unclear = services.filter(
+    (service) => haltOf(service) !== undefined || mayBeDone(service, statusOf.get(service.id)),
+  );
+  const newest = await tasksByService(control, unclear, { upToDate: true });
+  return services
+    .map((service): ServiceRow => {
+      const tasks = newest.get(service.id) ?? [];
+      const status = statusOf.get(service.id);
+      const diagnosis = haltOf(service);
+      return {
+        service,
+        status:
+          status !== undefined && mayBeDone(service, status)
+            ? { ...status, completedTasks: completedSlots(service, tasks).size }
+            : status,
+        mesh,
+        waits: held.get(service.id)?.findLast(isWaiting)?.status.err ?? '',
+        haltedUpdate: diagnosis && { diagnosis, upToDate: tasks.filter(isRunning).length },
+      };
+    })
+    .toSorted((a, b) =>
+      byAlphabet(a.service.spec.annotations.name, b.service.spec.annotations.name),
+    );
+}
+
+function haltOf(service: Service): Diagnosis | undefined {
+  const diagnosis = diagnoseUpdate(service);
+  return diagnosis?.code === 'update-rolled-back' ? undefined : diagnosis;
+}
+
+const mayBeDone = (service: Service, status: Status | undefined): boolean =>
+  isOneOff(service) && status !== undefined && status.runningTasks < status.desiredTasks;
+
+const isWaiting = ({ status }: Task): boolean =>
+  status.state === TaskState.READY && status.err !== '';
+
+const isRunning = (task: Task): boolean => task.status.state === TaskState.RUNNING && !isOver(task);
+
+type Filters = Init<ListTasksRequestFilters>;
+
+async function tasksByService(
+  control: Control,
+  services: readonly Service[],
+  filters: Filters,
+): Promise<ReadonlyMap<string, readonly Task[]>> {
+  if (services.length === 0) return new Map();
+  const request = { filters: { ...filters, serviceIds: services.map(({ id }) => id) } };
+  const { tasks } = await control.ListTasks(request, { metadata: BRIEF });
+  return Map.groupBy(tasks, ({ serviceId }) => serviceId);
+}
+
+export type TaskRow = {
+  /** Brief: of the spec it has only the image. */
+  readonly task: Task;
+  readonly node: Node | undefined;
+  readonly diagnosis?: Diagnosis | undefined;
+};
+
+/** The control API's task filters, and two that it lacks. */
+export type TaskQuery = Filters & {
+  /** Only tasks that are observed in one of these states. */
+  readonly states?: readonly TaskState[];
+  /** Also tasks that are no longer meant to run. */
+  readonly all?: boolean;
+};
+
+/** The first characters of IDs. */
+const ID_PREFIXES: readonly string[] = Array.from('0123456789abcdefghijklmnopqrstuvwxyz');
+/** If the first prefix has more tasks than this, each of the others gets its own request. */
+const PAGE_TASKS_MAX = 500;
+
+/** Reads tasks in pages by ID prefix, so that no single response holds a million of them. */
+async function* taskPages(
+  control: Control,
+  { states = [], all = false, ...filters }: TaskQuery,
+): AsyncGenerator<readonly Task[]> {
+  const read = async (idPrefixes: readonly string[]): Promise<readonly Task[]> =>
+    (await control.ListTasks({ filters: { ...filters, idPrefixes } }, { metadata: BRIEF })).tasks;
+  const matches = (task: Task): boolean =>
+    (states.length === 0 || states.includes(task.status.state)) && (all || !isOver(task));
+  const { idPrefixes = [] } = filters;
+  const first = await read(idPrefixes.length > 0 ? idPrefixes : ID_PREFIXES.slice(0, 1));
+  yield first.filter(matches);
+  if (idPrefixes.length > 0) return;
+  const others = ID_PREFIXES.slice(1);
+  const pages = first.length <= PAGE_TASKS_MAX ? [others] : others.map((prefix) => [prefix]);
+  for (const page of pages) yield (await read(page)).filter(matches);
+}
+
+/** By service and slot, the newest task of a slot first. */
+export async function listTasks(control: Control, query: TaskQuery): Promise<readonly TaskRow[]> {
+  const { nodes } = await control.ListNodes({});
+  const tasks = (await Array.fromAsync(taskPages(control, query))).flat();
+  const diagnose = await taskDiagnoser(control, tasks, nodes);
+  const byId = new Map(nodes.map((node) => [node.id, node]));
+  return inOrder(
+    tasks.map((task) => ({ task, node: byId.get(task.nodeId), diagnosis: diagnose(task) })),
+  );
+}
+
+/** The IDs of the same tasks in the same order. Keeps only what sorting needs in memory. */
+export async function listTaskIds(control: Control, query: TaskQuery): Promise<readonly string[]> {
+  const names = new Map<string, Place['serviceAnnotations']>();
+  const rows: { readonly id: string; readonly task: Place }[] = [];
+  for await (const tasks of taskPages(control, query)) {
+    for (const { id, slot, nodeId, serviceId, desiredState, ...rest } of tasks) {
+      const { createdAt, version } = rest.meta;
+      const serviceAnnotations = names.getOrInsert(serviceId, rest.serviceAnnotations);
+      const status = { state: rest.status.state };
+      const meta = { createdAt, version };
+      const annotations = slot === 0 ? rest.annotations : undefined;
+      const task = { slot, nodeId, desiredState, annotations, serviceAnnotations, status, meta };
+      rows.push({ id, task });
+    }
+  }
+  return inOrder(rows).map(({ id }) => id);
+}

@@ -1,0 +1,56 @@
+/** Services that no node of the cluster could ever run are refused before anything tries. */
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import type { Node } from '../wire/gen/objects.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
+import type { Control } from './cluster.ts';
+import { containerOf } from '../spec/edit.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
+import { ClientError } from './errors.ts';
+
+/** What a node runs tasks as; a stock engine says nothing of it. */
+const runtimeOf = ({ description }: Node): string =>
+  description?.engine?.plugins.find(({ type }) => type === RUNTIME_PLUGIN)?.name ?? 'docker';
+
+export function hasCommand(spec: ServiceSpec): boolean {
+  const { command, args } = containerOf(spec);
+  return command.length + args.length > 0;
+}
+
+/** Whether every node that takes tasks runs them as plain processes. */
+export async function hasOnlyProcesses(control: Control): Promise<boolean> {
+  const { nodes } = await control.ListNodes({});
+  const runtimes = nodes
+    .filter(({ spec }) => spec.availability !== NodeSpecAvailability.DRAIN)
+    .map(runtimeOf)
+    .filter((name) => name !== RUNTIME_NONE);
+  return runtimes.length > 0 && runtimes.every((name) => name === 'process');
+}
+
+/** For a service without a command, where all nodes run plain processes. */
+function commandMissing(spec: ServiceSpec): Diagnosis {
+  const object = serviceObject({ id: '', spec });
+  const { image } = containerOf(spec);
+  const message =
+    `service ${object.name} has no command, and no node of this cluster runs images, which ` +
+    `bring their own: name a command after ${image}, or start a worker on a machine with a Docker Engine`;
+  const command = skeinCommand('service', 'create', '--name', object.name, image, 'COMMAND');
+  return { code: 'command-missing', object, message, command };
+}
+
+/** One diagnosis for each of these services that no node could run. */
+export async function diagnoseRunnable(
+  control: Control,
+  specs: readonly ServiceSpec[],
+): Promise<readonly Diagnosis[]> {
+  const bare = specs.filter((spec) => !hasCommand(spec));
+  return bare.length > 0 && (await hasOnlyProcesses(control)) ? bare.map(commandMissing) : [];
+}
+
+/** @throws ClientError for a service without a command where all nodes run plain processes */
+export async function refuseCommandless(
+  control: Control,
+  specs: readonly ServiceSpec[],
+): Promise<void> {
+  const [first] = await diagnoseRunnable(control, specs);
+  if (first !== undefined) throw new ClientError('refused', first.message);
+}
