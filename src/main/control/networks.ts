@@ -1,12 +1,10 @@
 /** Networks: create, get, list, remove (CTL30 to CTL34). A network never changes. */
 import { networkProblems } from '../../shared/model/checks/network-checks.ts';
-import { formatSubnet, overlaps, parseSubnet, type Subnet } from '../../shared/model/addresses.ts';
 import {
-  DEFAULT_NETWORK_DRIVER,
-  isIngressNetwork,
-  isPredefinedNetwork,
-  networkDriver,
-} from '../../shared/model/networks.ts';
+  needsIngress,
+  networkConflictProblems,
+} from '../../shared/model/checks/conflict-checks.ts';
+import { isIngressNetwork, isPredefinedNetwork } from '../../shared/model/networks.ts';
 import {
   type CreateNetworkRequest,
   type GetNetworkRequest,
@@ -15,14 +13,11 @@ import {
   RemoveNetworkResponse,
 } from '../../shared/wire/gen/control.ts';
 import { Network } from '../../shared/wire/gen/objects.ts';
-import type { NetworkSpec } from '../../shared/wire/gen/specs.ts';
-import { type IPAMOptions, TaskState } from '../../shared/wire/gen/types.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, listMatching } from './filters.ts';
-import { ingressNetwork, needsIngress } from './ports.ts';
 import { failedPrecondition, found, refuseProblems, required } from '../../shared/rpc/refusals.ts';
 
 type NetworkHandlers = Pick<
@@ -44,36 +39,11 @@ function create(context: ControlContext, request: CreateNetworkRequest): Promise
   refuseProblems(networkProblems(spec));
   const id = context.env.newId();
   return context.store.update((tx) => {
-    const present = isIngressNetwork(spec) ? ingressNetwork(tx) : undefined;
-    if (present !== undefined) {
-      throw new RpcError(Code.ALREADY_EXISTS, `ingress network (${present.id}) is already present`);
-    }
-    refuseOverlap(tx, spec);
+    refuseProblems(networkConflictProblems(spec, tx.networks.all()));
     tx.networks.create(Network.create({ id, spec }));
     return found(tx.networks.get(id), 'network', id);
   });
 }
-
-/** Two networks with common addresses: the second would never get any, and its tasks would wait for ever. */
-function refuseOverlap(view: View, spec: NetworkSpec): void {
-  const driver = networkDriver(spec);
-  const wished = subnetsOf(spec.ipam);
-  if (wished.length === 0 || driver !== DEFAULT_NETWORK_DRIVER) return;
-  for (const network of view.networks.all()) {
-    if (networkDriver(network.spec) !== driver) continue;
-    for (const taken of subnetsOf(network.ipam ?? network.spec.ipam)) {
-      const subnet = wished.find((each) => overlaps(each, taken));
-      if (subnet === undefined) continue;
-      throw failedPrecondition(
-        `subnet ${formatSubnet(subnet)} overlaps with subnet ${formatSubnet(taken)} of network ` +
-          network.spec.annotations.name,
-      );
-    }
-  }
-}
-
-const subnetsOf = (ipam: IPAMOptions | undefined): readonly Subnet[] =>
-  (ipam?.configs ?? []).flatMap(({ subnet }) => parseSubnet(subnet) ?? []);
 
 function get({ store }: ControlContext, request: GetNetworkRequest): Network {
   const id = required(request.networkId, 'the network ID');

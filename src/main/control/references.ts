@@ -1,5 +1,6 @@
 /** Secrets and configs that services name: they must be there, and stay as long as they are named. */
-import { circleOf, circleText } from '../../shared/model/depends-on.ts';
+import { circleProblem } from '../../shared/model/checks/conflict-checks.ts';
+import { circleOf, needsOf } from '../../shared/model/depends-on.ts';
 import { SCHEDULE_LABEL } from '../../shared/model/schedule.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
@@ -46,11 +47,21 @@ export function refuseWrongSchedule(spec: ServiceSpec): void {
   if (problem !== undefined) throw invalidArgument(`label ${SCHEDULE_LABEL}: ${problem}`);
 }
 
-/** @throws RpcError InvalidArgument when the service would wait for itself, through others. */
-export function refuseCircles(view: View, { annotations }: ServiceSpec): void {
+/**
+ * @param stored the spec that this one replaces
+ * @throws RpcError InvalidArgument when the service would wait for itself, through others
+ */
+export function refuseCircles(
+  view: View,
+  { annotations }: ServiceSpec,
+  stored?: ServiceSpec,
+): void {
+  // The search may visit every service. Only a new dependency of a service that is awaited can close a circle.
+  const known = new Set(needsOf(stored?.annotations.labels ?? {}).map(({ name }) => name));
+  if (needsOf(annotations.labels).every(({ name }) => known.has(name))) return;
+  if (view.services.find('awaits', annotations.name).length === 0) return;
   const circle = circleOf(annotations, (name) => view.services.byName(name)?.spec.annotations);
-  if (circle === undefined) return;
-  throw invalidArgument(`none of these services could ever start: ${circleText(circle)}`);
+  if (circle !== undefined) throw invalidArgument(circleProblem(circle).text);
 }
 
 /** @throws RpcError InvalidArgument when there is no secret of one of the ids. */

@@ -1,5 +1,10 @@
 /** Services: create, get, list, update, roll back, remove (CTL1 to CTL16). */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
+import {
+  fixedFieldProblems,
+  ingressProblems,
+  portProblems,
+} from '../../shared/model/checks/conflict-checks.ts';
 import { isJob, serviceProblems } from '../../shared/model/checks/service-checks.ts';
 import { runtimeName } from '../../shared/model/names.ts';
 import { awaitsFirstRun, scheduleOf } from '../../shared/model/schedule.ts';
@@ -31,7 +36,6 @@ import type { Handlers } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, isOneOf, listMatching } from './filters.ts';
-import { refuseIngressMisuse, refusePortConflicts } from './ports.ts';
 import { refuseCircles, refuseMissingReferences, refuseWrongSchedule } from './references.ts';
 import {
   failedPrecondition,
@@ -39,7 +43,6 @@ import {
   invalidArgument,
   refuseProblems,
   required,
-  unimplemented,
 } from '../../shared/rpc/refusals.ts';
 import { inWords } from './store-errors.ts';
 
@@ -123,7 +126,7 @@ function update(context: ControlContext, request: UpdateServiceRequest): Promise
   refuseWrongSchedule(spec);
   return context.store.update((tx) => {
     const stored = found(tx.services.get(id), 'service', id);
-    refuseFixedChanges(stored.spec, spec);
+    refuseProblems(fixedFieldProblems(stored.spec, spec));
     const changed =
       request.rollback === UpdateServiceRequestRollback.PREVIOUS
         ? rolledBack(context, tx, stored)
@@ -138,18 +141,13 @@ function update(context: ControlContext, request: UpdateServiceRequest): Promise
   });
 }
 
-/** What no update may change. */
-function refuseFixedChanges(from: ServiceSpec, to: ServiceSpec): void {
-  // Moving them to the task's spec, all at once, is allowed.
-  if (to.networks.length > 0 && !deepEqual(from.networks, to.networks)) {
-    throw unimplemented('networks must be migrated to TaskSpec before being changed');
-  }
-  if (from.mode?.case !== to.mode?.case) {
-    throw unimplemented('service mode change is not allowed');
-  }
-  if (from.annotations.name !== to.annotations.name) {
-    throw unimplemented('renaming services is not supported');
-  }
+function refusePortConflicts(view: View, spec: ServiceSpec, serviceId: string): void {
+  refuseProblems(portProblems(spec, serviceId, (key) => view.services.find('port', key)));
+}
+
+function refuseIngressMisuse({ networks }: View, spec: ServiceSpec): void {
+  const hasIngress = (): boolean => networks.find('ingress', 'true').length > 0;
+  refuseProblems(ingressProblems(spec, { get: (id) => networks.get(id), hasIngress }));
 }
 
 /** What the cluster must have for the spec to become the service's own. */
@@ -159,7 +157,7 @@ function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
   }
   refuseIngressMisuse(view, spec);
   refuseMissingReferences(view, spec);
-  refuseCircles(view, spec);
+  refuseCircles(view, spec, stored.spec);
 }
 
 /** Spec and previous spec change places, so that a second rollback undoes the first. */

@@ -2,6 +2,9 @@
  * What each table of whole objects is: its codec, its place in log entries and snapshots, and what it
  * is looked up by. An index is declared here once; the sets keep it.
  */
+import { heldPorts, holderKey } from '../../shared/model/checks/conflict-checks.ts';
+import { needsOf } from '../../shared/model/depends-on.ts';
+import { isIngressNetwork } from '../../shared/model/networks.ts';
 import type { Codec } from '../../shared/wire/runtime.ts';
 import {
   Cluster,
@@ -130,6 +133,11 @@ const SERVICE: SchemaOf<'service'> = {
     network: { keys: networksOf },
     secret: { keys: (service) => (containerOf(service)?.secrets ?? []).map((s) => s.secretId) },
     config: { keys: (service) => (containerOf(service)?.configs ?? []).map((c) => c.configId) },
+    port: { keys: (service) => [...new Set(heldPorts(service).map(holderKey))] },
+    awaits: {
+      keys: ({ spec }) => needsOf(spec.annotations.labels).map(({ name }) => name.toLowerCase()),
+      caseless: true,
+    },
   },
 };
 
@@ -166,7 +174,12 @@ const VOLUME: SchemaOf<'volume'> = {
 export const SCHEMAS: { readonly [K in ObjectKind]: SchemaOf<K> } = {
   node: NODE,
   service: SERVICE,
-  network: { ...byAnnotations, kind: 'network', codec: Network, indices: {} },
+  network: {
+    ...byAnnotations,
+    kind: 'network',
+    codec: Network,
+    indices: { ingress: { keys: ({ spec }) => (isIngressNetwork(spec) ? ['true'] : []) } },
+  },
   cluster: { ...byAnnotations, kind: 'cluster', codec: Cluster, indices: {} },
   secret: { ...byAnnotations, kind: 'secret', codec: Secret, indices: {} },
   resource: RESOURCE,

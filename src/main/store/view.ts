@@ -49,8 +49,8 @@ export type Kind = ObjectKind | 'task';
  */
 export type IndexNames = {
   readonly node: 'role' | 'membership';
-  readonly service: 'runtime' | 'network' | 'secret' | 'config';
-  readonly network: never;
+  readonly service: 'runtime' | 'network' | 'secret' | 'config' | 'port' | 'awaits';
+  readonly network: 'ingress';
   readonly cluster: never;
   readonly secret: never;
   readonly config: never;

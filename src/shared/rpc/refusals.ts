@@ -3,6 +3,8 @@ import { firstProblem, type ProblemCode, type Problems } from '../model/checks/p
 import { Code, RpcError } from './errors.ts';
 
 const PROBLEM_CODES: Readonly<Record<ProblemCode, Code>> = {
+  ALREADY_EXISTS: Code.ALREADY_EXISTS,
+  FAILED_PRECONDITION: Code.FAILED_PRECONDITION,
   INVALID_ARGUMENT: Code.INVALID_ARGUMENT,
   PERMISSION_DENIED: Code.PERMISSION_DENIED,
   UNIMPLEMENTED: Code.UNIMPLEMENTED,

@@ -7,7 +7,13 @@
 import type { Duration } from '../../wire/gen/well-known.ts';
 
 /** The gRPC status that the control API answers with, by name. */
-export type ProblemCode = 'INVALID_ARGUMENT' | 'PERMISSION_DENIED' | 'UNIMPLEMENTED' | 'UNKNOWN';
+export type ProblemCode =
+  | 'ALREADY_EXISTS'
+  | 'FAILED_PRECONDITION'
+  | 'INVALID_ARGUMENT'
+  | 'PERMISSION_DENIED'
+  | 'UNIMPLEMENTED'
+  | 'UNKNOWN';
 
 /** Field names of the generated types, and positions in lists, from the checked message down. */
 export type Path = readonly (string | number)[];
