@@ -14,14 +14,11 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\v': String.raw`\v`,
 };
 
-const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u;
+const SPECIAL = /["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu;
 
 /** `%q`: the text in double quotes, with escapes for what cannot be printed. */
-export function goQuote(text: string): string {
-  let quoted = '"';
-  for (const char of text) quoted += ESCAPES[char] ?? (UNPRINTABLE.test(char) ? hex(char) : char);
-  return `${quoted}"`;
-}
+export const goQuote = (text: string): string =>
+  `"${text.replaceAll(SPECIAL, (char) => ESCAPES[char] ?? hex(char))}"`;
 
 function hex(char: string): string {
   const point = char.codePointAt(0) ?? 0;

@@ -9,8 +9,15 @@ import type { Config, Secret, Task } from '../wire/gen/objects.ts';
 import type { ContainerSpec } from '../wire/gen/specs.ts';
 import type { Driver, Mount, Platform } from '../wire/gen/types.ts';
 import { taskName } from './names.ts';
+import {
+  Budget,
+  growing,
+  separators,
+  TEMPLATE_LIMITS,
+  type TemplateLimits,
+} from '../template/budget.ts';
 import { TemplateError } from '../template/error.ts';
-import { Template } from '../template/template.ts';
+import { Template, type TemplateOptions } from '../template/template.ts';
 import {
   type TemplateFunction,
   type TemplateRecord,
@@ -47,27 +54,36 @@ export function templateContext(task: Task, node: TemplateNode): TemplateRecord 
 }
 
 /** `join SEPARATOR TEXT...`, as SwarmKit has it in these templates. */
-const join: TemplateFunction = (separator, ...texts) =>
-  texts.map((text) => textOf(text, 'join')).join(textOf(separator, 'join'));
+const join = growing(
+  (separator, ...texts) =>
+    texts.map((text) => textOf(text, 'join')).join(textOf(separator, 'join')),
+  (separator, ...texts) => separators(texts.length, separator),
+);
 
 /** What is not there is an error, never an empty text. */
 export function expandTemplate(
   text: string,
   context: TemplateRecord,
-  functions: Readonly<Record<string, TemplateFunction>> = {},
+  { functions = {}, budget = new Budget() }: Omit<TemplateOptions, 'isStrict'> = {},
 ): string {
   if (!text.includes('{{')) return text;
-  return new Template(text, { functions: { join, ...functions }, isStrict: true }).expand(context);
+  const options = { functions: { join, ...functions }, isStrict: true, budget };
+  return new Template(text, options).expand(context);
 }
 
 /**
- * The spec with its templates expanded.
+ * The spec with its templates expanded. They share one budget.
  *
  * @throws TemplateError `expanding env failed: …`, `expanding mounts failed: …` or
  *   `expanding hostname failed: …`
  */
-export function expandContainerSpec(spec: ContainerSpec, context: TemplateRecord): ContainerSpec {
-  const expand = (text: string): string => expandTemplate(text, context);
+export function expandContainerSpec(
+  spec: ContainerSpec,
+  context: TemplateRecord,
+  limits: TemplateLimits = TEMPLATE_LIMITS.task,
+): ContainerSpec {
+  const budget = new Budget(limits);
+  const expand = (text: string): string => expandTemplate(text, context, { budget });
   return {
     ...spec,
     env: wrapped('expanding env failed', () => spec.env.map((entry) => expandEnv(entry, expand))),
@@ -147,7 +163,7 @@ export function expandPayload(
     if (templating.name !== TEMPLATING) throw new TemplateError('unrecognized template type');
     let sensitive = false;
     const functions = payloadFunctions(sources, () => (sensitive = true));
-    const expanded = expandTemplate(text(data), sources.context, functions);
+    const expanded = expandTemplate(text(data), sources.context, { functions });
     return { data: Buffer.from(expanded, 'utf8'), sensitive };
   });
 }

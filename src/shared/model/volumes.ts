@@ -1,4 +1,5 @@
 /** Which mounts are local named volumes whose data the cluster tracks, and the modes they can have. */
+import { Budget, TEMPLATE_LIMITS } from '../template/budget.ts';
 import { TemplateError } from '../template/error.ts';
 import { Task } from '../wire/gen/objects.ts';
 import type { TaskSpec } from '../wire/gen/specs.ts';
@@ -54,13 +55,21 @@ export type VolumeName = {
   readonly scope: 'service' | 'slot' | 'node' | 'task';
 };
 
+const nameBudget = (): { readonly budget: Budget } => ({
+  budget: new Budget(TEMPLATE_LIMITS.volumeName),
+});
+
 /** Expands a mount's source for a slot, and finds out what else the result depends on. */
 export function volumeNameOf(source: string, owner: VolumeOwner): VolumeName {
   if (!source.includes('{{')) return { name: source, scope: 'service' };
   const expand = (slot: number, id: string, node: string): string => {
     const task = Task.create({ ...owner, slot, id, nodeId: node });
     const platform = { architecture: node, os: node };
-    return expandTemplate(source, templateContext(task, { hostname: node, platform }));
+    return expandTemplate(
+      source,
+      templateContext(task, { hostname: node, platform }),
+      nameBudget(),
+    );
   };
   try {
     const name = expand(owner.slot, 'a', 'a');
@@ -87,7 +96,7 @@ export function volumeNameProblem(name: string): string | undefined {
 function templateProblem(source: string): string | undefined {
   const node = { hostname: '', platform: { architecture: '', os: '' } };
   try {
-    expandTemplate(source, templateContext(Task.create({ slot: 1 }), node));
+    expandTemplate(source, templateContext(Task.create({ slot: 1 }), node), nameBudget());
     return undefined;
   } catch (error) {
     if (!(error instanceof TemplateError)) throw error;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { timesOf } from './cron.ts';
+import { ServiceSpec } from '../wire/gen/specs.ts';
+import { scheduleProblem, timesOf } from './cron.ts';
 
 const next = (schedule: string, after: string): string => {
   const ms = timesOf(schedule)(Date.parse(after));
@@ -55,4 +56,15 @@ test('what is wrong with a schedule is said', () => {
   ] as const) {
     assert.throws(() => timesOf(schedule), { name: 'ScheduleError', message });
   }
+});
+
+test('a long schedule is refused, but one that is already stored keeps its times', () => {
+  const padded = `0${' '.repeat(300_000)}${'3,'.repeat(40_000)}3 * * *`;
+  const job = ServiceSpec.create({
+    annotations: { labels: { 'com.skein.schedule': padded } },
+    mode: { case: 'replicatedJob', value: {} },
+  });
+  assert.match(scheduleProblem(job) ?? '', /at most 1000 characters, and this one has 380008$/);
+  assert.equal(timesOf(padded)(0), 3 * 3_600_000);
+  assert.throws(() => timesOf(`${'0'.repeat(20_000)} 3 * * *`), /at most 1000 characters/);
 });

@@ -12,6 +12,13 @@ export class ScheduleError extends Error {
 const HOW = 'write minute, hour, day of the month, month and day of the week, e.g. "0 3 * * *"';
 const FIELDS = 5;
 
+const LENGTH_MAX = 1000;
+const TOO_LONG = `a schedule has at most ${LENGTH_MAX} characters`;
+/** Older versions stored schedules of any length. Those keep running, up to this length without their padding. */
+const STORED_LENGTH_MAX = 10_000;
+
+const withoutRepeats = (field: string): string => [...new Set(field.split(','))].join(',');
+
 /** The first time after one, in milliseconds; undefined when there is none. */
 export type Times = (afterMs: number) => number | undefined;
 
@@ -21,9 +28,15 @@ export type Times = (afterMs: number) => number | undefined;
  * @throws ScheduleError
  */
 export function timesOf(text: string): Times {
-  const [, zone = 'UTC', pattern = ''] =
-    /^\s*(?:(?:CRON_)?TZ=(\S*)\s+)?(.*?)\s*$/s.exec(text) ?? [];
-  const fields = pattern.split(/\s+/).filter((field) => field !== '').length;
+  const words = text.split(/\s+/).filter((word) => word !== '');
+  const named = /^(?:CRON_)?TZ=(.*)/.exec(words[0] ?? '')?.[1];
+  const zone = named ?? 'UTC';
+  const fields = words.length - (named === undefined ? 0 : 1);
+  const pattern = words
+    .slice(words.length - fields)
+    .map(withoutRepeats)
+    .join(' ');
+  if (pattern.length + zone.length > STORED_LENGTH_MAX) throw new ScheduleError(TOO_LONG);
   if (!pattern.startsWith('@') && fields !== FIELDS) {
     throw new ScheduleError(`a schedule has ${FIELDS} fields, and this one ${fields}; ${HOW}`);
   }
@@ -43,6 +56,7 @@ export function scheduleProblem(spec: ServiceSpec): string | undefined {
   const text = scheduleOf(spec);
   if (text === undefined) return undefined;
   if (!isJob(spec)) return 'only a job has a schedule: its mode is replicated-job or global-job';
+  if (text.length > LENGTH_MAX) return `${TOO_LONG}, and this one has ${text.length}`;
   try {
     timesOf(text);
     return undefined;

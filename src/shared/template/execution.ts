@@ -1,4 +1,5 @@
 /** Expands a template's tree over a value. What it may do is bounded, since anybody may write one. */
+import { type Budget, ITEM_WORK } from './budget.ts';
 import { fault } from './error.ts';
 import type { Node, Operand, Pipeline, Tree } from './parser.ts';
 import { printed } from './printf.ts';
@@ -12,19 +13,17 @@ import {
   typeName,
 } from './values.ts';
 
-export const TEMPLATE_LIMITS = {
-  /** Nodes that are gone through, loops and calls counted each time. */
-  steps: 50_000,
-  /** Letters that come out. */
-  length: 4 * 2 ** 20,
-  /** Templates within templates. */
-  depth: 100,
-} as const;
+/** Templates within templates. */
+const DEPTH_MAX = 100;
+
+/** Functions that do not go through a list or map that they are given. */
+const LOOKUPS: ReadonlySet<string> = new Set(['index', 'len', 'not']);
 
 export type ExecutionOptions = {
   readonly functions: Readonly<Record<string, TemplateFunction>>;
   /** A key that a map has not, and a record where a text is wanted, are errors. */
   readonly isStrict: boolean;
+  readonly budget: Budget;
 };
 
 type Variable = { readonly name: string; value: TemplateValue };
@@ -34,15 +33,15 @@ type Jump = 'break' | 'continue' | undefined;
 export class Execution {
   readonly #tree: Tree;
   readonly #options: ExecutionOptions;
+  readonly #budget: Budget;
   readonly #out: string[] = [];
   #variables: Variable[] = [];
-  #length = 0;
-  #steps = 0;
   #depth = 0;
 
   constructor(tree: Tree, options: ExecutionOptions) {
     this.#tree = tree;
     this.#options = options;
+    this.#budget = options.budget;
   }
 
   run(data: TemplateValue): string {
@@ -52,8 +51,7 @@ export class Execution {
   }
 
   #write(text: string): void {
-    this.#length += text.length;
-    if (this.#length > TEMPLATE_LIMITS.length) throw fault('it expands to more than 4 MiB');
+    this.#budget.output(text.length);
     this.#out.push(text);
   }
 
@@ -65,15 +63,8 @@ export class Execution {
     return undefined;
   }
 
-  #step(): void {
-    this.#steps += 1;
-    if (this.#steps > TEMPLATE_LIMITS.steps) {
-      throw fault(`it takes more than ${TEMPLATE_LIMITS.steps} steps`);
-    }
-  }
-
   #node(node: Node, dot: TemplateValue): Jump {
-    this.#step();
+    this.#budget.step();
     switch (node.kind) {
       case 'text':
         this.#write(node.text);
@@ -114,9 +105,11 @@ export class Execution {
   ): Jump {
     const scope = this.#variables.length;
     let isEmpty = true;
+    // A map is sorted first, even if the loop ends early.
+    if (isMap(value)) this.#budget.workOn([...value.keys()]);
     for (const [key, item] of items(value)) {
       isEmpty = false;
-      this.#step();
+      this.#budget.step();
       const given = pipeline.variables.length === 1 ? [item] : [key, item];
       for (const [at, name] of pipeline.variables.entries()) {
         this.#set(name, given[at], pipeline.assigns);
@@ -131,7 +124,7 @@ export class Execution {
   #template(name: string, data: TemplateValue): void {
     const nodes = this.#tree.defined.get(name);
     if (nodes === undefined) throw fault(`template "${name}" not defined`);
-    if (this.#depth === TEMPLATE_LIMITS.depth) throw fault(`"${name}" calls itself without end`);
+    if (this.#depth === DEPTH_MAX) throw fault(`"${name}" calls itself without end`);
     const variables = this.#variables;
     this.#variables = [{ name: '$', value: data }];
     this.#depth += 1;
@@ -140,8 +133,13 @@ export class Execution {
     this.#variables = variables;
   }
 
+  #variable(name: string): Variable | undefined {
+    this.#budget.work(this.#variables.length);
+    return this.#variables.findLast((each) => each.name === name);
+  }
+
   #set(name: string, value: TemplateValue, assigns: boolean): void {
-    const known = assigns ? this.#variables.findLast((each) => each.name === name) : undefined;
+    const known = assigns ? this.#variable(name) : undefined;
     if (known === undefined) this.#variables.push({ name, value });
     else known.value = value;
   }
@@ -163,11 +161,12 @@ export class Execution {
     piped: readonly TemplateValue[],
   ): TemplateValue {
     if (first === undefined) return undefined;
-    this.#step();
+    this.#budget.step();
+    this.#budget.work(rest.length * ITEM_WORK);
     if (first.kind !== 'function') {
       const value = this.#operand(first, dot);
       const given = [...rest.map((operand) => this.#operand(operand, dot)), ...piped];
-      if (typeof value === 'function') return value(...given);
+      if (typeof value === 'function') return this.#apply(value, given);
       if (given.length === 0) return value;
       throw fault(`can't give argument to non-function ${first.text}`);
     }
@@ -201,7 +200,20 @@ export class Execution {
   #call(name: string, values: readonly TemplateValue[]): TemplateValue {
     const call = this.#options.functions[name];
     if (call === undefined) throw fault(`function "${name}" not defined`);
-    return call(...values);
+    if (!LOOKUPS.has(name)) return this.#apply(call, values);
+    const result = call(...values);
+    for (const value of [...values, result]) {
+      if (typeof value === 'string') this.#budget.workOn(value);
+    }
+    return result;
+  }
+
+  #apply(call: TemplateFunction, values: readonly TemplateValue[]): TemplateValue {
+    for (const value of values) this.#budget.workOn(value);
+    this.#budget.work(call.growth?.(...values) ?? 0);
+    const result = call(...values);
+    this.#budget.workOn(result);
+    return result;
   }
 
   #operand(operand: Operand, dot: TemplateValue): TemplateValue {
@@ -211,8 +223,9 @@ export class Execution {
     let value: TemplateValue;
     if (of === 'dot') value = dot;
     else if ('variable' in of) {
-      value = this.#variables.findLast(({ name }) => name === of.variable)?.value;
+      value = this.#variable(of.variable)?.value;
     } else value = this.#pipeline(of, dot);
+    this.#budget.work(fields.length);
     for (const field of fields) value = this.#field(value, field, text);
     return value;
   }
@@ -239,6 +252,8 @@ export class Execution {
       const [operand] = commands.at(-1) ?? [];
       throw fault(`${operand?.kind === 'path' ? operand.text : 'the value'} is no text`);
     }
+    if (typeof value === 'string') return value;
+    this.#budget.workOn(value);
     return printed(value);
   }
 }

@@ -1,6 +1,7 @@
 /** The functions that every template of Go's has, but `call`. */
+import { growing } from './budget.ts';
 import { fault } from './error.ts';
-import { print, printf, println } from './printf.ts';
+import { print, printf, printfGrowth, println } from './printf.ts';
 import {
   integerOf,
   isList,
@@ -107,7 +108,7 @@ export const BUILT_IN: Readonly<Record<string, TemplateFunction>> = {
   index: (value, ...keys) => keys.reduce(indexed, value),
   slice: sliced,
   print,
-  printf,
+  printf: growing(printf, printfGrowth),
   println,
   html: (...values) => shown(values).replaceAll(/[&<>"'\0]/g, (char) => HTML[char] ?? char),
   js: (...values) => escapedJs(shown(values)),

@@ -1,4 +1,5 @@
 /** A template's text as pieces: what stands for itself, and the tokens of each action. */
+import { type Budget, ITEM_WORK } from './budget.ts';
 import { fault, type TemplateError } from './error.ts';
 
 const KINDS = ['path', 'variable', 'number', 'string', 'char', 'word', 'mark'] as const;
@@ -30,7 +31,7 @@ const END = /(\s+-)?\s*\}\}/y;
 const COMMENT = /(-(?=\s))?\s*\/\*[^]*?\*\/\s*?(\s-)?\}\}/y;
 
 /** @throws TemplateError for an action that does not end, or holds what no template has */
-export function piecesOf(text: string): readonly Piece[] {
+export function piecesOf(text: string, budget: Budget): readonly Piece[] {
   const pieces: Piece[] = [];
   let isTrimmed = false;
   for (let at = 0; ;) {
@@ -40,7 +41,9 @@ export function piecesOf(text: string): readonly Piece[] {
     const begun = isTrimmed ? trimStart(literal) : literal;
     pieces.push(trimsBefore ? trimEnd(begun) : begun);
     if (start === -1) return pieces;
-    const action = commentAt(text, start + 2) ?? actionAt(text, start + (trimsBefore ? 3 : 2));
+    budget.work(ITEM_WORK);
+    const action =
+      commentAt(text, start + 2) ?? actionAt(text, start + (trimsBefore ? 3 : 2), budget);
     if (action.tokens !== undefined) pieces.push(action.tokens);
     isTrimmed = action.trimsAfter;
     at = action.end;
@@ -72,12 +75,13 @@ function commentAt(text: string, from: number): Action | undefined {
     : { end: COMMENT.lastIndex, trimsAfter: match[2] !== undefined };
 }
 
-function actionAt(text: string, from: number): Action {
+function actionAt(text: string, from: number, budget: Budget): Action {
   const tokens: Token[] = [];
   for (let at = from; ;) {
     END.lastIndex = at;
     const end = END.exec(text);
     if (end !== null) return { tokens, end: END.lastIndex, trimsAfter: end[1] !== undefined };
+    budget.work(ITEM_WORK);
     TOKEN.lastIndex = at;
     const groups = TOKEN.exec(text)?.groups;
     const kind = KINDS.find((name) => groups?.[name] !== undefined);

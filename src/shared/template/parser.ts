@@ -1,4 +1,5 @@
 /** Reads a template into a tree, as Go's text/template does: what is wrong anywhere in it is told at once. */
+import type { Budget } from './budget.ts';
 import { charOf, numberOf, unquoted } from './constants.ts';
 import { fault } from './error.ts';
 import { type Piece, piecesOf, type Token } from './lexer.ts';
@@ -41,10 +42,11 @@ export type Tree = {
 
 const BRANCHES: ReadonlySet<string> = new Set(['if', 'with', 'range']);
 const DEPTH_MAX = 100;
+const VARIABLES_MAX = 1000;
 
 /** @throws TemplateError */
-export function parse(text: string, isFunction: (name: string) => boolean): Tree {
-  return new Parser(piecesOf(text), isFunction).tree();
+export function parse(text: string, isFunction: (name: string) => boolean, budget: Budget): Tree {
+  return new Parser(piecesOf(text, budget), isFunction).tree();
 }
 
 /** The words that may end a list of nodes. */
@@ -136,7 +138,7 @@ class Parser {
     if (body.end === undefined) throw fault(`{{${word}}} without {{end}}`);
     const other = body.end.word === 'else' ? this.#else(word, body.end.rest) : [];
     if (body.end.word === 'end') body.end.rest.expectEnd();
-    this.#variables = this.#variables.slice(0, scope);
+    this.#variables.length = scope;
     return { kind: word, pipeline, body: body.nodes, other };
   }
 
@@ -207,6 +209,7 @@ class Parser {
       if (assigns && !this.#variables.includes(variable)) throw undefinedVariable(variable);
     }
     if (!assigns) this.#variables.push(...variables);
+    if (this.#variables.length > VARIABLES_MAX) throw fault(`more than ${VARIABLES_MAX} variables`);
     return { variables, assigns, commands };
   }
 

@@ -1,5 +1,6 @@
 /** Values as text, as Go's `fmt` prints them: `print`, `println` and `printf` of templates. */
 import { goFloat, goQuote } from '../kit/go-text.ts';
+import { ITEM_WORK } from './budget.ts';
 import { replaced } from './constants.ts';
 import { fault } from './error.ts';
 import { isList, isMap, sortedEntries, type TemplateValue, typeName } from './values.ts';
@@ -68,6 +69,29 @@ export function printf(format: TemplateValue, ...values: readonly TemplateValue[
   return `${text}%!(EXTRA ${extra.join(', ')})`;
 }
 
+/** The number of plain values in a value. A directive's width applies to each of them. */
+function leavesOf(value: TemplateValue): number {
+  if (typeof value !== 'object' || value === null) return 1;
+  const items = isMap(value) ? [...value].flat() : isList(value) ? value : Object.values(value);
+  return items.reduce<number>((sum, item) => sum + leavesOf(item), 0);
+}
+
+/** An upper bound of the padding that `printf` adds. */
+export function printfGrowth(format: TemplateValue, ...values: readonly TemplateValue[]): number {
+  if (typeof format !== 'string') return 0;
+  let at = 0;
+  const counted = (digits: string | undefined): number => {
+    const value = digits === '*' ? values[at++] : Number(digits ?? 0);
+    return typeof value === 'number' ? Math.min(Math.abs(value), WIDTH_MAX) : 0;
+  };
+  let growth = 0;
+  for (const [, , width, , precision, verb] of format.matchAll(DIRECTIVE)) {
+    const size = counted(width) + counted(precision);
+    growth += ITEM_WORK + (verb === '%' ? 0 : size * leavesOf(values[at++]));
+  }
+  return growth;
+}
+
 function flagsOf(marks: string, isLeft: boolean): Flags {
   const minus = isLeft || marks.includes('-');
   return {
@@ -109,6 +133,7 @@ const bad = (value: TemplateValue, directive: Directive): string =>
 
 /** To its width, counted in letters. */
 function padded(text: string, { flags, width }: Directive): string {
+  if (width === 0) return text;
   const fill = (flags.zero ? '0' : ' ').repeat(Math.max(0, width - Array.from(text).length));
   return flags.minus ? text + fill : fill + text;
 }

@@ -17,7 +17,11 @@ export type TemplateValue =
 export type TemplateRecord = { readonly [field: string]: TemplateValue };
 
 /** A function of a template: takes its arguments, the piped one last. */
-export type TemplateFunction = (...values: readonly TemplateValue[]) => TemplateValue;
+export type TemplateFunction = {
+  (...values: readonly TemplateValue[]): TemplateValue;
+  /** See `growing` in budget.ts. */
+  readonly growth?: (...values: readonly TemplateValue[]) => number;
+};
 
 export const isList = (value: TemplateValue): value is readonly TemplateValue[] =>
   Array.isArray(value);
@@ -28,7 +32,10 @@ export const isMap = (value: TemplateValue): value is ReadonlyMap<string, Templa
 export function sortedEntries(
   map: ReadonlyMap<string, TemplateValue>,
 ): readonly (readonly [string, TemplateValue])[] {
-  return [...map].toSorted(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  return [...map]
+    .map((entry) => ({ entry, key: Buffer.from(entry[0]) }))
+    .toSorted((a, b) => Buffer.compare(a.key, b.key))
+    .map(({ entry }) => entry);
 }
 
 /** The name of the value's type in errors. */

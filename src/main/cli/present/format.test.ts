@@ -123,3 +123,18 @@ test('lists: a line for each, or a table with Docker’s titles', () => {
   assert.throws(() => formatOf('{{nothing .ID}}'), /function "nothing" not defined/);
   assert.deepEqual([formatOf('json').kind, formatOf('table').kind], ['json', 'table']);
 });
+
+test('a template cannot exhaust the client', () => {
+  for (const [text, rows, why] of [
+    ['{{$x := "ab"}}{{range 40}}{{$x = print $x $x}}{{end}}', 1, /more than 16000000 characters/],
+    ['{{pad "a" 500000000 1}}', 1, /more than 16000000 characters/],
+    ['{{$x := pad "a" 100000 0}}{{join (split $x "") $x}}', 1, /more than 16000000 characters/],
+    ['{{pad "a" 4000000 0}}', 1000, /more than 64 MiB plus 1 KiB per row/],
+    ['table {{range 100}}\\t{{end}}', 1, /at most 100 columns/],
+  ] as const) {
+    const format = formatOf(text);
+    assert.ok(format.kind === 'template');
+    const records = Array.from({ length: rows }, () => ({}));
+    assert.throws(() => expanded(format, records, {}), why, text);
+  }
+});

@@ -1,4 +1,5 @@
 /** `--format`: a table, JSON, or a template of Go's as Docker's users write it, with or without `table` before it. */
+import { growing, separators } from '../../../shared/template/budget.ts';
 import { fault, TemplateError } from '../../../shared/template/error.ts';
 import { Template } from '../../../shared/template/template.ts';
 import {
@@ -34,21 +35,33 @@ export function formatOf(text: string): Format {
   }
 }
 
+const OUTPUT_BASE = 64 * 2 ** 20;
+const OUTPUT_PER_RECORD = 1024;
+const COLUMNS_MAX = 100;
+
 /** A line for each record; as a table, tabs make columns, and `titles` stand over them. */
 export function expanded(
   { template, isTable }: Extract<Format, { readonly kind: 'template' }>,
   records: readonly TemplateRecord[],
   titles: TemplateValue,
 ): string {
-  const lines = records.map((record) => template.expand(record));
+  const most = OUTPUT_BASE + records.length * OUTPUT_PER_RECORD;
+  let length = 0;
+  const lines = records.map((record) => {
+    const line = template.expand(record);
+    length += line.length;
+    if (length > most) throw fault('the list expands to more than 64 MiB plus 1 KiB per row');
+    return line;
+  });
   if (!isTable) return lines.map((line) => `${line}\n`).join('');
   const heads = template.expand(titles).split('\t');
+  if (heads.length > COLUMNS_MAX) throw fault(`a table has at most ${COLUMNS_MAX} columns`);
   const shape = heads.map((title, at) => ({
     title,
     cell: (cells: readonly string[]) => cells[at] ?? '',
   }));
   return tableOf(
-    lines.map((line) => line.split('\t')),
+    lines.map((line) => line.split('\t', heads.length)),
     shape,
     undefined,
   );
@@ -70,21 +83,27 @@ const isEmpty = (value: TemplateValue): boolean =>
   typeof value === 'function' ||
   (isList(value) && value.length === 0);
 
+const spaces = (count: TemplateValue): number => Math.max(0, integerOf(count, 'pad'));
+
 const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   json: (value) => JSON.stringify(plain(value)) ?? 'null',
-  join: (items, separator) => {
-    if (!isList(items)) throw fault('join takes a list and what stands between');
-    return items.map((item) => textOf(item, 'join')).join(textOf(separator, 'join'));
-  },
+  join: growing(
+    (items, separator) => {
+      if (!isList(items)) throw fault('join takes a list and what stands between');
+      return items.map((item) => textOf(item, 'join')).join(textOf(separator, 'join'));
+    },
+    (items, separator) => separators(isList(items) ? items.length : 0, separator),
+  ),
   split: (text, separator) => textOf(text, 'split').split(textOf(separator, 'split')),
   lower: (text) => textOf(text, 'lower').toLowerCase(),
   upper: (text) => textOf(text, 'upper').toUpperCase(),
   title: (text) => textOf(text, 'title').replaceAll(/(?<!\S)\S/g, (char) => char.toUpperCase()),
-  pad: (text, before, after) =>
-    text === ''
-      ? ''
-      : ' '.repeat(integerOf(before, 'pad')) +
-        textOf(text, 'pad') +
-        ' '.repeat(integerOf(after, 'pad')),
+  pad: growing(
+    (text, before, after) =>
+      text === ''
+        ? ''
+        : ' '.repeat(spaces(before)) + textOf(text, 'pad') + ' '.repeat(spaces(after)),
+    (text, before, after) => (text === '' ? 0 : spaces(before) + spaces(after)),
+  ),
   truncate: (text, length) => textOf(text, 'truncate').slice(0, integerOf(length, 'truncate')),
 };

@@ -5,6 +5,7 @@ import type { ContainerSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import type { Mount } from '../../wire/gen/types.ts';
 import type { Duration } from '../../wire/gen/well-known.ts';
 import { parseImageReference } from '../image-reference.ts';
+import { TEMPLATE_LIMITS } from '../../template/budget.ts';
 import { TemplateError } from '../../template/error.ts';
 import { expandContainerSpec, templateContext } from '../templates.ts';
 import { EPOCH_LABEL, RECORD_LABEL } from '../volume-guard.ts';
@@ -130,7 +131,7 @@ function expand(
   });
   const node = { hostname: 'hostname', platform: { os: 'os', architecture: 'architecture' } };
   try {
-    return expandContainerSpec(container, templateContext(task, node));
+    return expandContainerSpec(container, templateContext(task, node), TEMPLATE_LIMITS.newSpec);
   } catch (error) {
     if (error instanceof TemplateError) return error;
     throw error;
