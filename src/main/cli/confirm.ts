@@ -1,8 +1,7 @@
 /** Confirmation before a command that gives up or deletes data. */
-import { createInterface } from 'node:readline/promises';
 import { Flags } from '@oclif/core';
 import { CommandError, ExitCode } from './command-error.ts';
-import { harmless } from './log-lines.ts';
+import { ask } from './terminal.ts';
 
 export const yesFlag = {
   yes: Flags.boolean({ char: 'y', description: 'Do not ask for confirmation', default: false }),
@@ -23,11 +22,8 @@ export async function confirm(
       ExitCode.USAGE,
     );
   }
-  using lines = createInterface({ input: process.stdin, output: process.stderr });
-  // Ctrl-C and Ctrl-D close the interface, which is a no.
-  const closed = new Promise<string>((resolve) => void lines.once('close', () => resolve('')));
-  const asked = lines.question(`${harmless(consequence)}\nContinue? [y/N] `).catch(() => '');
-  if (!/^y(?:es)?$/i.test((await Promise.race([asked, closed])).trim())) {
+  const answer = await ask(`${consequence}\nContinue? [y/N] `);
+  if (!/^y(?:es)?$/i.test(answer.trim())) {
     throw new CommandError('cancelled; nothing was changed');
   }
 }

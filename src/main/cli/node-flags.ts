@@ -10,6 +10,7 @@ import type { HostPort } from '../node/manager-part.ts';
 import type { MeshSettings } from '../node/node-mesh.ts';
 import type { NodeOffer } from '../node/offer.ts';
 import { CommandError, ExitCode } from './command-error.ts';
+import { hostnameProblem } from '../../shared/model/hostname.ts';
 import { hostPullPolicy } from '../../shared/model/pull-policy.ts';
 import { detectEngine } from './engine.ts';
 import { flagMap, forFlag } from './flag-map.ts';
@@ -96,6 +97,23 @@ export function joinTokenOf(flags: {
   }
   if (token === '') throw new CommandError(`--join-token-file ${path} holds no token`);
   return token;
+}
+
+/**
+ * The name from --hostname, or '' for the host's own. A node that has already joined may keep an invalid one.
+ *
+ * @throws CommandError for a new node with an invalid name
+ */
+export async function hostnameOf(flags: {
+  readonly hostname?: string | undefined;
+  readonly 'state-dir': string;
+}): Promise<string> {
+  const { hostname = '' } = flags;
+  const problem = hostnameProblem(hostname);
+  if (problem === undefined) return hostname;
+  const { hasIdentity } = await import('../node/identity-files.ts');
+  if (await hasIdentity(flags['state-dir'])) return hostname;
+  throw new CommandError(problem, ExitCode.USAGE);
 }
 
 /** What the flags say that the node offers. @throws CommandError that names the flag */

@@ -1,6 +1,9 @@
-/** Where a command writes, and what that place can show. */
-
-import { harmless } from './log-lines.ts';
+/**
+ * Where a command writes, and what that place can show. All output goes through here, so that no other
+ * module has to escape text for the terminal. Standard output in a pipe or file is written unchanged.
+ */
+import { createInterface } from 'node:readline/promises';
+import { harmless } from './terminal-text.ts';
 
 export type Terminal = {
   /** Results: what a script reads. */
@@ -62,6 +65,13 @@ export function processTerminal(): Terminal {
     },
     read: readAll,
   };
+}
+
+/** Asks on the terminal and returns the answer, which is empty after Ctrl-C or Ctrl-D. */
+export async function ask(question: string): Promise<string> {
+  using lines = createInterface({ input: process.stdin, output: process.stderr });
+  const closed = new Promise<string>((resolve) => void lines.once('close', () => resolve('')));
+  return await Promise.race([lines.question(harmless(question)).catch(() => ''), closed]);
 }
 
 const CODES = { red: 31, green: 32, yellow: 33, cyan: 36, dim: 2, bold: 1 } as const;

@@ -24,7 +24,7 @@ describe('completion', () => {
   let socket: ControlSocket;
 
   before(async () => {
-    const nodes = ['m1', 'w 1'].map((hostname) =>
+    const nodes = ['m1', 'w 1', 'x; $(id)', '*', 'y\nz', '\u001B]0;t'].map((hostname) =>
       Node.create({ id: hostname, description: { hostname } }),
     );
     socket = await openControlSocket({ nodes });
@@ -43,7 +43,14 @@ describe('completion', () => {
     assert.deepEqual(await offered('service', 'ls', '--no'), ['--no-trunc']);
     assert.deepEqual(await offered('node', 'update', '--availability', 'd'), ['drain']);
     assert.deepEqual(await offered('service', 'ps', ...at, 'w'), ['web', 'worker']);
-    assert.deepEqual(await offered('node', 'inspect', ...at, ''), ['m1', 'w 1']);
+  });
+
+  test('a name is quoted as one word, or left out', async () => {
+    const words = ['node', 'inspect', '--socket', socket.path];
+    const nodes = (typed: string) => offered(...words, typed);
+    assert.deepEqual(await nodes(''), ['\\*', 'm1', 'w\\ 1', 'x\\;\\ \\$\\(id\\)']);
+    assert.deepEqual(await nodes('w\\ '), ['w\\ 1']);
+    assert.deepEqual(await nodes('"'), ['*', 'm1', 'w 1']);
   });
 
   test('nothing where files or new names are right, and where no manager is', async () => {

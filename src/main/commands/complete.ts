@@ -4,6 +4,7 @@ import { ClientCommand } from '../cli/client-command.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { withCluster } from '../cli/connection.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
+import { singleLine } from '../cli/terminal-text.ts';
 import { referenceOf } from '../cli/volume/lookup.ts';
 import { COMMANDS } from './index.ts';
 
@@ -68,7 +69,10 @@ export class CompleteCommand extends ClientCommand {
     const words = argv.map(String);
     const last = words.pop() ?? '';
     const found = await this.#after(words, last, flags.socket);
-    for (const word of new Set(found)) if (word !== '' && word.startsWith(last)) this.print(word);
+    for (const word of new Set(found)) {
+      // Shells read one name a line and show it, so a name with control characters is left out.
+      if (word !== '' && word.startsWith(last) && singleLine(word) === word) this.print(word);
+    }
   }
 
   /** Nothing is found where the shell's own way, files, is right. */

@@ -2,7 +2,7 @@
 import { Errors, run } from '@oclif/core';
 import { RpcError } from '../../shared/rpc/errors.ts';
 import { asCommandError } from '../cli/command-error.ts';
-import { harmless } from '../cli/log-lines.ts';
+import { processTerminal } from '../cli/terminal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { configuration } from './configuration.ts';
 import { commandWords } from './typed-words.ts';
@@ -30,7 +30,7 @@ function watchOutput(): void {
       if (error.code === 'EPIPE') return;
       process.exitCode = 1;
       if (stream !== process.stderr) {
-        process.stderr.write(`Error: the output cannot be written: ${whyOf(error)}\n`);
+        processTerminal().err(`Error: the output cannot be written: ${whyOf(error)}\n`);
       }
     });
   }
@@ -50,9 +50,9 @@ export async function main(argv: string[]): Promise<number> {
   } catch (error) {
     if (error instanceof Errors.ExitError) return error.oclif.exit ?? 0;
     const { text, code } = describe(error);
-    if (text !== '') process.stderr.write(harmless(`Error: ${text}\n`));
+    if (text !== '') processTerminal().err(`Error: ${text}\n`);
     if (process.env['SKEIN_DEBUG'] !== undefined && error instanceof Error) {
-      process.stderr.write(`${error.stack}\n`);
+      processTerminal().err(`${error.stack}\n`);
     }
     return code;
   }

@@ -6,6 +6,7 @@ import { commandName, launcherOf } from '../cli/up/launcher.ts';
 import {
   availabilityOf,
   executorOf,
+  hostnameOf,
   joinTokenOf,
   meshSettingsOf,
   nodeFlags,
@@ -44,7 +45,7 @@ export class ManagerCommand extends Command {
     const executor = await executorOf(flags);
     process.exitCode = await runDaemon({
       stateDir: flags['state-dir'],
-      hostname: flags.hostname ?? '',
+      hostname: await hostnameOf(flags),
       forceNewCluster: flags['force-new-cluster'],
       join: address === undefined ? undefined : { address, token: joinTokenOf(flags) ?? '' },
       // Where nothing can run, nothing shall be placed.

@@ -8,6 +8,7 @@ import {
   availabilityOf,
   DEFAULT_PORT,
   executorOf,
+  hostnameOf,
   hostPort,
   joinTokenOf,
   meshSettingsOf,
@@ -48,7 +49,7 @@ export class WorkerCommand extends Command {
     if (executor === undefined) throw new CommandError('a worker needs an executor');
     process.exitCode = await runDaemon({
       stateDir,
-      hostname: flags.hostname ?? '',
+      hostname: await hostnameOf(flags),
       join: address === undefined ? undefined : joinOf(address, token ?? ''),
       availability: availabilityOf(flags.availability),
       requestedAvailability:

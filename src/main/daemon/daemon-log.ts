@@ -1,6 +1,6 @@
 /** What a node says while it runs: JSON lines for programs, sentences on a terminal. */
 import { type Logger, pino } from 'pino';
-import { harmless } from '../cli/log-lines.ts';
+import { singleLine } from '../cli/terminal-text.ts';
 import { paint, type Terminal } from '../cli/terminal.ts';
 
 const COLORS = { warn: 'yellow', error: 'red', fatal: 'red' } as const;
@@ -28,7 +28,7 @@ export function sentence(line: string, terminal: Pick<Terminal, 'color'>): strin
   const because = why === undefined ? '' : `: ${textOf(why)}`;
   const details = Object.entries(rest).map(([key, value]) => `${key} ${textOf(value)}`);
   const about = details.length === 0 ? '' : ` (${details.join(', ')})`;
-  return `${paint(terminal, 'dim', clock)} ${mark}${harmless(`${textOf(msg)}${because}${about}`)}\n`;
+  return `${paint(terminal, 'dim', clock)} ${mark}${singleLine(`${textOf(msg)}${because}${about}`)}\n`;
 }
 
 /** On stderr. Node's own warnings come with it; those of features that it tries out concern nobody here. */

@@ -45,6 +45,7 @@ import { type Asking, DrivenSecrets } from './driven-secrets.ts';
 import { Mark } from '../kit/mark.ts';
 import { REAL_TURNS, type Turns } from '../kit/turns.ts';
 import type { Nodes } from '../leader/nodes/nodes.ts';
+import { withValidHostname } from './hostname.ts';
 import { Pace } from './pace.ts';
 import { sessionMessage } from './session-message.ts';
 import { type Report, StatusWriter } from './status-writer.ts';
@@ -213,9 +214,12 @@ export class Dispatcher {
   async #openSession(request: SessionRequest, caller: Caller): Promise<string> {
     const nodes = this.#nodes;
     if (nodes === undefined) throw stopped();
-    const { sessionId, description } = request;
+    const { sessionId } = request;
+    const { store, log } = this.#options;
+    const stored = store.head((view) => view.nodes.get(caller.nodeId)?.description);
+    const description = withValidHostname(request.description, stored, log);
     if (sessionId === '' || nodes.check(caller.nodeId, sessionId) !== 'ok') {
-      return await this.#register(request, caller, nodes);
+      return await this.#register({ ...request, description }, caller, nodes);
     }
     if (description !== undefined) await nodes.describe(caller.nodeId, description);
     return sessionId;

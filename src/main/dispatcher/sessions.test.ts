@@ -164,8 +164,8 @@ test('[NODE10] of many nodes that register those after the first are written tog
   await using bench = await Bench.open(ids);
   const commits: number[] = [];
   bench.store.watch(({ changes }) => void commits.push(changes.length));
-  const hostname = 'x'.repeat(2 << 20);
-  const tooLarge = bench.calls.open('n19', 'Session', { description: { hostname } });
+  const engine = { engineVersion: 'x'.repeat(2 << 20) };
+  const tooLarge = bench.calls.open('n19', 'Session', { description: { engine } });
   const refused = assert.rejects(tooLarge.ended);
   await Promise.all(ids.slice(0, 19).map((id) => bench.register(id)));
   await refused;
@@ -337,4 +337,21 @@ test('[DSP15] a leadership that was lost leaves it stopped, and another may begi
   bench.log.gainLeadership();
   await bench.lead();
   await bench.register();
+});
+
+test('[DSP19] a new node with an invalid host name is refused; a member keeps its stored name', async () => {
+  await using bench = await Bench.open(['n1', 'n2']);
+  const join = (nodeId: string, hostname: string) =>
+    bench.calls.open(nodeId, 'Session', { description: { hostname } }).next();
+  const refusal = { code: Code.INVALID_ARGUMENT, message: /^invalid host name .*--hostname$/ };
+  for (const name of ['w1; echo x', '\u001B]0;t', '-w', 'a'.repeat(254)]) {
+    await assert.rejects(join('n1', name), refusal);
+  }
+  assert.equal((await join('n1', 'büro-1.lan')).node?.description?.hostname, 'büro-1.lan');
+  assert.equal((await join('n1', '$(id)')).node?.description?.hostname, 'büro-1.lan');
+
+  const description = { hostname: 'old name' };
+  await bench.write((tx) => tx.nodes.update(Node.create({ ...tx.nodes.get('n2'), description })));
+  assert.equal((await join('n2', 'old name')).node?.description?.hostname, 'old name');
+  assert.equal(bench.node('n2').state, READY);
 });

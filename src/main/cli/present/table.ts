@@ -3,6 +3,8 @@
  * cut: on a terminal that is too narrow, columns without a word are left out, others wrap, and long texts stand
  * below their line.
  */
+import { singleLine } from '../terminal-text.ts';
+import { padded, piecesOf, widthOf } from './text-width.ts';
 
 export type Column<Row> = {
   readonly title: string;
@@ -21,24 +23,21 @@ const INDENT = '    ';
 /** A short id stays whole. */
 const WIDTH_MIN = 12;
 
-/** Control characters would move the cursor; in a cell they are spaces. */
-const plain = (text: string): string => text.replaceAll(/[\p{Cc}\u2028\u2029]+/gu, ' ').trim();
+/** A longer cell does not widen its column: every other row would be padded to it. */
+const WIDTH_MAX = 1000;
 
-/** The text in lines of at most `width`, broken between words where that is possible. */
+/** The text in lines of at most `width` columns, broken between words where that is possible. */
 export function wrap(text: string, width: number): readonly string[] {
   const lines: string[] = [];
   let line = '';
-  for (const word of text.split(' ')) {
-    let rest = word;
-    if (line !== '' && line.length + 1 + rest.length > width) {
+  let used = 0;
+  for (const piece of text.split(' ').flatMap((word) => piecesOf(word, width))) {
+    const columns = widthOf(piece);
+    if (line !== '' && used + 1 + columns > width) {
       lines.push(line);
       line = '';
     }
-    while (rest.length > width) {
-      lines.push(rest.slice(0, width));
-      rest = rest.slice(width);
-    }
-    line = line === '' ? rest : `${line} ${rest}`;
+    [line, used] = line === '' ? [piece, columns] : [`${line} ${piece}`, used + 1 + columns];
   }
   return [...lines, line];
 }
@@ -91,11 +90,14 @@ export function tableOf<Row>(
   shape: readonly Column<Row>[],
   columns: number | undefined,
 ): string {
-  const cells = rows.map((row) => shape.map(({ cell }) => plain(cell(row))));
+  const cells = rows.map((row) => shape.map(({ cell }) => singleLine(cell(row)).trim()));
   const titles = shape.map(({ title }) => title.toUpperCase());
   // No spread: there may be a million rows.
   const natural = titles.map((title, at) =>
-    cells.reduce((width, line) => Math.max(width, line[at]?.length ?? 0), title.length),
+    Math.min(
+      WIDTH_MAX,
+      cells.reduce((width, line) => Math.max(width, widthOf(line[at] ?? '')), widthOf(title)),
+    ),
   );
   const isUsed = (_: unknown, at: number): boolean => cells.some((line) => line[at] !== '');
   if (columns !== undefined && total(natural) > columns && cells.length > 0) {
@@ -107,11 +109,11 @@ export function tableOf<Row>(
   const linesOf = (row: readonly string[]): readonly string[] => {
     const parts = row
       .filter((_, at) => at !== below)
-      .map((cell, at) => wrap(cell, widths[at] ?? WIDTH_MIN));
+      .map((cell, at) => (columns === undefined ? [cell] : wrap(cell, widths[at] ?? WIDTH_MIN)));
     const height = Math.max(...parts.map(({ length }) => length));
     return Array.from({ length: height }, (_, line) =>
       parts
-        .map((part, at) => (part[line] ?? '').padEnd(widths[at] ?? 0))
+        .map((part, at) => padded(part[line] ?? '', widths[at] ?? 0))
         .join(GAP)
         .trimEnd(),
     );

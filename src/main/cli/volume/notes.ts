@@ -6,7 +6,6 @@ import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { harmless } from '../log-lines.ts';
 
 type Clients = Pick<Cluster, 'volumes'>;
 type Note = (volume: NamedVolume, spec: ServiceSpec) => string | undefined;
@@ -24,7 +23,7 @@ async function trackedVolumes({ volumes }: Clients): Promise<readonly NamedVolum
 }
 
 const linesOf = (notes: readonly (string | undefined)[]): string =>
-  [...new Set(notes)].map((note) => (note === undefined ? '' : `${harmless(note)}\n`)).join('');
+  [...new Set(notes)].map((note) => (note === undefined ? '' : `${note}\n`)).join('');
 
 /** Services that are bound to the volume, which excludes a global service that merely mounts its name. */
 const boundServices = ({ record, usedBy }: NamedVolume): readonly string[] =>

@@ -3,6 +3,7 @@ import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
+import type { Terminal } from '../../cli/terminal.ts';
 import { unlockKeyOf } from '../../cli/unlock-key.ts';
 
 export class ClusterUnlockCommand extends ClientCommand {
@@ -17,7 +18,9 @@ export class ClusterUnlockCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(ClusterUnlockCommand);
-    const text = process.stdin.isTTY ? await asked() : (await this.terminal.read()).toString();
+    const text = process.stdin.isTTY
+      ? await asked(this.terminal)
+      : (await this.terminal.read()).toString();
     const unlockKey = unlockKeyOf(text);
     await withCluster(flags.socket, ({ operations }) => operations.Unlock({ unlockKey }));
     this.print('The manager is open, and starts.');
@@ -25,14 +28,14 @@ export class ClusterUnlockCommand extends ClientCommand {
 }
 
 /** What is typed is not shown. */
-async function asked(): Promise<string> {
-  process.stderr.write('Unlock key: ');
+async function asked({ err }: Terminal): Promise<string> {
+  err('Unlock key: ');
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });
   const lines = createInterface({ input: process.stdin, output: nowhere, terminal: true });
   try {
     return await lines.question('');
   } finally {
     lines.close();
-    process.stderr.write('\n');
+    err('\n');
   }
 }

@@ -5,7 +5,6 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
-import { harmless } from '../../cli/log-lines.ts';
 import { listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
 import { looseHint } from '../../cli/volume/notes.ts';
 import { stateText, VOLUME_COLUMNS, volumeJson } from '../../cli/volume/present.ts';
@@ -41,7 +40,7 @@ export class VolumeLsCommand extends ClientCommand {
     });
     if (flags.quiet || flags.format !== 'table') return;
     for (const hint of new Set(rows.map(looseHint))) {
-      if (hint !== undefined) this.terminal.err(`${harmless(hint)}\n`);
+      if (hint !== undefined) this.terminal.err(`${hint}\n`);
     }
   }
 }

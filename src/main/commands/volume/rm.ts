@@ -7,7 +7,6 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { eachReference } from '../../cli/each-reference.ts';
-import { harmless } from '../../cli/log-lines.ts';
 import { findVolume } from '../../cli/volume/lookup.ts';
 
 export class VolumeRmCommand extends ClientCommand {
@@ -39,7 +38,7 @@ export class VolumeRmCommand extends ClientCommand {
   async #remove({ volumes }: Cluster, { id, name, hostname, record }: NamedVolume): Promise<void> {
     const { keptBecause, failed } = await volumes.Remove({ id, name });
     const how = `run "docker volume rm ${name}" there`;
-    const warn = (text: string): void => this.terminal.err(`${harmless(text)}\n`);
+    const warn = (text: string): void => this.terminal.err(`${text}\n`);
     const former = [...new Set(record?.formerHomes.map((place) => place.hostname))].filter(
       (each) => each !== hostname,
     );
