@@ -10,6 +10,17 @@ import { Code } from '../../shared/rpc/errors.ts';
 import { Channel } from '../rpc/client.ts';
 import { clusterOver, realClock } from '../rpc/cluster.ts';
 
+const next = async (stream) => {
+  const { events, version } = (await stream.next()).value;
+  return {
+    version,
+    names: events.map(({ object }) => object.object.value.spec.annotations.name),
+  };
+};
+
+// With a clock whose waits never time out, only an event can end the wait.
+const sleep = (ms: number, signal) => realClock.sleep(ms > 50 ? 2 ** 30 : 0, signal);
+
 test('[WAT3] a follower serves a watch, and the leader resumes it when the follower stops', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-watch-'));
   const nodes = new Nodes(directory);
@@ -28,13 +39,6 @@ test('[WAT3] a follower serves a watch, and the leader resumes it when the follo
   const create = (name: string) =>
     one.control.CreateConfig({ spec: { annotations: { name }, data: Buffer.from('x') } });
   const entries = [{ kind: 'config', action: 1 }] as const;
-  const next = async (stream) => {
-    const { events, version } = (await stream.next()).value;
-    return {
-      version,
-      names: events.map(({ object }) => object.object.value.spec.annotations.name),
-    };
-  };
 
   // Another reader keeps the first manager recording.
   const other = one.watch.Watch({})[Symbol.asyncIterator]();
@@ -45,8 +49,6 @@ test('[WAT3] a follower serves a watch, and the leader resumes it when the follo
   const { names, version: resumeFrom } = await next(stream);
   assert.deepEqual(names, ['a']);
 
-  // With a clock whose waits never time out, only an event can end the wait.
-  const sleep = (ms: number, signal) => realClock.sleep(ms > 50 ? 2 ** 30 : 0, signal);
   using changes = await Changes.open(
     { watch: two.watch, clock: { nowMs: () => 0, sleep } },
     { kinds: ['network'] },

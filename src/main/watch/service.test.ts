@@ -65,7 +65,8 @@ function setUp(t: TestContext, bufferBytes?: number) {
     /** Waits for the message with this version, and returns all after the first. */
     const through = async (version = store.appliedIndex): Promise<WatchMessage[]> => {
       const has = () => messages.some((message) => message.version?.index === version);
-      while (!has() && !isOver) await turn();
+      const isWaiting = () => !has() && !isOver;
+      while (isWaiting()) await turn();
       if (!has()) await ended;
       return messages.slice(1);
     };

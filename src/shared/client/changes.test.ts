@@ -5,7 +5,13 @@ import { Changes, POLL_MS, WAIT_MS_MAX } from './changes.ts';
 
 /** A manager whose streams the test ends, and a clock that jumps over a sleep when nothing else is left to do. */
 function setUp() {
-  const state = { nowMs: 0, refusal: undefined, requests: [], streams: [], open: 0 };
+  const state = {
+    nowMs: 0,
+    refusal: undefined as Error | undefined,
+    requests: [],
+    streams: [],
+    open: 0,
+  };
   const clock = {
     nowMs: () => state.nowMs,
     sleep: (ms: number, signal?: AbortSignal) =>
