@@ -121,21 +121,24 @@ test('a commit mark rides on the append that follows', async () => {
   assert.deepEqual(sent(), [['append 5']]);
 });
 
-test('one that nothing follows goes by itself soon', async () => {
+test('one that nothing follows goes by itself soon', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout'] });
   mark(5);
   await turn();
   assert.deepEqual(sent(), []);
-  await sleep(CARRIER_LIMITS.markMs * 2);
+  mock.timers.tick(CARRIER_LIMITS.markMs);
+  await turn();
   assert.deepEqual(sent(), [['append 5']]);
 });
 
-test('marks that follow each other do not put it off for ever', async () => {
-  const startMs = performance.now();
-  for (let commit = 1; calls.length === 0; commit += 1) {
+test('marks that follow each other do not put it off for ever', async ({ mock }) => {
+  mock.timers.enable({ apis: ['setTimeout'] });
+  for (let commit = 1; commit <= CARRIER_LIMITS.markMs; commit += 1) {
     mark(commit);
-    await sleep(1);
+    mock.timers.tick(1);
   }
-  assert.ok(performance.now() - startMs < CARRIER_LIMITS.markMs * 20);
+  await turn();
+  assert.deepEqual(sent(), [[`append ${CARRIER_LIMITS.markMs}`]]);
 });
 
 test('what does not tell the same leaves the mark as it is, and comes behind it', async () => {
