@@ -155,20 +155,24 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     ]);
   });
 
-  test('[TUN3] an internal network spans machines; an encrypted one does not', async () => {
+  test('[TUN1] an internal network spans machines', async () => {
     const front = await network({ annotations: { name: 'front' } });
     const internal = await network({ annotations: { name: 'back' }, internal: true });
     const api = await serve('api', 'one', [front, internal]);
     const store = await serve('store', 'two', [internal]);
     await reaches('one', api, 'store', store);
-    const encrypted = await network({
+  });
+
+  test('[TUN3] an encrypted network spans machines', async () => {
+    const sealed = await network({
       annotations: { name: 'sealed' },
       driverConfig: { name: 'overlay', options: { encrypted: '' } },
     });
-    const near = await serve('near', 'one', [encrypted]);
-    await serve('far', 'two', [encrypted]);
-    const found = await machine('one').engine.try('exec', containerOf(near), 'nslookup', 'far');
-    assert.notEqual(found.code, 0, found.stdout);
+    const [near, far] = await Promise.all([
+      serve('near', 'one', [sealed]),
+      serve('far', 'two', [sealed]),
+    ]);
+    await reaches('one', near, 'far', far);
   });
 
   test('[TUN4] nothing is left of them', async () => {

@@ -17,6 +17,7 @@ import { Engine } from '../threads/engine.ts';
 import type { Outlet } from '../threads/engine-options.ts';
 import { workerEntry } from '../threads/entry.ts';
 import { MeshTables } from './mesh-tables.ts';
+import { wireGuardKeys } from './wireguard-keys.ts';
 
 /** How long the end of a task may wait for the thread's word. */
 const DRAIN_ANSWER_MS = 1000;
@@ -92,6 +93,7 @@ export class MeshThread {
   /** This node has another certificate. */
   renew(): void {
     this.#send(this.#identity());
+    this.#send(this.#wireGuardKeys());
   }
 
   routes(changes: RouteChanges): void {
@@ -184,8 +186,13 @@ export class MeshThread {
     return { t: 'identity', nodeId, clusterId: organization, certificate, key, root };
   }
 
+  #wireGuardKeys(): ToMesh {
+    return { t: 'wireGuardKeys', keys: wireGuardKeys(this.#options.identity().credentials.keyPem) };
+  }
+
   #feed(lane: Outlet<ToMesh>): void {
     lane.send(this.#identity());
+    lane.send(this.#wireGuardKeys());
     const { routes, machines, neighbours, portSource, areMachinesRestored } = this.#tables;
     lane.send({ t: 'portSource', source: portSource });
     if (routes.isTold) lane.send({ t: 'routes', message: routes.complete() });

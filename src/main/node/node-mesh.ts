@@ -14,6 +14,7 @@ import type { SecurityContext } from '../ca/security-context.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Log } from '../log.ts';
 import { MeshThread } from './mesh.ts';
+import { wireGuardKeyPlugins } from './wireguard-keys.ts';
 import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel } from '../rpc/client.ts';
@@ -140,6 +141,7 @@ export class NodeMesh {
     const { engine } = description;
     if (port === 0 || engine === undefined) return description;
     const plugins = [...engine.plugins, { type: MESH_PLUGIN, name: String(port) }];
+    plugins.push(...wireGuardKeyPlugins(plugins, this.#options.security.identity));
     return { ...description, engine: { ...engine, plugins } };
   }
 

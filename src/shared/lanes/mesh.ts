@@ -8,6 +8,9 @@
 import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, NamedTask } from './names.ts';
 
+/** In base64, as `wg` reads them. */
+export type WireGuardKeys = { readonly privateKey: string; readonly publicKey: string };
+
 /** Where a task answers for one of its ports. */
 export type LocalPort = {
   /** The port as the service names it. */
@@ -75,6 +78,8 @@ export type ToMesh =
       readonly key: string;
       readonly root: string;
     }
+  /** At first, and after each renewal of the certificate. */
+  | { readonly t: 'wireGuardKeys'; readonly keys: WireGuardKeys }
   /** A `skein.v1.RouteChanges`. */
   | { readonly t: 'routes'; readonly message: Uint8Array }
   /** These tasks run, and are healthy. */

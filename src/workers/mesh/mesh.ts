@@ -88,6 +88,7 @@ export class Mesh {
     for (const port of this.#ports.values()) port.close();
     this.#dialler.end();
     this.#nameServer.close();
+    this.#tunnels.close();
     this.#peers.end();
     (await this.#server)?.close();
     await this.#nftables.close();
@@ -97,6 +98,9 @@ export class Mesh {
     switch (message.t) {
       case 'identity':
         this.#identify(message);
+        break;
+      case 'wireGuardKeys':
+        this.#tunnels.setKeys(message.keys);
         break;
       case 'routes':
         this.#ways.routes.merge(RouteChanges.decode(message.message));

@@ -4,10 +4,12 @@
  * learned from packets, and no question goes to all: the leader has told everything.
  */
 import { execFile } from 'node:child_process';
+import type { WireGuardKeys } from '../../shared/lanes/mesh.ts';
 import type { NamedTask } from '../../shared/lanes/names.ts';
 import { MachineTable } from '../../shared/model/machine-table.ts';
 import { NetworkChanges, type NeighbourTask } from '../../shared/wire/gen/routes.ts';
 import { changesOf, type TunnelWays, waysTo, withMissing } from './core/tunnel-ways.ts';
+import { WireGuard } from './wireguard.ts';
 
 type Tunnel = {
   readonly device: string;
@@ -28,15 +30,29 @@ export class Tunnels {
   readonly #tunnels = new Map<string, Tunnel>();
   /** The table is from the state directory: it only adds to the kernel's entries (TUN5). */
   #isRestored = false;
+  readonly #wireGuard = new WireGuard({
+    table: this.#table,
+    isRestored: () => this.#isRestored,
+    onProblem: (problem) => this.#options.onProblem('WireGuard', problem),
+  });
 
   constructor(options: TunnelsOptions) {
     this.#options = options;
+  }
+
+  setKeys(keys: WireGuardKeys): void {
+    void this.#wireGuard.setKeys(keys);
+  }
+
+  close(): void {
+    this.#wireGuard.close();
   }
 
   merge(message: Uint8Array, isRestored: boolean): void {
     this.#isRestored = isRestored;
     this.#table.merge(NetworkChanges.decode(message));
     for (const networkId of this.#tunnels.keys()) this.#settle(networkId);
+    void this.#wireGuard.update();
   }
 
   /** The network's bridge has this way to other machines. */
@@ -46,6 +62,7 @@ export class Tunnels {
     if (device === '') this.#tunnels.delete(networkId);
     else this.#tunnels.set(networkId, { device, settled, isWaiting: false });
     this.#settle(networkId);
+    void this.#wireGuard.check();
   }
 
   /** Those that containers of this machine reach. */

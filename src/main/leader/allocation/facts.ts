@@ -4,13 +4,14 @@
  * attachments of nodes and tasks.
  */
 import { parseSubnet } from '../../../shared/model/addresses.ts';
+import { chooseMtu, CHOSEN_MTU_OPTION } from '../../../shared/model/network-mtu.ts';
 import { isNodeLocal, networkDriver, VXLAN_LIST_OPTION } from '../../../shared/model/networks.ts';
 import type {
   NetworkGrant,
   PublishedPort,
   SubnetConfig,
 } from '../../../shared/lanes/allocation.ts';
-import { type Network, NetworkAttachment } from '../../../shared/wire/gen/objects.ts';
+import { type Network, NetworkAttachment, type Node } from '../../../shared/wire/gen/objects.ts';
 import { EndpointSpecResolutionMode, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
   type IPAMConfig,
@@ -43,12 +44,17 @@ function subnetConfig(config: IPAMConfig): SubnetConfig {
   return { subnet, range, gateway, reserved: Object.values(reserved) };
 }
 
-/** The network with what it was given. */
-export function withGrant(network: Network, grant: NetworkGrant): Network {
+/** The network with what it was given. A new overlay network also gets an MTU that fits these nodes. */
+export function withGrant(network: Network, grant: NetworkGrant, nodes: Iterable<Node>): Network {
   const { spec } = network;
   const name = networkDriver(spec);
   const options = { ...spec.driverConfig?.options };
   if (name === 'overlay') options[VXLAN_LIST_OPTION] = grant.vxlans;
+  const mtu = network.driverState
+    ? network.driverState.options[CHOSEN_MTU_OPTION]
+    : chooseMtu(spec, nodes);
+  if (name === 'overlay' && !spec.ingress && mtu !== undefined)
+    options[CHOSEN_MTU_OPTION] = String(mtu);
   const asked = spec.ipam?.configs ?? [];
   return {
     ...network,

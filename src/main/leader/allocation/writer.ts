@@ -101,7 +101,8 @@ export class AllocationWriter {
     switch (write.op) {
       case 'network': {
         const network = tx.networks.get(write.id);
-        if (network !== undefined) tx.networks.update(withGrant(network, write.grant));
+        if (network !== undefined)
+          tx.networks.update(withGrant(network, write.grant, tx.nodes.all()));
         return;
       }
       case 'localNetwork': {

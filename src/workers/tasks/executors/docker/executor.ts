@@ -9,7 +9,6 @@ import {
 } from '../../../../shared/model/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
-import { TUNNEL_PLUGIN } from '../../../../shared/model/engines.ts';
 import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
@@ -26,6 +25,7 @@ import { EngineImages } from './images.ts';
 import { EngineNetworks } from './networks.ts';
 import { hasBridgesHere } from './reach.ts';
 import { NODE_ID_LABEL, TASK_ID_LABEL } from './settings.ts';
+import { tunnelPlugins } from './tunnel.ts';
 import { VolumeController } from './volume-controller.ts';
 import { VolumeMarkers } from './volume-markers.ts';
 import { VolumeChecks, volumesOf } from './volumes.ts';
@@ -99,7 +99,7 @@ class DockerExecutor implements Executor {
     const { docker, networks } = this.#parts;
     // Machines that were copied have engines with the same id.
     const host = ((await hasBridgesHere(docker)) ? machineId() : undefined) ?? info.ID;
-    const tunnels = (await networks.canTunnel()) ? [{ type: TUNNEL_PLUGIN, name: 'vxlan' }] : [];
+    const tunnels = (await networks.canTunnel()) ? await tunnelPlugins() : [];
     const subnets = (await networks.host.subnets()).map((name) => ({
       type: HOST_NETWORK_PLUGIN,
       name,

@@ -3,14 +3,21 @@
  * mesh tells where each container is. It stands as long as its bridge, whether a worker runs or not.
  */
 import { execFile } from 'node:child_process';
+import { whyOf } from '../../../../shared/kit/why.ts';
+import type { Plugin } from '../../../../shared/lanes/placement.ts';
+import { TUNNEL_PLUGIN, WIREGUARD_TUNNEL } from '../../../../shared/model/engines.ts';
+import {
+  bridgeMtu,
+  ETHERNET_MTU,
+  HOST_MTU_PLUGIN,
+  MTU_OPTION,
+} from '../../../../shared/model/network-mtu.ts';
 import { isEncrypted, VXLAN_LIST_OPTION } from '../../../../shared/model/networks.ts';
 import { TUNNEL_PORT, TUNNEL_PREFIX, tunnelName } from '../../../../shared/model/tunnels.ts';
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
+import type { ExecutorLog } from '../executor.ts';
+import { addEncryptedTunnel, canEncrypt, removeUnusedNamespace } from './encrypted-tunnel.ts';
 
-/** Of what an interface can carry, VXLAN takes this much. */
-const HEADER_BYTES = 50;
-const USUAL_MTU = 1500;
-const MTU_OPTION = 'com.docker.network.driver.mtu';
 /** Below all that networks are given. */
 const PROBE_ID = 4095;
 
@@ -35,42 +42,67 @@ export async function canTunnel(): Promise<boolean> {
   return problem === '' || /exists/.test(problem);
 }
 
-/** Whether the network's packets may go to other machines, and how it is known there. */
-function networkNumber({ spec, driverState }: Network): string | undefined {
+/** The network's VXLAN id. */
+function networkNumber({ driverState }: Network): string | undefined {
   const [id = ''] = (driverState?.options[VXLAN_LIST_OPTION] ?? '').split(',');
-  return isEncrypted(spec) || !/^\d+$/.test(id) ? undefined : id;
+  return /^\d+$/.test(id) ? id : undefined;
 }
 
-/** Resolves with the name of the tunnel, or why there is none. */
+/**
+ * Resolves with the name of the tunnel, or why there is none. An encrypted network has none on a host that cannot
+ * encrypt, which is no problem: placement keeps the network to that host.
+ */
 export async function openTunnel(
   network: Network,
   bridge: string,
 ): Promise<{ readonly name: string; readonly problem: string }> {
   const number = networkNumber(network);
-  if (number === undefined) return { name: '', problem: '' };
+  const isPlain = !isEncrypted(network.spec);
+  if (number === undefined || !(isPlain || (await canEncrypt()))) return { name: '', problem: '' };
   const name = tunnelName(network.id);
-  const { problem: first } = await ip('link', 'add', name, 'master', bridge, ...vxlan(number));
-  // It may stand from an earlier run, or be another worker's.
+  const first = isPlain
+    ? (await ip('link', 'add', name, 'master', bridge, ...vxlan(number))).problem
+    : await addEncryptedTunnel(name, vxlan(number)).then(() => '', whyOf);
+  // It may exist from an earlier run, or be another worker's.
   const { problem } = await ip('link', 'set', name, 'master', bridge, 'up');
-  return problem === '' ? { name, problem } : { name: '', problem: first };
+  return problem === '' ? { name, problem } : { name: '', problem: first || problem };
 }
 
 export async function closeTunnel(networkId: string): Promise<void> {
   await ip('link', 'del', tunnelName(networkId));
+  await removeUnusedNamespace();
 }
 
-/** What the engine is told of the network's packets: how large they may be to fit through a tunnel. */
-export async function sizeOptions({ spec }: Network): Promise<Record<string, string>> {
-  const asked = Number(spec.driverConfig?.options[MTU_OPTION] ?? USUAL_MTU);
-  const mtu = Math.min(asked || USUAL_MTU, (await machineMtu()) - HEADER_BYTES);
+/** The engine's option for the MTU of the network's bridge. */
+export async function sizeOptions(
+  network: Network,
+  log?: ExecutorLog,
+): Promise<Record<string, string>> {
+  const host = await hostMtu();
+  const { mtu, fits } = bridgeMtu(network, host);
+  if (!fits) {
+    log?.warn(
+      { network: network.spec.annotations.name, mtu, hostMtu: host },
+      "the network's MTU is too large for this host, so full packets are fragmented; recreate the network",
+    );
+  }
   return { [MTU_OPTION]: String(mtu) };
 }
 
-/** Of the interface by which this machine reaches others. */
-async function machineMtu(): Promise<number> {
+/** The plugins with which a node describes its tunnels. */
+export async function tunnelPlugins(): Promise<readonly Plugin[]> {
+  const means = (await canEncrypt()) ? ['vxlan', WIREGUARD_TUNNEL] : ['vxlan'];
+  return [
+    ...means.map((name) => ({ type: TUNNEL_PLUGIN, name })),
+    { type: HOST_MTU_PLUGIN, name: String(await hostMtu()) },
+  ];
+}
+
+/** The MTU of the default route's interface. */
+async function hostMtu(): Promise<number> {
   const { output: route } = await ip('route', 'show', 'default');
   const [, device] = / dev (\S+)/.exec(route) ?? [];
-  if (device === undefined) return USUAL_MTU;
+  if (device === undefined) return ETHERNET_MTU;
   const { output } = await ip('link', 'show', 'dev', device);
-  return Math.min(USUAL_MTU, Number(/ mtu (\d+)/.exec(output)?.[1] ?? USUAL_MTU));
+  return Math.min(ETHERNET_MTU, Number(/ mtu (\d+)/.exec(output)?.[1] ?? ETHERNET_MTU));
 }

@@ -1,0 +1,22 @@
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { generateKeyPairSync } from 'node:crypto';
+import { test } from 'node:test';
+import { wireGuardKeys } from './wireguard-keys.ts';
+
+const { privateKey: tlsKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+const keys = wireGuardKeys(tlsKey.export({ type: 'pkcs8', format: 'pem' }));
+
+test('the WireGuard key depends on the TLS key, and not on its encoding', () => {
+  assert.deepEqual(wireGuardKeys(tlsKey.export({ type: 'sec1', format: 'pem' })), keys);
+  const { privateKey: other } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  const renewed = wireGuardKeys(other.export({ type: 'pkcs8', format: 'pem' }));
+  assert.notEqual(renewed.publicKey, keys.publicKey);
+});
+
+const hasNoWg = spawnSync('wg', ['--version']).error !== undefined;
+
+test('wg computes the same public key', { skip: hasNoWg && 'wg is not installed' }, () => {
+  const { stdout } = spawnSync('wg', ['pubkey'], { input: keys.privateKey, encoding: 'utf8' });
+  assert.equal(stdout.trim(), keys.publicKey);
+});

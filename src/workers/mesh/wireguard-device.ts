@@ -1,0 +1,100 @@
+/**
+ * The host's WireGuard interface. It is created on the host, where its UDP socket stays, and then moved into the
+ * network namespace that holds the VXLAN sockets of encrypted networks. It is that namespace's only route.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readlinkSync } from 'node:fs';
+import { whyOf } from '../../shared/kit/why.ts';
+import { wireGuardNames } from '../../shared/model/tunnels.ts';
+
+/** Fits the packets of every bridge. The containers' own MTU is what avoids fragments. */
+const DEVICE_MTU = '1500';
+const TIMEOUT_MS = 30_000;
+
+export type WireGuardDevice = {
+  /** The executor creates the namespace with the first bridge of an encrypted network. */
+  hasNamespace(): boolean;
+  exists(): Promise<boolean>;
+  create(): Promise<void>;
+  /** Replaces key and peers. Peers that stay keep their sessions. */
+  configure(address: string, config: string): Promise<void>;
+  remove(): Promise<void>;
+};
+
+function run([command = '', ...args]: readonly string[], input = ''): Promise<string> {
+  const { promise, resolve, reject } = Promise.withResolvers<string>();
+  const child = execFile(command, args, { timeout: TIMEOUT_MS }, (error, stdout, stderr) => {
+    if (error === null) resolve(stdout);
+    else reject(new Error(stderr.trim() || error.message));
+  });
+  // The exit status reports a program that did not read its input.
+  child.stdin?.on('error', () => undefined).end(input);
+  return promise;
+}
+
+export class HostWireGuardDevice implements WireGuardDevice {
+  readonly #names = wireGuardNames(readlinkSync('/proc/self/ns/net'));
+
+  hasNamespace(): boolean {
+    return existsSync(this.#names.path);
+  }
+
+  async exists(): Promise<boolean> {
+    return this.#isIn(await this.#inside(['ip', '-o', 'link']));
+  }
+
+  async create(): Promise<void> {
+    const { device, namespace } = this.#names;
+    // A worker that was killed may have left it on the host.
+    if (!this.#isIn(await run(['ip', '-o', 'link']))) await this.#add();
+    try {
+      await run(['ip', 'link', 'set', device, 'mtu', DEVICE_MTU, 'netns', namespace]);
+    } catch (error) {
+      await run(['ip', 'link', 'del', device]);
+      throw error;
+    }
+  }
+
+  async configure(address: string, config: string): Promise<void> {
+    const { device } = this.#names;
+    // The key touches neither the disk nor a command line. `wg` cannot open Node's stdin, which is a socket.
+    await this.#inside(['sh', '-c', 'cat | wg syncconf "$0" /dev/stdin', device], config);
+    const shown = await this.#inside(['ip', '-o', '-4', 'address', 'show', 'dev', device]);
+    const commands = [
+      ...(shown.includes(` ${address}/32 `) ? [] : [`address flush dev ${device}`]),
+      `address replace ${address}/32 dev ${device}`,
+      `link set ${device} up`,
+      `route replace default dev ${device}`,
+    ];
+    await this.#inside(['ip', '-batch', '-'], `${commands.join('\n')}\n`);
+  }
+
+  async remove(): Promise<void> {
+    await this.#inside(['ip', 'link', 'del', this.#names.device]);
+  }
+
+  #isIn(links: string): boolean {
+    return links.includes(` ${this.#names.device}:`);
+  }
+
+  #inside(command: readonly string[], input?: string): Promise<string> {
+    return run(['nsenter', `--net=${this.#names.path}`, ...command], input);
+  }
+
+  /** Uses the kernel's WireGuard, or else wireguard-go, as wg-quick does. */
+  async #add(): Promise<void> {
+    const { device } = this.#names;
+    try {
+      await run(['ip', 'link', 'add', device, 'type', 'wireguard']);
+    } catch (kernelError) {
+      // Its daemon outlives this process, and exits when the interface is deleted.
+      const child = spawn('wireguard-go', [device], { detached: true, stdio: 'ignore' });
+      const outcome = await once(child, 'exit').then(([code]) => `exit status ${code}`, whyOf);
+      if (child.exitCode === 0) return;
+      throw new Error(`kernel: ${whyOf(kernelError)}; wireguard-go: ${outcome}`, {
+        cause: kernelError,
+      });
+    }
+  }
+}
