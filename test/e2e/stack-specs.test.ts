@@ -9,9 +9,11 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { messageJson } from '../../src/shared/spec/message-json.ts';
 import { withNetworkNames } from '../../src/shared/client/references.ts';
-import { Application } from '../../src/main/config/apply.ts';
+import { apply } from '../../src/shared/client/deploy/apply.ts';
+import { plan } from '../../src/shared/client/deploy/plan.ts';
+import { readState } from '../../src/shared/client/deploy/state.ts';
 import { readComposeFiles } from '../../src/shared/stack/compose/compose-file.ts';
-import { removeStack } from '../../src/main/config/compose/removal.ts';
+import { removeStack } from '../../src/shared/client/deploy/remove.ts';
 import {
   ConfigSpec,
   NetworkSpec,
@@ -88,8 +90,11 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? whyNoStacks() ?? fals
     const [first, ...others] = paths.map((path) => ({ path, bytes: readFileSync(path) }));
     assert.ok(first);
     const wish = readComposeFiles([first, ...others], around, { name: NAME, profiles });
+    // Nothing runs here, so it does not matter that Docker would ignore the settings that only Skein has.
+    const planned = async () =>
+      plan(wish, { ...(await readState(swarm.client, wish)), managers: [] }, { prune: true });
     const changes = async (): Promise<readonly string[]> =>
-      (await new Application(swarm.control, wish, true).run()).changes
+      (await apply(swarm.client, await planned())).changes
         .filter(({ action }) => action !== 'unchanged')
         .map(({ kind, name, details = [] }) => `${kind} ${name}: ${details.join(', ')}`);
     const over = (await changes()).filter((change) => !OF_SKEIN.test(change));
@@ -104,7 +109,7 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? whyNoStacks() ?? fals
     const { outside, byDocker, changes } = await unchangedAfterDocker(paths, profiles);
     await changes();
     const bySkein = await stored();
-    await removeStack(swarm.control, NAME);
+    await removeStack(swarm.client, NAME);
     assert.deepEqual(bySkein, byDocker);
     assert.deepEqual(await stored(), outside);
   }

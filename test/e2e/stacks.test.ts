@@ -5,10 +5,10 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
-import { Application } from '../../src/main/config/apply.ts';
+import { deployStack } from '../../src/shared/client/deploy/testing/deploy.ts';
 import { type ClusterWish, readClusterFile } from '../../src/shared/stack/cluster-file.ts';
 import { readComposeFiles } from '../../src/shared/stack/compose/compose-file.ts';
-import { removeStack } from '../../src/main/config/compose/removal.ts';
+import { removeStack } from '../../src/shared/client/deploy/remove.ts';
 import { ConfigError } from '../../src/shared/stack/problems.ts';
 import { Cluster } from '../support/cluster.ts';
 import {
@@ -70,7 +70,7 @@ describe('stacks', { timeout: 600_000 }, () => {
     const { control } = cluster;
     const present = await objects();
     try {
-      const { changes } = await new Application(control, wish(), false).run();
+      const { changes } = await deployStack(cluster.client, wish(), false);
       assert.ok(changes.some(({ action, kind }) => action === 'created' && kind === 'service'));
       if (waits === undefined) await cluster.until('every service runs', converged);
       else {
@@ -78,13 +78,13 @@ describe('stacks', { timeout: 600_000 }, () => {
           (await control.ListTasks({})).tasks.some(({ status }) => waits.test(status.err)),
         );
       }
-      const again = await new Application(control, wish(), false).run();
+      const again = await deployStack(cluster.client, wish(), false);
       assert.deepEqual(
         again.changes.filter(({ action }) => action !== 'unchanged'),
         [],
       );
     } finally {
-      await removeStack(control, 'shop');
+      await removeStack(cluster.client, 'shop');
     }
     assert.deepEqual(await objects(), present);
   }

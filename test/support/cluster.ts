@@ -7,6 +7,8 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { clusterOver } from '../../src/main/rpc/cluster.ts';
+import type { Cluster as Client } from '../../src/shared/client/cluster.ts';
 import { Channel } from '../../src/main/rpc/client.ts';
 import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import { durationOf } from '../../src/shared/model/time.ts';
@@ -50,6 +52,7 @@ export class Cluster {
   readonly socketPath: string;
   readonly manager: Daemon;
   readonly workers = new Map<string, Daemon>();
+  readonly client: Client;
   readonly control: ServiceClient<'Control'>;
   readonly #undo: Undo;
   readonly #nodeIds: string[] = [];
@@ -68,6 +71,7 @@ export class Cluster {
     this.manager = this.#daemon('manager', [...listen, '--raft-tick', '100'], executor);
     const channel = new Channel({ to: 'socket', path: this.socketPath });
     undo.add('close the client', () => channel.close());
+    this.client = clusterOver(channel);
     this.control = channel.service('Control');
   }
 

@@ -1,6 +1,6 @@
 /** `skein up`: a cluster on this machine, as a file says. */
 import { Args, Command, Flags } from '@oclif/core';
-import { labelNode } from '../config/apply.ts';
+import { labelNode } from '../cli/up/node-labels.ts';
 import type { ClusterWish } from '../../shared/stack/cluster-file.ts';
 import { problemLines } from '../../shared/stack/problems.ts';
 import { asCommandError, CommandError, ExitCode } from '../cli/command-error.ts';

@@ -6,17 +6,29 @@ import { withNeeds } from '../model/depends-on.ts';
 import { ManagerFeatures } from '../wire/gen/operations.ts';
 import { ServiceSpec } from '../wire/gen/specs.ts';
 import { withCluster } from '../../main/cli/connection.ts';
-import { requireFeature, requireFeaturesOf } from './features.ts';
+import { planDeploy } from './deploy/plan.ts';
+import { requireAccepted } from './deploy/apply.ts';
+import type { Cluster } from './cluster.ts';
+import { requireFeature } from './features.ts';
 import { openControlSocket } from '../../main/cli/testing/control-socket.ts';
 
 const manager = (name: string, features: readonly string[], leader = false): ManagerFeatures =>
   ManagerFeatures.create({ nodeId: name, name, features, leader });
 
 const WEB = ServiceSpec.create({
-  annotations: { name: 'web', labels: withNeeds({}, [{ name: 'db', condition: 'started' }]) },
+  annotations: {
+    name: 'web',
+    labels: withNeeds({ 'com.skein.cluster': 'shop' }, [{ name: 'db', condition: 'started' }]),
+  },
   task: { runtime: { case: 'container', value: { image: 'nginx' } } },
   mode: { case: 'replicated', value: { replicas: 1n } },
 });
+
+async function planWeb(cluster: Cluster): Promise<void> {
+  const nothing = { networks: [], volumes: [], secrets: [], configs: [] };
+  const owner = { label: 'com.skein.cluster', value: 'shop' };
+  requireAccepted(await planDeploy(cluster, { ...nothing, owner, services: [WEB] }));
+}
 
 test('[OPS9] the CLI refuses a new setting before it sends it, and still scales a service that has it', async () => {
   let managers = [manager('a', [], true)];
@@ -27,13 +39,13 @@ test('[OPS9] the CLI refuses a new setting before it sends it, and still scales 
     const { control } = cluster;
     const refusal = /cannot use service dependencies .*: the leader, a, runs an older version/;
     await assert.rejects(control.CreateService({ spec: WEB }), refusal);
-    await assert.rejects(requireFeaturesOf(cluster, [WEB]), refusal);
+    await assert.rejects(planWeb(cluster), refusal);
     assert.deepEqual((await control.ListServices({})).services, []);
 
     managers = [manager('a', FEATURE_NAMES, true)];
     const { service = assert.fail() } = await control.CreateService({ spec: WEB });
     managers = [manager('a', [], true)];
-    await requireFeaturesOf(cluster, [WEB]);
+    await planWeb(cluster);
     const spec = { ...WEB, mode: { case: 'replicated', value: { replicas: 2n } } } as const;
     await control.UpdateService({
       serviceId: service.id,

@@ -6,12 +6,10 @@ import {
   type FeatureName,
   type FeatureNeed,
   FEATURES,
-  serviceNeeds,
   UNANNOUNCED_FEATURES,
 } from '../model/features.ts';
 import { ManagerFeatures } from '../wire/gen/operations.ts';
 import { SERVICES } from '../wire/gen/services.ts';
-import type { ServiceSpec } from '../wire/gen/specs.ts';
 import type { Codec, Init } from '../wire/runtime.ts';
 import { FeatureCheck } from '../rpc/feature-check.ts';
 import type { CallOptions, ServiceClient } from '../rpc/service.ts';
@@ -26,7 +24,7 @@ type Clients = {
 };
 
 /** The features of the managers; the first is the manager at the socket. */
-async function managerFeatures(clients: Clients): Promise<readonly ManagerFeatures[]> {
+export async function managerFeatures(clients: Clients): Promise<readonly ManagerFeatures[]> {
   const listing = clients.operations.ListFeatures({ withPeers: true });
   return (await unless(Code.UNIMPLEMENTED, listing))?.managers ?? (await inferFeatures(clients));
 }
@@ -70,26 +68,6 @@ function gateOf(clients: Clients, managers = () => managerFeatures(clients)): Fe
     nodeSpec: async (nodeId) => (await control.GetNode({ nodeId })).node?.spec,
     managers,
   });
-}
-
-/**
- * Checks the new settings of several services at once, so that a stack is not refused half deployed.
- *
- * @throws RpcError FailedPrecondition with the reason and the fix
- */
-export async function requireFeaturesOf(
-  clients: Clients,
-  specs: readonly ServiceSpec[],
-): Promise<void> {
-  const using = specs.filter((spec) => serviceNeeds(spec).length > 0);
-  if (using.length === 0) return;
-  const { services } = await clients.control.ListServices({});
-  const stored = new Map(services.map(({ spec }) => [spec.annotations.name, spec]));
-  // Whether an update changes a service's tasks is known only once its references are resolved.
-  const needs = using
-    .flatMap((spec) => serviceNeeds(spec, stored.get(spec.annotations.name)))
-    .filter(({ of }) => of === 'managers');
-  await gateOf(clients).require(needs);
 }
 
 /**

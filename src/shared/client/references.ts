@@ -1,49 +1,72 @@
 /** Finds what a spec names: its networks, secrets and configs get the ids that the cluster gave them. */
+import assert from 'node:assert/strict';
+import { type ReferenceKind, taskReferences } from '../model/spec-references.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
 import { containerOf, withContainer, withTask } from '../spec/edit.ts';
+
+type Found = { readonly id: string; readonly name: string };
+
+/** The spec with the target of each network replaced. */
+export const withNetworkTargets = (
+  spec: ServiceSpec,
+  replace: (target: string) => string,
+): ServiceSpec =>
+  withTask(spec, {
+    networks: spec.task.networks.map((each) => ({ ...each, target: replace(each.target) })),
+  });
 
 /** The spec with its networks named again, as flags name them. */
 export async function withNetworkNames(control: Control, spec: ServiceSpec): Promise<ServiceSpec> {
   if (spec.task.networks.length === 0) return spec;
   const { networks } = await control.ListNetworks({});
   const names = new Map(networks.map((network) => [network.id, network.spec.annotations.name]));
-  return withTask(spec, {
-    networks: spec.task.networks.map((network) => ({
-      ...network,
-      target: names.get(network.target) ?? network.target,
-    })),
-  });
+  return withNetworkTargets(spec, (id) => names.get(id) ?? id);
 }
+
+/** Calls `find` for each network, and for each secret and config that has no ID yet. */
+export function withResolved(
+  spec: ServiceSpec,
+  find: (kind: ReferenceKind, reference: string) => Found,
+): ServiceSpec {
+  const withNetworks = withNetworkTargets(spec, (target) => find('network', target).id);
+  const container = containerOf(spec);
+  if (container.secrets.length + container.configs.length === 0) return withNetworks;
+  const secrets = container.secrets.map((item) => {
+    if (item.secretId !== '') return item;
+    const { id, name } = find('secret', item.secretName);
+    return { ...item, secretId: id, secretName: name };
+  });
+  const configs = container.configs.map((item) => {
+    if (item.configId !== '') return item;
+    const { id, name } = find('config', item.configName);
+    return { ...item, configId: id, configName: name };
+  });
+  return withCredentialConfig(withContainer(withNetworks, { secrets, configs }));
+}
+
+const FINDERS = { network: findNetwork, secret: findSecret, config: findConfig } as const;
 
 /** @throws ClientError for a name that means nothing, or more than one thing */
 export async function withReferences(control: Control, spec: ServiceSpec): Promise<ServiceSpec> {
+  const found = new Map<string, Found>();
+  for (const { kind, id, name } of taskReferences(spec.task)) {
+    if (kind !== 'network' && id !== '') continue;
+    const object = await FINDERS[kind](control, name);
+    found.set(`${kind} ${name}`, { id: object.id, name: object.spec.annotations.name });
+  }
+  return withResolved(spec, (kind, name) => found.get(`${kind} ${name}`) ?? assert.fail());
+}
+
+/** The spec with the ID of each network, secret and config replaced. */
+export function withIds(spec: ServiceSpec, replace: (id: string) => string): ServiceSpec {
+  const withNetworks = withNetworkTargets(spec, replace);
   const container = containerOf(spec);
-  const networks = await Promise.all(
-    spec.task.networks.map(async (network) => ({
-      ...network,
-      target: (await findNetwork(control, network.target)).id,
-    })),
-  );
-  const secrets = await Promise.all(
-    container.secrets.map(async (item) => {
-      if (item.secretId !== '') return item;
-      const { id, spec: found } = await findSecret(control, item.secretName);
-      return { ...item, secretId: id, secretName: found.annotations.name };
-    }),
-  );
-  const configs = await Promise.all(
-    container.configs.map(async (item) => {
-      if (item.configId !== '') return item;
-      const { id, spec: found } = await findConfig(control, item.configName);
-      return { ...item, configId: id, configName: found.annotations.name };
-    }),
-  );
-  const withNetworks = withTask(spec, { networks });
-  return secrets.length + configs.length === 0
-    ? withNetworks
-    : withCredentialConfig(withContainer(withNetworks, { secrets, configs }));
+  if (container.secrets.length + container.configs.length === 0) return withNetworks;
+  const secrets = container.secrets.map((item) => ({ ...item, secretId: replace(item.secretId) }));
+  const configs = container.configs.map((item) => ({ ...item, configId: replace(item.configId) }));
+  return withCredentialConfig(withContainer(withNetworks, { secrets, configs }));
 }
 
 /** A credential spec that is a config has its id, as the reference to it has. */

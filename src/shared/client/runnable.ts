@@ -17,8 +17,7 @@ export function hasCommand(spec: ServiceSpec): boolean {
 }
 
 /** Whether every node that takes tasks runs them as plain processes. */
-export async function hasOnlyProcesses(control: Control): Promise<boolean> {
-  const { nodes } = await control.ListNodes({});
+export function onlyProcesses(nodes: readonly Node[]): boolean {
   const runtimes = nodes
     .filter(({ spec }) => spec.availability !== NodeSpecAvailability.DRAIN)
     .map(runtimeOf)
@@ -26,8 +25,11 @@ export async function hasOnlyProcesses(control: Control): Promise<boolean> {
   return runtimes.length > 0 && runtimes.every((name) => name === 'process');
 }
 
+export const hasOnlyProcesses = async (control: Control): Promise<boolean> =>
+  onlyProcesses((await control.ListNodes({})).nodes);
+
 /** For a service without a command, where all nodes run plain processes. */
-function commandMissing(spec: ServiceSpec): Diagnosis {
+export function commandMissing(spec: ServiceSpec): Diagnosis {
   const object = serviceObject({ id: '', spec });
   const { image } = containerOf(spec);
   const message =

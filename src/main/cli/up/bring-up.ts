@@ -1,14 +1,19 @@
 /** Brings a local cluster to what its file says, and tells what is in the way of each service that does not run. */
-import { Application } from '../../config/apply.ts';
-import { type Applied, summaryOf } from '../../config/changes.ts';
+import {
+  type Applied,
+  apply,
+  removeKeptNetworks,
+  requireAccepted,
+} from '../../../shared/client/deploy/apply.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan.ts';
 import { CLUSTER_LABEL } from '../../../shared/stack/labels.ts';
 import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
-import { withVolumeModes } from '../../config/volume-modes.ts';
 import { CommandError } from '../command-error.ts';
 import type { Cluster, Control } from '../../../shared/client/cluster.ts';
+import { summaryOf } from '../present/plan.ts';
 import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../../../shared/client/published-ports.ts';
-import { hasOnlyProcesses, refuseCommandless } from '../../../shared/client/runnable.ts';
+import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import type { Terminal } from '../terminal.ts';
 import { driverChangesIn } from '../volume/driver-changes.ts';
 import { deployNotes } from '../volume/notes.ts';
@@ -41,13 +46,11 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
   const { engineAddress } = options;
   const warn = (text: string): void => terminal.err(text);
   const wish = await withImages(control, fitted, { engineAddress, warn });
-  await refuseCommandless(control, wish.services);
+  const plan = await planDeploy(ways, wish, { prune: true });
+  requireAccepted(plan);
   terminal.err(await driverChangesIn(control, wish.services));
-  const application = new Application(control, wish, true);
-  const applied = await withVolumeModes(ways, { volumes: wish.volumes, dryRun: false }, () =>
-    application.run(),
-  );
-  terminal.err(summaryOf(applied));
+  const applied = await apply(ways, plan);
+  terminal.err(summaryOf(applied.changes));
   const missing = [...needs];
   const isWhole = options.wish.owner.label === CLUSTER_LABEL;
   const progress = progressOn(terminal, isQuiet);
@@ -61,8 +64,8 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
   terminal.err(await deployNotes(ways, wish.services));
   const closed = await closedPorts(ways, applied, signal);
   if (isWhole && closed.length > 0) throw new CommandError(closed.join('\n'));
-  const { changes } = await application.finish();
-  if (changes.length > 0) terminal.err(summaryOf({ changes, services: [] }));
+  const changes = await removeKeptNetworks(ways, wish, applied);
+  if (changes.length > 0) terminal.err(summaryOf(changes));
   return { ...applied, missing: [...missing, ...closed] };
 }
 

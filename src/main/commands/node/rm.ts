@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
-import type { Control } from '../../../shared/client/cluster.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 
 export class NodeRmCommand extends RemovalCommand {
   static override summary = 'Remove nodes that are down';
@@ -15,7 +15,7 @@ export class NodeRmCommand extends RemovalCommand {
   protected override readonly kind = 'node';
 
   protected override async remove(
-    control: Control,
+    { control }: Cluster,
     reference: string,
     force: boolean,
   ): Promise<void> {

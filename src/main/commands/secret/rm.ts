@@ -2,14 +2,14 @@
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findSecret } from '../../../shared/client/lookup.ts';
 import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
-import type { Control } from '../../../shared/client/cluster.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 
 export class SecretRmCommand extends RemovalCommand {
   static override summary = 'Remove secrets that no service uses';
   static override usage = 'secret rm [FLAGS] SECRET...';
   protected override readonly kind = 'secret';
 
-  protected override async remove(control: Control, reference: string): Promise<void> {
+  protected override async remove({ control }: Cluster, reference: string): Promise<void> {
     const secret = await findSecret(control, reference);
     await control.RemoveSecret({ secretId: secret.id });
     this.terminal.err(await rollbackWarning(control, 'secret', secret));

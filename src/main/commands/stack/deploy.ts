@@ -1,24 +1,19 @@
 /** `skein stack deploy`: brings the services of Compose files into a running cluster. */
 import { Flags } from '@oclif/core';
+import { apply, removeKeptNetworks } from '../../../shared/client/deploy/apply.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { requireFeaturesOf } from '../../../shared/client/features.ts';
+import { planOf, summaryOf } from '../../cli/present/plan.ts';
+import { planStack } from '../../cli/stack-plan.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
-import { resolveImageFlag, withDigests } from '../../cli/service/image-digests.ts';
+import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
-import { refuseCommandless } from '../../../shared/client/runnable.ts';
-import { openPorts, socketNotes } from '../../cli/stack-cautions.ts';
 import { stackWish, stackWishFlags } from '../../cli/stack-files.ts';
-import { driverChangesIn } from '../../cli/volume/driver-changes.ts';
 import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
-import { Application } from '../../config/apply.ts';
-import { planOf, summaryOf } from '../../config/changes.ts';
-import { rehearsalOf } from '../../config/rehearsal.ts';
-import { withVolumeModes } from '../../config/volume-modes.ts';
 
 export class StackDeployCommand extends ClientCommand {
   static override summary = 'Bring the services of Compose files into the cluster';
@@ -52,28 +47,14 @@ export class StackDeployCommand extends ClientCommand {
       ? withLogins(written.services, warn)
       : written.services;
     await withCluster(flags.socket, async (cluster) => {
-      const { control } = cluster;
-      const services = await withDigests(control, specs, { which: flags['resolve-image'], warn });
-      const wish = { ...written, services };
-      await requireFeaturesOf(cluster, wish.services);
-      await refuseCommandless(control, wish.services);
-      this.terminal.err(await openPorts(cluster, wish.services));
-      for (const line of socketNotes(wish.services)) this.terminal.err(`${line}\n`);
-      this.terminal.err(await driverChangesIn(control, wish.services));
-      const rehearsal = new Application(await rehearsalOf(control), wish, flags.prune);
-      const { volumes } = wish;
-      const plan = planOf(
-        await withVolumeModes(cluster, { volumes, dryRun: true }, () => rehearsal.run()),
-      );
+      const withAuth = { ...written, services: specs };
+      const { desired, plan } = await planStack(cluster, withAuth, flags, this.terminal);
       if (flags['dry-run']) {
-        this.terminal.out(plan);
+        this.terminal.out(planOf(plan.changes));
         return;
       }
-      this.terminal.err(plan);
-      const application = new Application(control, wish, flags.prune);
-      const applied = await withVolumeModes(cluster, { volumes, dryRun: false }, () =>
-        application.run(),
-      );
+      this.terminal.err(planOf(plan.changes));
+      const applied = await apply(cluster, plan);
       const ids = applied.services.map(({ id }) => id);
       this.terminal.err(await meshWarnings(cluster, ids));
       if (!flags.detach) {
@@ -81,10 +62,10 @@ export class StackDeployCommand extends ClientCommand {
         await waitForServices(cluster, applied.services, { timeoutMs, progress });
       }
       // After the wait: a new volume has no record until its first task is placed.
-      this.terminal.err(await deployNotes(cluster, wish.services));
+      this.terminal.err(await deployNotes(cluster, desired.services));
       if (flags.detach) return;
-      const { changes } = await application.finish();
-      if (changes.length > 0) this.terminal.err(summaryOf({ changes, services: [] }));
+      const changes = await removeKeptNetworks(cluster, desired, applied);
+      if (changes.length > 0) this.terminal.err(summaryOf(changes));
       const count = ids.length === 1 ? '1 service runs' : `${ids.length} services run`;
       if (!flags.quiet) this.terminal.err(`${args.name}: ${count} as the files say\n`);
     });

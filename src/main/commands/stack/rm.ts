@@ -1,7 +1,7 @@
 /** `skein stack rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import type { Control } from '../../../shared/client/cluster.ts';
-import { removeStack } from '../../config/compose/removal.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { removeStack } from '../../../shared/client/deploy/remove.ts';
 
 export class StackRmCommand extends RemovalCommand {
   static override summary = 'Remove stacks: their services, tasks, networks, secrets and configs';
@@ -9,7 +9,7 @@ export class StackRmCommand extends RemovalCommand {
   static override usage = 'stack rm [FLAGS] STACK...';
   protected override readonly kind = 'stack';
 
-  protected override remove(control: Control, reference: string): Promise<void> {
-    return removeStack(control, reference);
+  protected override remove(cluster: Cluster, reference: string): Promise<void> {
+    return removeStack(cluster, reference);
   }
 }

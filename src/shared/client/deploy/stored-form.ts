@@ -3,11 +3,13 @@
  * empty message or not at all, and with lists in different orders. Tasks are replaced whenever the stored form changes, so a deploy must not
  * rewrite one form as another.
  */
-import { deepEqual } from '../kit/deep-equal.ts';
-import { withDefaults } from '../model/service-defaults.ts';
-import { durationOf } from '../model/time.ts';
-import { EndpointSpec, type ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
+import { resolve } from 'node:path/posix';
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { withDefaults } from '../../model/service-defaults.ts';
+import { durationOf } from '../../model/time.ts';
+import { EndpointSpec, type ServiceSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import {
+  type ConfigReference,
   HealthConfig,
   type Mount,
   MountTmpfsOptions,
@@ -15,8 +17,9 @@ import {
   MountVolumeOptions,
   Privileges,
   Resources,
-} from '../wire/gen/types.ts';
-import { containerOf, withContainer, withTask } from '../spec/edit.ts';
+  type SecretReference,
+} from '../../wire/gen/types.ts';
+import { containerOf, withContainer, withTask } from '../../spec/edit.ts';
 
 const ZERO = durationOf(0);
 
@@ -49,14 +52,28 @@ const sortedBy = <T>(items: readonly T[], keyOf: (item: T) => string): T[] =>
 const canonicalCapabilities = (names: readonly string[]): string[] =>
   names.includes('ALL') ? ['ALL'] : [...new Set(names)].toSorted();
 
+/** A relative target is below the directory of its kind. `docker compose config` prints it as an absolute path. */
+function withAbsoluteTarget<T extends SecretReference | ConfigReference>(
+  reference: T,
+  directory: string,
+): T {
+  const { target } = reference;
+  if (target?.case !== 'file') return reference;
+  const value = { ...target.value, name: resolve(directory, target.value.name) };
+  return { ...reference, target: { ...target, value } };
+}
+
 /** The task spec with every default written out, and sorted where the order has no effect. */
 function canonicalTask(written: ServiceSpec): TaskSpec {
   const spec = withDefaults(written);
   const { healthcheck, mounts, privileges, hosts, capabilityAdd, capabilityDrop } =
     containerOf(spec);
+  const { secrets, configs } = containerOf(spec);
   const { resources, restart, networks } = spec.task;
   const container = withContainer(spec, {
     healthcheck: canonicalHealth(healthcheck),
+    secrets: secrets.map((secret) => withAbsoluteTarget(secret, '/run/secrets')),
+    configs: configs.map((config) => withAbsoluteTarget(config, '/')),
     mounts: sortedBy(mounts.map(canonicalMount), ({ target }) => target),
     hosts: sortedBy(hosts, (line) => line.slice(line.indexOf(' '))),
     capabilityAdd: canonicalCapabilities(capabilityAdd),

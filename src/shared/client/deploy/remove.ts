@@ -1,21 +1,26 @@
-/** Takes a stack out of the cluster, whoever brought it: `skein stack deploy`, `skein up` or Docker. */
-import { CommandError } from '../../cli/command-error.ts';
-import type { Control } from '../../../shared/client/cluster.ts';
-import { ofStack } from '../../../shared/stack/labels.ts';
-import { tasksHaveToEnd } from '../ending.ts';
+/** Takes a whole stack out of the cluster. */
+import { ofStack } from '../../stack/labels.ts';
+import type { Cluster } from '../cluster.ts';
+import { tasksHaveToEnd } from './waits.ts';
+import { ClientError } from '../errors.ts';
 
-/** @throws CommandError when nothing belongs to the stack */
-export async function removeStack(control: Control, name: string): Promise<void> {
+/**
+ * Removes a stack, whoever deployed it: `skein stack deploy`, `skein up` or Docker.
+ *
+ * @throws ClientError when nothing belongs to the stack
+ */
+export async function removeStack(cluster: Cluster, name: string): Promise<void> {
+  const { control } = cluster;
   const services = ofStack(name, (await control.ListServices({})).services);
   const secrets = ofStack(name, (await control.ListSecrets({})).secrets);
   const configs = ofStack(name, (await control.ListConfigs({})).configs);
   const networks = ofStack(name, (await control.ListNetworks({})).networks);
   if (services.length + secrets.length + configs.length + networks.length === 0) {
-    throw new CommandError(`nothing in the cluster belongs to a stack ${name}`);
+    throw new ClientError('not-found', `nothing in the cluster belongs to a stack ${name}`);
   }
   for (const { id } of services) await control.RemoveService({ serviceId: id });
   await tasksHaveToEnd(
-    control,
+    cluster,
     services.map(({ id }) => id),
   );
   for (const { id } of secrets) await control.RemoveSecret({ secretId: id });

@@ -3,11 +3,8 @@
  * that the services follow.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import type { Config, Secret } from '../wire/gen/objects.ts';
-import type { ServiceSpec } from '../wire/gen/specs.ts';
-import { deepEqual } from '../kit/deep-equal.ts';
-import { withoutOwner } from '../stack/labels.ts';
-import { containerOf, withContainer } from '../spec/edit.ts';
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { withoutOwner } from '../../stack/labels.ts';
 
 /** The name that the file has for a secret or config whose own name carries its version. */
 export const NAME_LABEL = 'com.skein.name';
@@ -17,32 +14,30 @@ export const DIGEST_LABEL = 'com.skein.digest';
 type Labels = Readonly<Record<string, string>>;
 type Spec = { readonly annotations: { readonly name: string; readonly labels: Labels } };
 
-/** Secrets and configs that differ in upper and lower case alone are one to the cluster. */
-export const namesTaken = (objects: readonly { readonly spec: Spec }[]): ReadonlySet<string> =>
-  new Set(objects.map(({ spec }) => spec.annotations.name.toLowerCase()));
-
 export const fileName = ({ spec }: { readonly spec: Spec }): string =>
   spec.annotations.labels[NAME_LABEL] ?? spec.annotations.name;
 
-/** The file's names of secrets and configs as the ones that hold what it wants now. */
-export function withVersions(
-  spec: ServiceSpec,
-  secrets: ReadonlyMap<string, Secret>,
-  configs: ReadonlyMap<string, Config>,
-): ServiceSpec {
-  const container = containerOf(spec);
-  return withContainer(spec, {
-    secrets: container.secrets.map((item) => {
-      const found = secrets.get(item.secretName);
-      if (found === undefined) return item;
-      return { ...item, secretId: found.id, secretName: found.spec.annotations.name };
-    }),
-    configs: container.configs.map((item) => {
-      const found = configs.get(item.configName);
-      if (found === undefined) return item;
-      return { ...item, configId: found.id, configName: found.spec.annotations.name };
-    }),
-  });
+/** Names have at most 64 characters, and a suffix takes 9. */
+const STEM_LENGTH_MAX = 55;
+
+/**
+ * The name of a new version. Its suffix depends on the versions that exist, so a plan shows the name that a
+ * later deploy creates. It does not depend on the data, which it could give away.
+ *
+ * @param taken names in lower case
+ */
+export function versionName(
+  name: string,
+  versions: readonly { readonly id: string }[],
+  taken: { readonly has: (name: string) => boolean },
+): string {
+  const ids = versions.map(({ id }) => id).toSorted();
+  let candidate = name;
+  while (taken.has(candidate.toLowerCase())) {
+    const suffix = sha256(candidate, Buffer.from(ids.join())).slice(0, 8);
+    candidate = `${name.slice(0, STEM_LENGTH_MAX)}-${suffix}`;
+  }
+  return candidate;
 }
 
 /**

@@ -1,7 +1,7 @@
 /** What an update changes in a service, for people: `image: nginx:1.26 -> nginx:1.27`. */
-import { deepEqual } from '../kit/deep-equal.ts';
-import { ServiceSpec } from '../wire/gen/specs.ts';
-import { type Json, messageJson } from '../spec/message-json.ts';
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { ServiceSpec } from '../../wire/gen/specs.ts';
+import { type Json, messageJson } from '../../spec/message-json.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
 const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;

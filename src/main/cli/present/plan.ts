@@ -1,29 +1,14 @@
-/** What applying a file has changed, or would, for people. */
-import type { Waited } from '../cli/wait.ts';
-
-export type Change = {
-  /** Kept is what the owner has and the file has not. */
-  readonly action: 'created' | 'updated' | 'removed' | 'kept' | 'unchanged';
-  readonly kind: 'network' | 'volume' | 'secret' | 'config' | 'service' | 'node';
-  readonly name: string;
-  /** Of an update: what it changes; why something is kept. */
-  readonly details?: readonly string[];
-};
-
-export type Applied = {
-  readonly changes: readonly Change[];
-  /** Every service of the file. */
-  readonly services: readonly Waited[];
-};
+/** What a deploy changes, for people. */
+import type { Change } from '../../../shared/client/deploy/steps.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
 /** For people: what was changed. */
-export const summaryOf = ({ changes }: Applied): string =>
+export const summaryOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) => `${kind} ${name} ${action}`);
 
 /** The same before it happens. */
-export const planOf = ({ changes }: Applied): string =>
+export const planOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) =>
     action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,
   );

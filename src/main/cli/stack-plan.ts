@@ -1,0 +1,34 @@
+/** The plan of `stack deploy` and `stack diff`. */
+import type { Cluster } from '../../shared/client/cluster.ts';
+import { requireAccepted } from '../../shared/client/deploy/apply.ts';
+import { planDeploy } from '../../shared/client/deploy/plan.ts';
+import type { DesiredStack, Plan } from '../../shared/client/deploy/steps.ts';
+import { type Resolving, withDigests } from './service/image-digests.ts';
+import { openPorts, socketNotes } from './stack-cautions.ts';
+import type { Terminal } from './terminal.ts';
+import { driverChangesIn } from './volume/driver-changes.ts';
+
+type PlanFlags = { readonly prune: boolean; readonly 'resolve-image': Resolving | undefined };
+
+/**
+ * Pins the images, plans, and prints the warnings.
+ *
+ * @throws ClientError with every reason why the cluster would refuse the stack
+ */
+export async function planStack(
+  cluster: Cluster,
+  written: DesiredStack,
+  flags: PlanFlags,
+  terminal: Terminal,
+): Promise<{ readonly desired: DesiredStack; readonly plan: Plan }> {
+  const { control } = cluster;
+  const options = { which: flags['resolve-image'], warn: (text: string) => terminal.err(text) };
+  const services = await withDigests(control, written.services, options);
+  const desired = { ...written, services };
+  const plan = await planDeploy(cluster, desired, { prune: flags.prune });
+  requireAccepted(plan);
+  terminal.err(await openPorts(cluster, services));
+  for (const line of socketNotes(services)) terminal.err(`${line}\n`);
+  terminal.err(await driverChangesIn(control, services));
+  return { desired, plan };
+}

@@ -1,0 +1,233 @@
+/** Executes a plan. */
+import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../wire/gen/specs.ts';
+import type { Cluster } from '../cluster.ts';
+import { portsHaveToBeFree, tasksHaveToEnd } from './waits.ts';
+import { ClientError } from '../errors.ts';
+import { withIds } from '../references.ts';
+import { byLowerName } from './draft.ts';
+import { planDeploy } from './plan.ts';
+import { isOutOfSequence } from './state.ts';
+import {
+  type Change,
+  decodeSpec,
+  type DesiredStack,
+  type Plan,
+  type PlannedService,
+  type Step,
+} from './steps.ts';
+import { DIGEST_LABEL, digestOf } from './versions.ts';
+
+export type Applied = {
+  readonly changes: readonly Change[];
+  /** Every service of the files, with its real ID. */
+  readonly services: readonly PlannedService[];
+};
+
+const REFUSALS_SHOWN_MAX = 100;
+
+/** @throws ClientError `refused`, with one line for each refusal */
+export function requireAccepted({ refusals }: Plan): void {
+  if (refusals.length === 0) return;
+  const lines = refusals.slice(0, REFUSALS_SHOWN_MAX).map(({ text }) => text);
+  const more = refusals.length - lines.length;
+  throw new ClientError(
+    'refused',
+    [...lines, ...(more > 0 ? [`and ${more} more`] : [])].join('\n'),
+  );
+}
+
+/**
+ * Resolves when the managers have stored every change, which is before the tasks run.
+ *
+ * @throws ClientError `refused`, before any change, if the plan has refusals or one of its services has changed
+ * since it was made; `failed` if a step fails
+ */
+export async function apply(cluster: Cluster, plan: Plan): Promise<Applied> {
+  requireAccepted(plan);
+  const execution = new Execution(cluster);
+  await execution.prepare(plan.steps);
+  for (const [done, step] of plan.steps.entries()) {
+    try {
+      await execution.run(step);
+    } catch (error) {
+      throw stepError(error, step, `${done} of ${plan.steps.length}`);
+    }
+  }
+  return {
+    changes: plan.changes.map((change) =>
+      change.kind === 'network' && execution.busyNetworks.has(change.name)
+        ? { ...change, action: 'kept', details: ['tasks that are being replaced still use it'] }
+        : change,
+    ),
+    services: plan.services.map((service) => ({ ...service, id: execution.idOf(service.id) })),
+  };
+}
+
+/** After a pruning deploy has converged: removes the networks that its old tasks were still using. */
+export async function removeKeptNetworks(
+  cluster: Cluster,
+  desired: DesiredStack,
+  applied: Applied,
+): Promise<readonly Change[]> {
+  if (!applied.changes.some(({ action, kind }) => action === 'kept' && kind === 'network'))
+    return [];
+  const { steps, changes } = await planDeploy(cluster, desired, { prune: true });
+  const removals = steps.filter((step) => step.op === 'remove' && step.kind === 'network');
+  const done = await apply(cluster, { refusals: [], changes, steps: removals, services: [] });
+  return done.changes.filter(({ action, kind }) => action === 'removed' && kind === 'network');
+}
+
+function stepError(error: unknown, step: Step, progress: string): unknown {
+  if (!(error instanceof RpcError || error instanceof ClientError)) return error;
+  const what =
+    step.op === 'set-volume-mode'
+      ? 'set the mode of volume'
+      : `${step.op === 'create' || step.op === 'remove' ? step.op : 'update'} ${step.kind}`;
+  return new ClientError(
+    hasCode(error, Code.UNAVAILABLE) ? 'unavailable' : 'failed',
+    `cannot ${what} ${step.name}: ${error.message}\n${progress} steps are done; deploy again to do the rest`,
+    { cause: error },
+  );
+}
+
+type StepOf<Op extends Step['op']> = Step & { readonly op: Op };
+type Update = StepOf<'update' | 'release-ports' | 'resume'>;
+
+const isUpdate = (step: Step): step is Update => 'specVersion' in step;
+const specVersionOf = (service: Service | undefined): number | undefined =>
+  service && (service.specVersion?.index ?? -1);
+
+const outdated = (name: string): ClientError =>
+  new ClientError('refused', `service ${name} has changed since the plan was made; deploy again`);
+
+/** The leader writes a service's status and addresses at any time, and each write outdates its version. */
+const UPDATE_ATTEMPTS_MAX = 10;
+
+/** A secret's digest has a random salt, so it is not part of a plan. */
+function withDigest(spec: SecretSpec): SecretSpec {
+  if (spec.data.length === 0) return spec;
+  const labels = { ...spec.annotations.labels, [DIGEST_LABEL]: digestOf(spec.data) };
+  return { ...spec, annotations: { ...spec.annotations, labels } };
+}
+
+class Execution {
+  /** The names of networks that could not be removed yet. */
+  readonly busyNetworks = new Set<string>();
+  readonly #cluster: Cluster;
+  /** The real IDs of placeholders. */
+  readonly #ids = new Map<string, string>();
+  /** As last seen, by ID. */
+  #services = new Map<string, Service>();
+  /** Services whose tasks may not have been shut down yet. */
+  readonly #removed: string[] = [];
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+  }
+
+  readonly idOf = (id: string): string => this.#ids.get(id) ?? id;
+
+  /** @throws ClientError if a service of the plan is not as the plan found it */
+  async prepare(steps: readonly Step[]): Promise<void> {
+    if (steps.length === 0) return;
+    const { services } = await this.#cluster.control.ListServices({});
+    this.#services = new Map(services.map((service) => [service.id, service]));
+    const byName = byLowerName(services);
+    for (const step of steps) {
+      const isOutdated = isUpdate(step)
+        ? specVersionOf(this.#services.get(step.id)) !== step.specVersion
+        : step.op === 'create' && step.kind === 'service' && byName.has(step.name.toLowerCase());
+      if (isOutdated) throw outdated(step.name);
+    }
+  }
+
+  async run(step: Step): Promise<void> {
+    switch (step.op) {
+      case 'set-volume-mode':
+        await this.#cluster.volumes.SetMode({ name: step.name, mode: step.mode });
+        return;
+      case 'create':
+        this.#ids.set(step.id, (await this.#create(step))?.id ?? '');
+        return;
+      case 'relabel':
+        return this.#relabel(step);
+      case 'update':
+      case 'release-ports':
+      case 'resume':
+        return this.#update(step);
+      case 'await-ports':
+        return portsHaveToBeFree(this.#cluster, step.id, step.ports);
+      case 'remove':
+        return this.#remove(step);
+    }
+  }
+
+  #serviceSpec(text: string): ServiceSpec {
+    return withIds(decodeSpec(ServiceSpec, text), this.idOf);
+  }
+
+  async #create({ kind, spec }: StepOf<'create'>): Promise<{ readonly id: string } | undefined> {
+    const { control } = this.#cluster;
+    if (kind === 'network') {
+      return (await control.CreateNetwork({ spec: decodeSpec(NetworkSpec, spec) })).network;
+    }
+    if (kind === 'secret') {
+      return (await control.CreateSecret({ spec: withDigest(decodeSpec(SecretSpec, spec)) }))
+        .secret;
+    }
+    if (kind === 'config') {
+      return (await control.CreateConfig({ spec: decodeSpec(ConfigSpec, spec) })).config;
+    }
+    return (await control.CreateService({ spec: this.#serviceSpec(spec) })).service;
+  }
+
+  async #relabel({ kind, id, version: index, spec: text }: StepOf<'relabel'>): Promise<void> {
+    const { control } = this.#cluster;
+    if (kind === 'secret') {
+      const spec = withDigest(decodeSpec(SecretSpec, text));
+      await control.UpdateSecret({ secretId: id, secretVersion: { index }, spec });
+    } else {
+      const spec = decodeSpec(ConfigSpec, text);
+      await control.UpdateConfig({ configId: id, configVersion: { index }, spec });
+    }
+  }
+
+  async #update({ id: serviceId, name, spec: text }: Update): Promise<void> {
+    const { control } = this.#cluster;
+    const spec = this.#serviceSpec(text);
+    const known = this.#services.get(serviceId);
+    let serviceVersion = known?.meta.version;
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        const { service } = await control.UpdateService({ serviceId, serviceVersion, spec });
+        if (service !== undefined) this.#services.set(serviceId, service);
+        return;
+      } catch (error) {
+        if (!isOutOfSequence(error) || attempt === UPDATE_ATTEMPTS_MAX) throw error;
+      }
+      const { service } = await control.GetService({ serviceId });
+      if (specVersionOf(service) !== specVersionOf(known)) throw outdated(name);
+      serviceVersion = service?.meta.version;
+    }
+  }
+
+  async #remove({ kind, id, name }: StepOf<'remove'>): Promise<void> {
+    const { control } = this.#cluster;
+    if (kind === 'secret') await control.RemoveSecret({ secretId: id });
+    else if (kind === 'config') await control.RemoveConfig({ configId: id });
+    else if (kind === 'service') {
+      await control.RemoveService({ serviceId: id });
+      this.#removed.push(id);
+    } else {
+      await tasksHaveToEnd(this.#cluster, this.#removed.splice(0));
+      try {
+        await control.RemoveNetwork({ networkId: id });
+      } catch (error) {
+        if (!hasCode(error, Code.FAILED_PRECONDITION)) throw error;
+        this.busyNetworks.add(name);
+      }
+    }
+  }
+}

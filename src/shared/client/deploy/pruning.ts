@@ -1,0 +1,64 @@
+/**
+ * Plans the removal of old versions of secrets and configs and, when pruning, of what the files no longer have.
+ * An object stays while a spec, a previous spec or a live task refers to it.
+ */
+import { type Reference, specReferences, taskReferences } from '../../model/spec-references.ts';
+import type { Service, Task } from '../../wire/gen/objects.ts';
+import { type Draft, nameOf, type Stored } from './draft.ts';
+import type { PlannedObjects } from './resolving.ts';
+import type { PayloadKind } from './steps.ts';
+import { fileName } from './versions.ts';
+
+/** @param services all that remain, since a service can refer to an object of another stack */
+export function planPruning(
+  draft: Draft,
+  objects: PlannedObjects,
+  services: readonly Service[],
+): void {
+  const reasons = reasonsToKeep(services, draft.current.oldTasks);
+  const prune = (kind: PayloadKind | 'network', object: Stored, isReported: boolean): void => {
+    const target = { kind, name: nameOf(object), id: object.id };
+    const reason = reasons.get(object.id);
+    if (reason === undefined) {
+      draft.steps.push({ op: 'remove', ...target });
+      draft.record('removed', target);
+    } else if (isReported) draft.record('kept', target, [reason]);
+  };
+  for (const kind of ['secret', 'config'] as const) {
+    for (const object of draft.owned<Stored>(draft.current[`${kind}s`])) {
+      const chosen = objects[`${kind}s`].get(fileName(object));
+      // Keeping an old version is no difference from the files, so it is not reported.
+      if (chosen === undefined ? draft.prunes : chosen.id !== object.id) {
+        prune(kind, object, chosen === undefined);
+      }
+    }
+  }
+  if (!draft.prunes) return;
+  const desired = new Set(draft.desired.networks.map(({ annotations }) => annotations.name));
+  for (const network of draft.owned(draft.current.networks)) {
+    if (!desired.has(nameOf(network))) prune('network', network, true);
+  }
+}
+
+/** By the ID of each object that is in use. */
+function reasonsToKeep(
+  services: readonly Service[],
+  oldTasks: readonly Task[],
+): ReadonlyMap<string, string> {
+  const reasons = new Map<string, string>();
+  const add = (references: readonly Reference[], reason: string): void => {
+    for (const { id } of references) reasons.getOrInsert(id, reason);
+  };
+  for (const service of services) {
+    add(specReferences(service.spec), `service ${nameOf(service)} uses it`);
+  }
+  for (const service of services) {
+    add(specReferences(service.previousSpec), `a rollback of service ${nameOf(service)} needs it`);
+  }
+  const remaining = new Set(services.map(({ id }) => id));
+  for (const { serviceId, spec, serviceAnnotations } of oldTasks) {
+    if (!remaining.has(serviceId)) continue;
+    add(taskReferences(spec), `tasks of service ${serviceAnnotations.name} still use it`);
+  }
+  return reasons;
+}

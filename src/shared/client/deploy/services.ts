@@ -1,0 +1,185 @@
+/** Plans a stack's services. */
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { updatedService } from '../../model/updated-service.ts';
+import { containerOf, withContainer, withPlacement, withTask } from '../../spec/edit.ts';
+import { IMAGE_LABEL } from '../../stack/labels.ts';
+import { Service } from '../../wire/gen/objects.ts';
+import { ServiceSpec } from '../../wire/gen/specs.ts';
+import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
+import { withNetworkTargets } from '../references.ts';
+import { differencesOf } from './differences.ts';
+import { byLowerName, type Draft, nameOf } from './draft.ts';
+import { type Move, orderOf, type Transition } from './order.ts';
+import { portsAfter, withoutPorts } from './ports.ts';
+import { type PlannedObjects, resolverOf } from './resolving.ts';
+import { checkServices } from './service-refusals.ts';
+import { encodeSpec, type PlannedService } from './steps.ts';
+import { keepStoredForm } from './stored-form.ts';
+
+const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
+
+export type ServicesPlan = {
+  readonly planned: readonly PlannedService[];
+  /** Every service of the cluster, as it is after the steps. */
+  readonly remaining: readonly Service[];
+};
+
+export function planServices(draft: Draft, objects: PlannedObjects): ServicesPlan {
+  const transitions = transitionsOf(draft, objects);
+  checkServices(draft, transitions, objects.networks);
+  if (draft.refusals.length > 0) return { planned: [], remaining: [] };
+  const writer = new ServiceSteps(draft, objects);
+  for (const move of orderOf(transitions)) writer.add(move);
+  for (const { role, after } of transitions) {
+    if (role === 'removed') writer.remove(after);
+    if (role === 'other' && draft.owns(after)) {
+      const subject = { kind: 'service', name: nameOf(after) } as const;
+      draft.record('kept', subject, ['it is not in the files; --prune removes it']);
+    }
+  }
+  return { planned: writer.planned, remaining: [...writer.services.values()] };
+}
+
+/** One for each service that the files or the cluster have: those of the files first. */
+function transitionsOf(draft: Draft, objects: PlannedObjects): readonly Transition[] {
+  const resolve = resolverOf(draft, objects);
+  const { services } = draft.current;
+  const byName = byLowerName(services);
+  const transitions = new Map<string, Transition>();
+  for (const desired of draft.desired.services) {
+    const subject = { kind: 'service', name: desired.annotations.name } as const;
+    const spec = resolve(draft.labelled(desired));
+    const holder = byName.get(subject.name.toLowerCase());
+    if (
+      holder !== undefined &&
+      transitions.get(holder.id)?.after.spec.annotations.name === subject.name
+    ) {
+      draft.refuseThat('name-taken', subject, 'is defined twice');
+    } else if (holder === undefined) {
+      const after = { ...Service.create({ id: draft.newId() }), spec };
+      byName.set(subject.name.toLowerCase(), after);
+      transitions.set(after.id, { role: 'created', before: undefined, after });
+    } else if (draft.claim(subject, holder)) transitions.set(holder.id, updateOf(holder, spec));
+  }
+  for (const stored of [...draft.owned(services), ...services]) {
+    const role = draft.prunes && draft.owns(stored) ? 'removed' : 'other';
+    transitions.getOrInsert(stored.id, { role, before: stored, after: stored });
+  }
+  return [...transitions.values()];
+}
+
+function updateOf(before: Service, desired: ServiceSpec): Transition {
+  const spec = ServiceSpec.decode(
+    ServiceSpec.encode(keepStoredForm(withPast(desired, before.spec), before.spec)),
+  );
+  if (deepEqual(spec, before.spec)) return { role: 'unchanged', before, after: before };
+  const endpoint = before.endpoint && { ...before.endpoint, ports: portsAfter(before, spec) };
+  return { role: 'updated', before, after: { ...before, spec, endpoint } };
+}
+
+/**
+ * A forced restart, a stored registry login, and the digest and platforms that were resolved for the image are
+ * no difference from the file.
+ */
+function withPast(desired: ServiceSpec, before: ServiceSpec): ServiceSpec {
+  const { image, pullOptions } = containerOf(desired);
+  const { image: old, pullOptions: login } = containerOf(before);
+  const [now, then] = [desired, before].map(({ annotations }) => annotations.labels[IMAGE_LABEL]);
+  const isSame = now !== undefined && now === then && old.startsWith(`${image}@`);
+  const pinned = withContainer(desired, {
+    image: isSame ? old : image,
+    pullOptions: pullOptions ?? login,
+  });
+  const platforms = before.task.placement?.platforms ?? [];
+  const placed = isSame && platforms.length > 0 ? withPlacement(pinned, { platforms }) : pinned;
+  return withTask(placed, { forceUpdate: before.task.forceUpdate });
+}
+
+const isPaused = ({ updateStatus }: Service): boolean =>
+  updateStatus?.state === PAUSED || updateStatus?.state === ROLLBACK_PAUSED;
+
+/** Turns moves into steps, and follows what each step does to its service. */
+class ServiceSteps {
+  readonly planned: PlannedService[] = [];
+  /** By ID. */
+  readonly services: Map<string, Service>;
+  readonly #draft: Draft;
+  readonly #networkNames: ReadonlyMap<string, string>;
+  readonly #released = new Set<string>();
+
+  constructor(draft: Draft, { networks }: PlannedObjects) {
+    this.#draft = draft;
+    this.services = new Map(draft.current.services.map((service) => [service.id, service]));
+    this.#networkNames = new Map(networks.map((network) => [network.id, nameOf(network)]));
+  }
+
+  add(move: Move): void {
+    const { before, after, role } = move.transition;
+    const target = { kind: 'service', name: nameOf(after), id: after.id } as const;
+    if (move.what === 'await') {
+      this.#draft.steps.push({ op: 'await-ports', ...target, ports: [...move.ports] });
+    } else if (move.what === 'release' && before !== undefined) {
+      this.#released.add(after.id);
+      this.#store('release-ports', before, withoutPorts(before, move.ports));
+    } else if (role === 'removed') this.remove(after);
+    else if (before === undefined) {
+      this.services.set(after.id, after);
+      this.#draft.steps.push({
+        op: 'create',
+        ...target,
+        spec: encodeSpec(ServiceSpec, after.spec),
+      });
+      this.#draft.record('created', target);
+      this.planned.push({ id: after.id, name: target.name, acceptsRollback: false });
+    } else if (role !== 'other') this.#update(before, after.spec, role === 'updated');
+  }
+
+  remove({ id, spec }: Service): void {
+    if (!this.services.delete(id)) return;
+    const target = { kind: 'service', name: spec.annotations.name, id } as const;
+    this.#draft.steps.push({ op: 'remove', ...target });
+    this.#draft.record('removed', target);
+  }
+
+  #update(before: Service, spec: ServiceSpec, isChanged: boolean): void {
+    const { id } = before;
+    const details = isChanged
+      ? [...differencesOf(this.#named(before.spec), this.#named(spec))]
+      : [];
+    if (this.#released.has(id)) {
+      details.push('in two steps: it first gives up the ports that other services take over');
+    }
+    // A change that only scales a service leaves its update paused.
+    const resumes = isPaused(isChanged ? this.#store('update', before, spec) : before);
+    if (resumes) {
+      this.#store('resume', before, spec);
+      details.push('resume the paused update');
+    }
+    const subject = { kind: 'service', name: nameOf(before) } as const;
+    if (isChanged || resumes) this.#draft.record('updated', subject, details);
+    else this.#draft.record('unchanged', subject);
+    this.planned.push({ id, name: subject.name, acceptsRollback: !isChanged && !resumes });
+  }
+
+  #store(op: 'update' | 'release-ports' | 'resume', before: Service, spec: ServiceSpec): Service {
+    const { id, meta, specVersion } = before;
+    const latest = this.services.get(id) ?? before;
+    // After releasing its ports a service may have its final spec already.
+    if (op === 'update' && deepEqual(latest.spec, spec)) return latest;
+    this.#draft.steps.push({
+      op,
+      kind: 'service',
+      name: nameOf(before),
+      id,
+      specVersion: specVersion?.index ?? -1,
+      spec: encodeSpec(ServiceSpec, spec),
+    });
+    const updated = updatedService(latest, spec, meta.version);
+    this.services.set(id, updated);
+    return updated;
+  }
+
+  #named(spec: ServiceSpec): ServiceSpec {
+    return withNetworkTargets(spec, (id) => this.#networkNames.get(id) ?? id);
+  }
+}

@@ -1,0 +1,162 @@
+/** Reads everything that a plan depends on. Reading changes nothing in the cluster. */
+import { serviceNeeds } from '../../model/features.ts';
+import { BRIEF } from '../../rpc/brief.ts';
+import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
+import { ofStack } from '../../stack/labels.ts';
+import type { Config, Network, Node, Secret, Service, Task } from '../../wire/gen/objects.ts';
+import type { ManagerFeatures } from '../../wire/gen/operations.ts';
+import { TaskState } from '../../wire/gen/types.ts';
+import type { VolumeMode } from '../../wire/gen/volume_records.ts';
+import type { Cluster, Control } from '../cluster.ts';
+import { managerFeatures, requireFeature } from '../features.ts';
+import { hasCommand } from '../runnable.ts';
+import type { DesiredStack } from './steps.ts';
+import { DIGEST_LABEL, fileName } from './versions.ts';
+
+/** The leader's answer to a dry run of setting a volume's mode. */
+export type ModeCheck =
+  | { readonly changed: boolean; readonly previous: VolumeMode }
+  | { readonly refusal: string; readonly code: 'conflict' | 'unsupported' };
+
+export type ClusterState = {
+  readonly networks: readonly Network[];
+  readonly secrets: readonly Secret[];
+  readonly configs: readonly Config[];
+  readonly services: readonly Service[];
+  /** Empty if every desired service has a command. */
+  readonly nodes: readonly Node[];
+  /** Empty if no desired service uses a feature that an older manager may lack. */
+  readonly managers: readonly ManagerFeatures[];
+  /** One live task for each outdated spec version of the stack's services. */
+  readonly oldTasks: readonly Task[];
+  /** The IDs of the stack's secrets that have no digest label and hold the desired data. */
+  readonly matchingSecrets: readonly string[];
+  /** By the name of the volume. */
+  readonly volumeModes: ReadonlyMap<string, ModeCheck>;
+};
+
+export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {
+  const { control } = cluster;
+  const [{ networks }, { secrets }, { configs }, { services }] = await Promise.all([
+    control.ListNetworks({}),
+    control.ListSecrets({}),
+    control.ListConfigs({}),
+    control.ListServices({}),
+  ]);
+  const stack = desired.owner.value;
+  const wanted = new Set(desired.networks.map(({ annotations }) => annotations.name));
+  const surplus = networks.filter(({ spec }) => !wanted.has(spec.annotations.name));
+  const mayRemove = ofStack(stack, [...secrets, ...configs, ...surplus]).length > 0;
+  const usesFeatures = desired.services.some((spec) => serviceNeeds(spec).length > 0);
+  return {
+    networks,
+    secrets,
+    configs,
+    services,
+    nodes: desired.services.every(hasCommand) ? [] : (await control.ListNodes({})).nodes,
+    managers: usesFeatures ? await managerFeatures(cluster) : [],
+    oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],
+    matchingSecrets: await matchingSecrets(control, ofStack(stack, secrets), desired),
+    volumeModes: await checkModes(cluster, desired),
+  };
+}
+
+const { READY, RUNNING, COMPLETE } = TaskState;
+
+/** A filter is a list that the manager searches for each task, so long ones are sent in parts. */
+const IDS_PER_CALL = 100;
+
+async function oldTasks(control: Control, services: readonly Service[]): Promise<readonly Task[]> {
+  const found: Task[] = [];
+  for (let at = 0; at < services.length; at += IDS_PER_CALL) {
+    found.push(...(await oldTasksOfSome(control, services.slice(at, at + IDS_PER_CALL))));
+  }
+  return found;
+}
+
+async function oldTasksOfSome(
+  control: Control,
+  services: readonly Service[],
+): Promise<readonly Task[]> {
+  const versions = new Map(services.map(({ id, specVersion }) => [id, specVersion?.index]));
+  const filters = { serviceIds: [...versions.keys()], desiredStates: [READY, RUNNING, COMPLETE] };
+  const { tasks } = await control.ListTasks({ filters }, { metadata: BRIEF });
+  const samples = new Map<string, string>();
+  for (const { id, serviceId, specVersion, status } of tasks) {
+    const isCurrent = specVersion !== undefined && specVersion.index === versions.get(serviceId);
+    if (isCurrent || status.state > RUNNING) continue;
+    // Tasks without a version may each have a different spec.
+    samples.set(`${serviceId} ${specVersion?.index ?? id}`, id);
+  }
+  if (samples.size === 0) return [];
+  const idPrefixes = [...samples.values()];
+  return (await control.ListTasks({ filters: { ...filters, idPrefixes } })).tasks;
+}
+
+/** Secrets that Docker created have no digest, and a manager never returns their data. */
+async function matchingSecrets(
+  control: Control,
+  secrets: readonly Secret[],
+  desired: DesiredStack,
+): Promise<readonly string[]> {
+  const contents = new Map(desired.secrets.map(({ name, data }) => [name, data]));
+  const matching: string[] = [];
+  for (const secret of secrets) {
+    const data = contents.get(fileName(secret));
+    const hasDigest = Object.hasOwn(secret.spec.annotations.labels, DIGEST_LABEL);
+    if (data === undefined || data.length === 0 || hasDigest) continue;
+    if (await holdsData(control, secret, data)) matching.push(secret.id);
+  }
+  return matching;
+}
+
+export const isOutOfSequence = (error: unknown): boolean =>
+  error instanceof RpcError && error.message.includes('update out of sequence');
+
+/**
+ * Sends an update with an outdated version, which never succeeds. A manager compares the data before the
+ * version, so the error says whether the data is the same.
+ */
+async function holdsData(control: Control, secret: Secret, data: Uint8Array): Promise<boolean> {
+  const { id: secretId, meta, spec } = secret;
+  const secretVersion = { index: meta.version.index > 0 ? meta.version.index - 1 : 1 };
+  try {
+    await control.UpdateSecret({ secretId, secretVersion, spec: { ...spec, data } });
+    return true;
+  } catch (error) {
+    if (isOutOfSequence(error)) return true;
+    if (hasCode(error, Code.INVALID_ARGUMENT)) return false;
+    throw error;
+  }
+}
+
+/** The message with which a manager refuses the call, or its result. */
+async function answerOf<T>(call: Promise<T>): Promise<T | string> {
+  try {
+    return await call;
+  } catch (error) {
+    if (hasCode(error, Code.FAILED_PRECONDITION) || hasCode(error, Code.INVALID_ARGUMENT)) {
+      return error.message;
+    }
+    throw error;
+  }
+}
+
+async function checkModes(
+  cluster: Cluster,
+  { volumes }: DesiredStack,
+): Promise<ReadonlyMap<string, ModeCheck>> {
+  const checks = new Map<string, ModeCheck>();
+  // A file without modes must work under an older leader.
+  if (volumes.length === 0) return checks;
+  const unsupported = await answerOf(requireFeature(cluster, 'volumes'));
+  for (const { name, mode } of volumes) {
+    if (typeof unsupported === 'string') {
+      checks.set(name, { refusal: unsupported, code: 'unsupported' });
+      continue;
+    }
+    const answer = await answerOf(cluster.volumes.SetMode({ name, mode, dryRun: true }));
+    checks.set(name, typeof answer === 'string' ? { refusal: answer, code: 'conflict' } : answer);
+  }
+  return checks;
+}

@@ -1,0 +1,105 @@
+/** A plan: plain data that survives `JSON.stringify`, so it can be shown in one place and applied in another. */
+import type { ClusterWish } from '../../stack/cluster-file.ts';
+import type { VolumeMode } from '../../wire/gen/volume_records.ts';
+import type { Codec } from '../../wire/runtime.ts';
+
+/** What stack files describe. Services refer to networks, secrets and configs by name. */
+export type DesiredStack = Pick<
+  ClusterWish,
+  'owner' | 'networks' | 'volumes' | 'secrets' | 'configs' | 'services'
+>;
+
+export type ObjectKind = 'network' | 'volume' | 'secret' | 'config' | 'service';
+export type PayloadKind = 'secret' | 'config';
+
+/** What a deploy does to one object, for people. It holds no secret data and no values of variables. */
+export type Change = {
+  /** An object is kept when the stack has it, the files do not, and it is not removed. */
+  readonly action: 'created' | 'updated' | 'removed' | 'kept' | 'unchanged';
+  readonly kind: ObjectKind;
+  readonly name: string;
+  /** What an update changes, or why the object is kept. */
+  readonly details?: readonly string[];
+};
+
+export type RefusalCode =
+  /** The spec is wrong by itself. */
+  | 'invalid'
+  /** The name belongs to an object of another stack, or of none. */
+  | 'name-taken'
+  /** The object exists, and this part of it cannot be changed. */
+  | 'immutable'
+  | 'port-taken'
+  /** It refers to an object that does not exist, or to several. */
+  | 'missing-reference'
+  /** It conflicts with other objects: a subnet, the ingress network, a circle of dependencies, a volume's data. */
+  | 'conflict'
+  /** The managers or the nodes of this cluster cannot do it. */
+  | 'unsupported';
+
+export type Refusal = {
+  readonly code: RefusalCode;
+  readonly kind: ObjectKind;
+  readonly name: string;
+  /** A whole message, which names the object. */
+  readonly text: string;
+};
+
+/** A protobuf message in base64. Unlike the JSON of `inspect`, this form loses nothing. */
+export type EncodedSpec = string;
+
+/** An object that the plan creates has a placeholder as its `id`, in its own step and in later ones. */
+type Target = { readonly name: string; readonly id: string };
+
+export type Step =
+  | { readonly op: 'set-volume-mode'; readonly name: string; readonly mode: VolumeMode }
+  | (Target & {
+      readonly op: 'create';
+      readonly kind: PayloadKind | 'network' | 'service';
+      readonly spec: EncodedSpec;
+    })
+  | (Target & {
+      readonly op: 'relabel';
+      readonly kind: PayloadKind;
+      readonly version: number;
+      readonly spec: EncodedSpec;
+    })
+  | (Target & {
+      /**
+       * `release-ports` stores the old spec without the ports that other services take over. `resume` stores
+       * the same spec again, which restarts a paused update.
+       */
+      readonly op: 'update' | 'release-ports' | 'resume';
+      readonly kind: 'service';
+      /** The spec version that the plan was made from; -1 for a service without one. */
+      readonly specVersion: number;
+      readonly spec: EncodedSpec;
+    })
+  | (Target & {
+      /** Waits until the allocator has taken these ports, as `holderKey` writes them, from the service. */
+      readonly op: 'await-ports';
+      readonly kind: 'service';
+      readonly ports: readonly string[];
+    })
+  | (Target & { readonly op: 'remove'; readonly kind: PayloadKind | 'network' | 'service' });
+
+export type PlannedService = Target & {
+  /** The plan does not touch it, so a rollback that it has behind it is no failure of this deploy. */
+  readonly acceptsRollback: boolean;
+};
+
+export type Plan = {
+  /** A plan with refusals has no steps. */
+  readonly refusals: readonly Refusal[];
+  readonly changes: readonly Change[];
+  /** In order. They contain the data of new secrets, and the variables and registry logins of services. */
+  readonly steps: readonly Step[];
+  /** Every service of the files. */
+  readonly services: readonly PlannedService[];
+};
+
+export const encodeSpec = <T>(codec: Codec<T>, spec: T): EncodedSpec =>
+  Buffer.from(codec.encode(spec)).toString('base64');
+
+export const decodeSpec = <T>(codec: Codec<T>, text: EncodedSpec): T =>
+  codec.decode(Buffer.from(text, 'base64'));

@@ -1,0 +1,11 @@
+/** Plans and applies in one call. */
+import type { Cluster } from '../../cluster.ts';
+import { type Applied, apply } from '../apply.ts';
+import { planDeploy } from '../plan.ts';
+import type { DesiredStack } from '../steps.ts';
+
+export const deployStack = async (
+  cluster: Cluster,
+  desired: DesiredStack,
+  prune = true,
+): Promise<Applied> => apply(cluster, await planDeploy(cluster, desired, { prune }));

@@ -1,0 +1,58 @@
+/** Waits for the leader to act on a removal or an update, when the next step depends on that. */
+import { heldPorts, holderKey } from '../../model/checks/conflict-checks.ts';
+import { TaskState } from '../../wire/gen/types.ts';
+import { Changes, type Scope } from '../changes.ts';
+import type { Cluster } from '../cluster.ts';
+import { ClientError } from '../errors.ts';
+
+/** The leader acts at once, but the managers may be electing one. */
+const TIMEOUT_MS = 30_000;
+
+/** Resolves with false if the time is up first. */
+async function until(
+  cluster: Cluster,
+  scope: Scope,
+  isDone: () => Promise<boolean>,
+): Promise<boolean> {
+  const { clock } = cluster;
+  const deadlineMs = clock.nowMs() + TIMEOUT_MS;
+  if (await isDone()) return true;
+  using changes = await Changes.open(cluster, scope);
+  while (!(await isDone())) {
+    if (clock.nowMs() >= deadlineMs) return false;
+    await changes.next(deadlineMs - clock.nowMs());
+  }
+  return true;
+}
+
+/** Resolves when no task of these removed services is meant to run: their networks can be removed then. */
+export async function tasksHaveToEnd(
+  cluster: Cluster,
+  serviceIds: readonly string[],
+): Promise<void> {
+  if (serviceIds.length === 0) return;
+  const isOver = await until(cluster, { kinds: ['task'], serviceIds }, async () => {
+    const { tasks } = await cluster.control.ListTasks({ filters: { serviceIds } });
+    return tasks.every(({ desiredState }) => desiredState > TaskState.RUNNING);
+  });
+  if (isOver) return;
+  throw new ClientError(
+    'failed',
+    'the leader has not shut down the tasks yet; try again to remove what is left',
+  );
+}
+
+/** Resolves when the allocator has taken the ports, by `holderKey`, from a service whose spec no longer has them. */
+export async function portsHaveToBeFree(
+  cluster: Cluster,
+  serviceId: string,
+  ports: readonly string[],
+): Promise<void> {
+  const keys = new Set(ports);
+  const isFree = await until(cluster, { kinds: ['service'], serviceIds: [serviceId] }, async () => {
+    const { service } = await cluster.control.GetService({ serviceId });
+    return service === undefined || !heldPorts(service).some((port) => keys.has(holderKey(port)));
+  });
+  if (isFree) return;
+  throw new ClientError('failed', `its old ports are still allocated after ${TIMEOUT_MS / 1000} s`);
+}
