@@ -3,7 +3,7 @@ import type { Interfaces } from '@oclif/core';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import type { NodeRole } from '../../shared/wire/gen/types.ts';
 import { RpcError } from '../../shared/rpc/errors.ts';
-import { askForRole, untilRole, type Wait } from './change-role.ts';
+import { askForRole, untilRole, type Wait } from '../../shared/client/roles.ts';
 import { ClientCommand } from './client-command.ts';
 import { asCommandError, CommandError, ExitCode } from './command-error.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
@@ -47,10 +47,11 @@ export abstract class RoleCommand extends ClientCommand {
 
   /** Each by itself, so that one failure spares the others; the node that answers comes last. */
   async #changeAll(
-    { control, operations }: Cluster,
+    cluster: Cluster,
     references: readonly string[],
     wait: Wait | undefined,
   ): Promise<void> {
+    const { control, operations } = cluster;
     const { manager } = await operations.Status({}, CALL);
     const failures: CommandError[] = [];
     const nodes = new Map<string, Node>();
@@ -68,7 +69,7 @@ export abstract class RoleCommand extends ClientCommand {
       try {
         const subject = { reference, node, role: this.role, isOwn: isOwn(node) };
         await askForRole(control, subject, tell);
-        if (wait !== undefined) await untilRole(control, subject, wait, tell);
+        if (wait !== undefined) await untilRole(cluster, subject, wait, tell);
         this.print(reference);
       } catch (error) {
         if (wait?.signal.aborted === true) throw error;

@@ -1,7 +1,7 @@
 /** `skein takeover`: Skein's managers in place of Docker's, and back. */
 import { networkInterfaces } from 'node:os';
 import { Args, Flags } from '@oclif/core';
-import type { Wait } from '../cli/change-role.ts';
+import type { Wait } from '../../shared/client/roles.ts';
 import { ClientCommand } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';

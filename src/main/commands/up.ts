@@ -20,8 +20,9 @@ import { commandName, launcherOf } from '../cli/up/launcher.ts';
 import { LocalCluster } from '../cli/up/local-cluster.ts';
 import { poll } from '../cli/up/processes.ts';
 import { realEnv } from '../env.ts';
-import { timeoutMsOf, watchServices } from '../cli/wait.ts';
+import { timeoutMsOf } from '../cli/wait.ts';
 import { serviceRows } from '../../shared/client/lists.ts';
+import { followActivity } from '../../shared/client/activity.ts';
 
 const SHORT_ID = 12;
 const WATCH_PERIOD_MS = 500;
@@ -190,12 +191,14 @@ export class UpCommand extends Command {
   /** Shows what becomes of the services until a signal; or until a process of the cluster ends, which is an error. */
   async #hold(cluster: LocalCluster, isQuiet: boolean, signal: AbortSignal): Promise<void> {
     const over = new AbortController();
-    const watching = withCluster(cluster.socket, ({ control }) =>
-      watchServices(control, {
-        progress: progressOn(this.terminal, isQuiet),
-        signal: AbortSignal.any([signal, over.signal]),
-      }),
-    );
+    const watching = withCluster(cluster.socket, async (clients) => {
+      const shown = progressOn(this.terminal, isQuiet);
+      const until = AbortSignal.any([signal, over.signal]);
+      for await (const { service, progress } of followActivity(clients, until)) {
+        shown.update(service, progress);
+      }
+      shown.end();
+    });
     try {
       const ended = await poll(() => cluster.dead[0], {
         timeoutMs: Number.POSITIVE_INFINITY,

@@ -6,18 +6,19 @@
  * none of an older spec is meant to run, and that has held for a while. Tasks that were to run once
  * and have completed count as running; a job has converged when it is complete.
  */
-import { HAS_FAILED } from '../model/depends-on.ts';
-import { taskName } from '../model/names.ts';
+import { isHopeless, needsOf } from '../model/depends-on.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
 import { durationMs, millisOf } from '../model/time.ts';
-import { stallOf } from '../model/update-stall.ts';
 import type { Service, Task } from '../wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,
   UpdateStatusUpdateState,
 } from '../wire/gen/types.ts';
-import { taskError } from './diagnose-task.ts';
+import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
+import { diagnoseUpdate } from './diagnose-update.ts';
+import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
+import { slotName } from './task-order.ts';
 
 /** What is seen of a service at one moment. */
 export type Observation = {
@@ -32,6 +33,8 @@ export type Observation = {
   readonly pausedNodes: ReadonlySet<string>;
   /** The status messages of nodes that are down, by id. Tasks that are kept there do not count as running. */
   readonly downNodes: ReadonlyMap<string, string>;
+  /** Without it, tasks are diagnosed from their status alone. */
+  readonly diagnose?: TaskDiagnoser;
 };
 
 /** A task that changed its state since it was last seen. */
@@ -52,6 +55,12 @@ export type Judgement = {
   readonly older: number;
   /** What stands in the way: of a task, with its error; or of the update. Empty when nothing does. */
   readonly problem: string;
+  /** The same as data. For an update that did not complete, it is about the update. */
+  readonly diagnosis?: Diagnosis | undefined;
+  /** The names of the services that its new tasks are waiting for. */
+  readonly waitsFor?: readonly string[];
+  /** When the outcome changes if nothing else does. */
+  readonly recheckAtMs?: number | undefined;
   /** The failed task that is the problem. Tasks of earlier versions of the service do not count. */
   readonly failedTask?: Task | undefined;
   readonly transitions: readonly Transition[];
@@ -77,8 +86,6 @@ const slotsOf =
     isGlobal(service) ? nodeId : String(slot);
 const isGlobal = ({ spec: { mode } }: Service): boolean =>
   mode?.case === 'global' || mode?.case === 'globalJob';
-/** `web.2`, without the task's own id. */
-const shortName = (task: Task): string => taskName(task).replace(new RegExp(`\\.${task.id}$`), '');
 
 const isJob = ({ spec: { mode } }: Service): boolean =>
   mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
@@ -95,11 +102,13 @@ const isLive = (task: Task): boolean =>
 
 export class Convergence {
   readonly #options: ConvergenceOptions;
-  readonly #states = new Map<string, TaskState>();
+  readonly #states = new Map<string, { readonly state: TaskState; readonly error: string }>();
   /** Failures seen since this began, by slot. */
   readonly #failures = new Map<string, Set<string>>();
   /** Failed before this began, so nothing to do with what is waited for. */
   #earlier: ReadonlySet<string> | undefined;
+  /** Of the latest failure that was counted; the task may have left the history since. */
+  #lastFailure: Diagnosis | undefined;
   #readySinceMs: number | undefined;
   #inVainSinceMs: number | undefined;
 
@@ -113,29 +122,37 @@ export class Convergence {
       seen.tasks.filter((t) => hasFailed(t) && !isMeantToRun(t)).map((t) => t.id),
     );
     const current = seen.tasks.filter((task) => isCurrent(task, seen));
-    const transitions = this.#transitions(seen.tasks);
+    const transitions = this.#transitions(seen);
     this.#countFailures(seen.service, current);
     const isIdle = !this.#isToRun(seen.service);
     const count = isIdle ? NOTHING_ASKED : counted(seen, current);
-    const problem = problemOf(current) || nodeProblemOf(seen, current);
+    const cause = causeOf(diagnosisOf(seen, current) ?? downNodeOf(seen, current));
     const { ready, wanted } = count;
     const failedTask = failedTaskOf(current);
-    const base = { ready, wanted, older: runningOlder(seen), problem, failedTask, transitions };
+    const waitsFor = awaitedBy(seen.service, current);
+    const older = runningOlder(seen);
+    const base = { ready, wanted, older, ...cause, waitsFor, failedTask, transitions };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // An update comes to an end by itself, and that says more: it may be rolled back.
     const isOpen = isUpdating(seen.service);
     const failure = isIdle || isOpen ? undefined : this.#failureOf(seen, current, count);
-    if (failure !== undefined) return { ...base, problem: failure, outcome: 'failed' };
-    if (this.#waitsInVain(isIdle ? [] : current, nowMs)) return { ...base, outcome: 'failed' };
+    if (failure !== undefined) return { ...base, ...causeOf(failure), outcome: 'failed' };
+    const blocked = isIdle ? undefined : current.find(waitsInVain);
+    // That must hold for a while: the other service may have been repaired together with this one.
+    this.#inVainSinceMs = blocked && (this.#inVainSinceMs ?? nowMs);
+    const giveUpAtMs = (this.#inVainSinceMs ?? Infinity) + this.#options.stableMs;
+    if (blocked !== undefined && nowMs >= giveUpAtMs) {
+      return { ...base, ...causeOf(diagnoseTask(blocked)), outcome: 'failed' };
+    }
     if (!count.complete || isOpen) {
       this.#readySinceMs = undefined;
-      return { ...base, outcome: 'waiting' };
+      return { ...base, outcome: 'waiting', recheckAtMs: blocked && giveUpAtMs };
     }
     this.#readySinceMs ??= nowMs;
     const hold = count.isFinal ? 0 : this.#options.stableMs;
     const outcome = nowMs - this.#readySinceMs >= hold ? 'converged' : 'waiting';
-    return { ...base, problem: '', outcome };
+    return { ...base, ...causeOf(undefined), outcome, recheckAtMs: this.#readySinceMs + hold };
   }
 
   #isToRun(service: Service): boolean {
@@ -143,16 +160,19 @@ export class Convergence {
     return this.#options.followsRun === true && !awaitsFirstRun(service);
   }
 
-  #transitions(tasks: readonly Task[]): readonly Transition[] {
+  /** Tasks whose state changed, and waiting tasks whose reason did. */
+  #transitions({ tasks, diagnose = diagnoseTask }: Observation): readonly Transition[] {
     const isFirst = this.#states.size === 0;
     const changed: Transition[] = [];
     for (const task of tasks) {
       const { state, err } = task.status;
+      const error = state === TaskState.PENDING ? (diagnose(task)?.message ?? '') : err;
       const before = this.#states.get(task.id);
-      this.#states.set(task.id, state);
+      this.#states.set(task.id, { state, error });
       const isOld = before === undefined && isFirst && state >= TaskState.RUNNING;
-      if (before === state || isOld) continue;
-      changed.push({ task: shortName(task), state, error: err });
+      const hasNewReason = state <= TaskState.READY && error !== '' && error !== before?.error;
+      if (isOld || (before?.state === state && !hasNewReason)) continue;
+      changed.push({ task: slotName(task), state, error });
     }
     return changed;
   }
@@ -162,26 +182,22 @@ export class Convergence {
     for (const task of current) {
       if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
       const slot = slotOf(task);
+      this.#lastFailure = diagnoseTask(task) ?? stopped(task, 'has failed');
       this.#failures.set(slot, (this.#failures.get(slot) ?? new Set()).add(task.id));
     }
   }
 
   /** Why it will not come to be as asked; undefined while it may. */
-  #failureOf(seen: Observation, current: readonly Task[], count: Count): string | undefined {
-    if (this.#keepsFailing(seen, current)) return problemOf(current);
+  #failureOf(seen: Observation, current: readonly Task[], count: Count): Diagnosis | undefined {
+    if (this.#keepsFailing(seen, current)) {
+      return diagnosisOf(seen, current.filter(hasFailed)) ?? this.#lastFailure;
+    }
     const last = lastOfSlot(seen, current, count);
     if (last === undefined) return undefined;
     const why = last.status.state === TaskState.COMPLETE ? 'has ended' : 'was taken from its node';
     return (
-      problemOf([last]) || `${shortName(last)}: ${why}, and its restart policy allows no other`
+      diagnosisOf(seen, [last]) ?? stopped(last, `${why}, and its restart policy allows no other`)
     );
-  }
-
-  /** For a service that has failed. That must hold for a while: it may have been repaired with this one. */
-  #waitsInVain(current: readonly Task[], nowMs: number): boolean {
-    const doesNow = current.some((task) => isLive(task) && task.status.err.includes(HAS_FAILED));
-    this.#inVainSinceMs = doesNow ? (this.#inVainSinceMs ?? nowMs) : undefined;
-    return nowMs - (this.#inVainSinceMs ?? Infinity) >= this.#options.stableMs;
   }
 
   /** A slot fails again and again. A job with so many attempts gets them all: the last may succeed. */
@@ -300,11 +316,29 @@ export function completedSlots(service: Service, current: readonly Task[]): Read
   return slots;
 }
 
-function nodeProblemOf({ downNodes }: Observation, current: readonly Task[]): string {
+const waitsInVain = (task: Task): boolean => isLive(task) && isHopeless(task.status.err);
+
+/** A waiting task's error names each dependency that is not ready, as in `waits for db to start`. */
+function awaitedBy({ spec }: Service, current: readonly Task[]): readonly string[] {
+  const held = current.find(
+    (task) => isLive(task) && task.status.state === TaskState.READY && task.status.err !== '',
+  );
+  if (held === undefined) return [];
+  const names = needsOf(spec.annotations.labels).map(({ name }) => name);
+  return names.filter((name) => held.status.err.includes(` for ${name} to `));
+}
+
+function stopped(task: Task, message: string): Diagnosis {
+  const command = skeinCommand('service', 'logs', task.id);
+  return { code: 'task-stopped', object: taskObject(task), message, command };
+}
+
+function downNodeOf({ downNodes }: Observation, current: readonly Task[]): Diagnosis | undefined {
   const task = current.find((each) => isLive(each) && downNodes.has(each.nodeId));
-  return task === undefined
-    ? ''
-    : `${shortName(task)}: node is down: ${downNodes.get(task.nodeId)}`;
+  if (task === undefined) return undefined;
+  const message = `node is down: ${downNodes.get(task.nodeId)}`;
+  const command = skeinCommand('node', 'inspect', '--pretty', task.nodeId);
+  return { code: 'node-down', object: taskObject(task), message, command };
 }
 
 /** The task that most recently reported why it does not run. */
@@ -319,10 +353,18 @@ function newestWithError(current: readonly Task[]): Task | undefined {
   return newest;
 }
 
-function problemOf(tasks: readonly Task[]): string {
+function diagnosisOf(
+  { diagnose = diagnoseTask }: Observation,
+  tasks: readonly Task[],
+): Diagnosis | undefined {
   const task = newestWithError(tasks);
-  return task === undefined ? '' : `${shortName(task)}: ${taskError(task)}`;
+  return task && diagnose(task);
 }
+
+const causeOf = (diagnosis: Diagnosis | undefined): Pick<Judgement, 'problem' | 'diagnosis'> => ({
+  problem: diagnosis === undefined ? '' : `${diagnosis.object.name}: ${diagnosis.message}`,
+  diagnosis,
+});
 
 const failedTaskOf = (tasks: readonly Task[]): Task | undefined =>
   newestWithError(tasks.filter(({ status }) => status.state === TaskState.FAILED));
@@ -338,26 +380,23 @@ function isUpdating(service: Service): boolean {
 function endOfUpdate(
   seen: Observation,
   { acceptsRollback = false }: ConvergenceOptions,
-): Pick<Judgement, 'outcome' | 'problem' | 'failedTask'> | undefined {
-  const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
-  const state = seen.service.updateStatus?.state;
-  const stall = stallOf(seen.service.updateStatus);
-  if (stall !== undefined) return { outcome: 'stalled', problem: stall };
-  if (state === PAUSED || state === ROLLBACK_PAUSED)
-    return { outcome: 'paused', ...whyEnded(seen) };
-  if (state !== ROLLBACK_COMPLETED || acceptsRollback) return undefined;
-  return { outcome: 'rolled-back', ...whyEnded(seen) };
+): Pick<Judgement, 'outcome' | 'problem' | 'diagnosis' | 'failedTask'> | undefined {
+  const diagnosis = diagnoseUpdate(seen.service);
+  if (diagnosis === undefined) return undefined;
+  const { code, message } = diagnosis;
+  if (code === 'update-stalled') return { outcome: 'stalled', problem: message, diagnosis };
+  if (code === 'update-paused') return { outcome: 'paused', diagnosis, ...whyEnded(seen) };
+  return acceptsRollback ? undefined : { outcome: 'rolled-back', diagnosis, ...whyEnded(seen) };
 }
 
 /** The status names a task at most: what went wrong is for the tasks of the update to say. */
-function whyEnded({
-  service: { updateStatus },
-  tasks,
-}: Observation): Pick<Judgement, 'problem' | 'failedTask'> {
+function whyEnded(seen: Observation): Pick<Judgement, 'problem' | 'failedTask'> {
+  const { updateStatus } = seen.service;
   const sinceMs = millisOf(updateStatus?.startedAt);
-  const failed = tasks.filter(
+  const failed = seen.tasks.filter(
     (task) => hasFailed(task) && millisOf(task.meta.createdAt) >= sinceMs,
   );
-  const texts = [updateStatus?.message ?? '', problemOf(failed)].filter((text) => text !== '');
+  const { problem } = causeOf(diagnosisOf(seen, failed));
+  const texts = [updateStatus?.message ?? '', problem].filter((text) => text !== '');
   return { problem: texts.join('; '), failedTask: failedTaskOf(failed) };
 }

@@ -12,10 +12,12 @@ import { BRIEF } from '../rpc/brief.ts';
 import type { Cluster } from './cluster.ts';
 import { portText } from '../spec/syntax/ports.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
+import { Changes } from './changes.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
 const OPEN_MS = 10_000;
-const POLL_MS = 100;
+/** Nodes report their ports outside the store, so no event announces a port that has opened. */
+const REPORT_MS = 200;
 
 type Clients = Pick<Cluster, 'control' | 'routes'>;
 
@@ -129,22 +131,31 @@ export async function unservedPorts(
   { signal }: { readonly signal?: AbortSignal } = {},
 ): Promise<readonly Unserved[]> {
   const untilMs = cluster.clock.nowMs() + OPEN_MS;
-  for (;;) {
-    const found = await Promise.all(
-      serviceIds.map((serviceId) => cluster.control.GetService({ serviceId })),
-    );
-    const services = found.flatMap(({ service }) => service ?? []);
-    const ports = services.flatMap((service) =>
-      meshPorts(service).map((port) => ({ service, port })),
-    );
-    if (ports.length === 0) return [];
-    const mesh = await PortMesh.of(cluster);
-    const unserved = ports.flatMap(({ service, port }) => {
+  let found = await readPorts(cluster, serviceIds);
+  if (found.isSettled) return found.unserved;
+  using changes = await Changes.open(cluster, { kinds: ['service', 'node'], serviceIds }, signal);
+  while (!found.isSettled && cluster.clock.nowMs() <= untilMs) {
+    await changes.next(REPORT_MS);
+    found = await readPorts(cluster, serviceIds);
+  }
+  return found.unserved;
+}
+
+/** Settled means that every port is served, or is known not to be. */
+async function readPorts(
+  cluster: Clients,
+  serviceIds: readonly string[],
+): Promise<{ readonly unserved: readonly Unserved[]; readonly isSettled: boolean }> {
+  const found = await Promise.all(
+    serviceIds.map((serviceId) => cluster.control.GetService({ serviceId })),
+  );
+  const services = found.flatMap(({ service }) => service ?? []);
+  const mesh = await PortMesh.for(services, cluster);
+  const unserved = services.flatMap((service) =>
+    meshPorts(service).flatMap((port) => {
       const problem = mesh.problemOf(service, port);
       return problem === undefined ? [] : [{ service, port, problem }];
-    });
-    const isSettled = unserved.every(({ problem }) => problem !== '') || !mesh.isThere;
-    if (isSettled || cluster.clock.nowMs() > untilMs) return unserved;
-    await cluster.clock.sleep(POLL_MS, signal);
-  }
+    }),
+  );
+  return { unserved, isSettled: unserved.every(({ problem }) => problem !== '') || !mesh.isThere };
 }

@@ -7,7 +7,7 @@ import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { type NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
-import { askForRole, untilRole, type Wait } from '../change-role.ts';
+import { askForRole, untilRole, type Wait } from '../../../shared/client/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
@@ -114,7 +114,7 @@ export class Journey {
     const ready = await this.#readyNodes();
     await this.untilInStep();
     await askForRole(control, subject, this.tell);
-    await untilRole(control, subject, this.#wait, this.tell);
+    await untilRole(this.cluster, subject, this.#wait, this.tell);
     await this.untilInStep();
     await this.#untilReady(ready);
   }

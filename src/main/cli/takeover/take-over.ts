@@ -4,7 +4,7 @@ import { formerManagers, withFormerManagers } from '../../../shared/model/engine
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
-import type { Wait } from '../change-role.ts';
+import type { Wait } from '../../../shared/client/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError, withCluster } from '../connection.ts';
 import { requireOfSkeinManagers } from '../../../shared/client/features.ts';

@@ -1,14 +1,12 @@
 /** Asks the cluster for another role of a node, and waits until the node has it or says what it waits for. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Node } from '../../shared/wire/gen/objects.ts';
-import { NodeRole } from '../../shared/wire/gen/types.ts';
-import { realEnv } from '../env.ts';
-import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
-import { CommandError, ExitCode } from './command-error.ts';
-import type { Control } from '../../shared/client/cluster.ts';
-import { judgeRoleChange, type RoleChange } from '../../shared/client/role-change.ts';
+import type { Node } from '../wire/gen/objects.ts';
+import { NodeRole } from '../wire/gen/types.ts';
+import { Code, hasCode, RpcError } from '../rpc/errors.ts';
+import type { Cluster, Control } from './cluster.ts';
+import { judgeRoleChange, type RoleChange } from './role-change.ts';
+import { Changes, POLL_MS } from './changes.ts';
+import { ClientError } from './errors.ts';
 
-const POLL_MS = 200;
 /** What happens within this time is not worth a line. */
 const QUIET_MS = 1500;
 const CALL = { timeoutMs: 5000 } as const;
@@ -30,7 +28,7 @@ export type Subject = {
 const wordOf = (role: NodeRole): string => (role === NodeRole.MANAGER ? 'manager' : 'worker');
 
 /**
- * @param tell hears lines for the user
+ * @param tell receives lines for the user
  * @throws RpcError when the cluster refuses
  */
 export async function askForRole(
@@ -41,7 +39,7 @@ export async function askForRole(
   for (let attempt = 1; ; attempt += 1) {
     const { nodes } = await control.ListNodes({ filters: { idPrefixes: [id] } }, CALL);
     const [node] = nodes;
-    if (node === undefined) throw new CommandError(`node ${reference} not found`);
+    if (node === undefined) throw new ClientError('not-found', `node ${reference} not found`);
     if (node.spec.desiredRole === role) {
       if (judgeRoleChange(nodes, id, role).state === 'done') {
         tell(`Node ${reference} is already a ${wordOf(role)}`);
@@ -59,35 +57,38 @@ export async function askForRole(
   }
 }
 
-/** @throws CommandError when the node will not have the role, or not in time */
+/** @throws ClientError when the node will not have the role, or not in time */
 export async function untilRole(
-  control: Control,
+  cluster: Cluster,
   subject: Subject,
   { timeoutMs, signal }: Wait,
   tell: (line: string) => void,
 ): Promise<void> {
+  const { control, clock } = cluster;
   const { reference, role } = subject;
   const word = wordOf(role);
-  const beganMs = realEnv.nowMs();
+  const beganMs = clock.nowMs();
   let told = '';
+  using changes = await Changes.open(cluster, { kinds: ['node'] }, signal);
   for (;;) {
     const change = await look(control, subject);
     if (change.state === 'done') return;
     if (change.state === 'over') {
-      throw new CommandError(`Node ${reference} does not become a ${word}: ${change.why}`);
+      throw new ClientError('failed', `Node ${reference} does not become a ${word}: ${change.why}`);
     }
-    const waitedMs = realEnv.nowMs() - beganMs;
+    const waitedMs = clock.nowMs() - beganMs;
     if (timeoutMs > 0 && waitedMs >= timeoutMs) {
-      throw new CommandError(
+      throw new ClientError(
+        'timeout',
         `Node ${reference} is not a ${word} yet: ${change.why}. It becomes one when it can`,
-        ExitCode.TIMEOUT,
       );
     }
     if (waitedMs > QUIET_MS && change.why !== told) {
       told = change.why;
       tell(`${reference}: ${told}`);
     }
-    await sleep(POLL_MS, undefined, { signal });
+    // Raft membership and reachability are not in the store, so no event announces them.
+    await changes.next(POLL_MS);
   }
 }
 

@@ -1,0 +1,52 @@
+/** The errors for services whose rollout did not succeed. */
+import type { Judgement } from './convergence.ts';
+import { type Diagnosis, skeinCommand } from './diagnosis.ts';
+import { ClientError } from './errors.ts';
+
+/** Undefined if the service has converged. A service that is still waiting has timed out. */
+export function failureOf(name: string, judgement: Judgement): ClientError | undefined {
+  const { outcome, ready, wanted, older, problem, diagnosis } = judgement;
+  const because = problem === '' ? '' : `: ${problem}`;
+  const kept = older === 0 ? '' : `, ${older} of the version before run on`;
+  const count = `${ready} of ${wanted} tasks are ready${kept}${because}`;
+  switch (outcome) {
+    case 'converged':
+      return undefined;
+    case 'failed': {
+      const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';
+      return new ClientError('failed', `service ${name} ${state}, ${count}`);
+    }
+    case 'paused':
+      return new ClientError('paused', `the update of service ${name} is paused${because}`);
+    case 'stalled':
+      return new ClientError('timeout', `the update of service ${name} is stalled, ${count}`);
+    case 'rolled-back':
+      return new ClientError('rolled-back', `service ${name} was rolled back${because}`);
+    case 'waiting':
+      return new ClientError('timeout', `service ${name} did not converge in time, ${count}`);
+  }
+}
+
+/**
+ * The judgement of a service that waits for one that will not start.
+ *
+ * @param dependency its name, and that of the service that failed first, which may be the same
+ */
+export function blockedBy(
+  judgement: Judgement,
+  { id, name }: { readonly id: string; readonly name: string },
+  dependency: { readonly name: string; readonly origin: string },
+): Judgement {
+  const { origin } = dependency;
+  const isDirect = origin.toLowerCase() === dependency.name.toLowerCase();
+  const message = isDirect
+    ? `it waits for ${origin}, which has failed`
+    : `it waits for ${dependency.name}, which cannot start because ${origin} has failed`;
+  const diagnosis: Diagnosis = {
+    code: 'dependency-failed',
+    object: { kind: 'service', id, name },
+    message,
+    command: skeinCommand('service', 'ps', '--no-trunc', origin),
+  };
+  return { ...judgement, outcome: 'failed', problem: message, diagnosis, failedTask: undefined };
+}

@@ -1,0 +1,238 @@
+/** Follows services until each runs as specified, or until it is clear that it will not. */
+import { TaskState } from '../wire/gen/types.ts';
+import { Changes, POLL_MS } from './changes.ts';
+import type { Cluster } from './cluster.ts';
+import { Convergence, CONVERGENCE_DEFAULTS, type Judgement } from './convergence.ts';
+import { type DiagnosedObject, type Diagnosis, taskObject } from './diagnosis.ts';
+import { ClientError } from './errors.ts';
+import { type LastLines, lastLines } from './last-lines.ts';
+import { observeServices } from './observe.ts';
+import { isGone, Outage } from './outage.ts';
+import { blockedBy, failureOf } from './rollout-failure.ts';
+
+export type RolloutTarget = {
+  readonly id: string;
+  readonly name: string;
+  /** Whether a rollback is no failure: it was requested, or nothing was changed. */
+  readonly acceptsRollback?: boolean;
+  /** Whether a scheduled job was started by hand, so that its run is waited for. */
+  readonly followsRun?: boolean;
+};
+
+export type RolloutOptions = {
+  /** 0, the default, waits without a limit. */
+  readonly timeoutMs?: number;
+  readonly signal?: AbortSignal;
+};
+
+export type RolloutEvent = { readonly service: RolloutTarget } & (
+  | { readonly type: 'progress'; readonly progress: Judgement }
+  /** For the first failed task of a service, and for the one that ends its rollout if its output differs. */
+  | { readonly type: 'task-failed'; readonly task: DiagnosedObject; readonly output: LastLines }
+  /** The last event of a service that runs as specified. */
+  | { readonly type: 'converged' }
+  /** The last event of any other service. The error is not thrown, because the other services go on. */
+  | {
+      readonly type: 'failed';
+      readonly error: ClientError;
+      readonly diagnosis: Diagnosis | undefined;
+    }
+);
+
+/**
+ * ```ts
+ * for await (const event of followRollout(cluster, services, { timeoutMs: 60_000 })) {
+ *   if (event.type === 'failed') console.error(event.error.message, event.diagnosis?.command);
+ * }
+ * ```
+ *
+ * Changes nothing in the cluster, and continues after a manager restart or a leader change.
+ *
+ * @throws ClientError `not-found` if a service is removed, `unavailable` if no manager answers for a minute or
+ * until the timeout, `interrupted` if the signal is aborted
+ */
+export async function* followRollout(
+  cluster: Cluster,
+  services: readonly RolloutTarget[],
+  options: RolloutOptions = {},
+): AsyncGenerator<RolloutEvent, void> {
+  if (services.length === 0) return;
+  try {
+    yield* new Rollout(cluster, services, options).events();
+  } catch (error) {
+    if (options.signal?.aborted !== true) throw error;
+    const message = 'the wait was interrupted; the services go on by themselves';
+    throw new ClientError('interrupted', message, { cause: error });
+  }
+}
+
+/** Logs that are read at the same time. */
+const LOG_READS_MAX = 16;
+
+type Followed = {
+  readonly service: RolloutTarget;
+  /** False for a dependency outside the rollout, which is judged without events. */
+  readonly isTarget: boolean;
+  readonly convergence: Convergence;
+  /** The failed task whose output was reported last. */
+  reported?: { readonly taskId: string; readonly text: string };
+};
+
+type Judged = readonly [followed: Followed, judgement: Judgement];
+
+/** Service names are case-insensitive. */
+const keyOf = (name: string): string => name.toLowerCase();
+
+class Rollout {
+  readonly #cluster: Cluster;
+  readonly #signal: AbortSignal | undefined;
+  readonly #deadlineMs: number;
+  /** By service ID. */
+  readonly #open = new Map<string, Followed>();
+  /** The names of all services that are or were followed. */
+  readonly #known = new Set<string>();
+  /** For each service that was given up while none of its tasks ran, the name of the one that failed first. */
+  readonly #dead = new Map<string, string>();
+
+  constructor(
+    cluster: Cluster,
+    services: readonly RolloutTarget[],
+    { timeoutMs = 0, signal }: RolloutOptions,
+  ) {
+    this.#cluster = cluster;
+    this.#signal = signal;
+    this.#deadlineMs = timeoutMs > 0 ? cluster.clock.nowMs() + timeoutMs : Infinity;
+    for (const service of services) this.#follow(service, true);
+  }
+
+  async *events(): AsyncGenerator<RolloutEvent, void> {
+    const { clock } = this.#cluster;
+    const outage = new Outage(clock.nowMs, {
+      givenUp: (why, seconds) =>
+        `the change is stored, but no manager has told for ${seconds} s what becomes of it: ${why}`,
+    });
+    const scope = {
+      kinds: ['service', 'task', 'node'],
+      serviceIds: [...this.#open.keys()],
+    } as const;
+    using changes = await Changes.open(this.#cluster, scope, this.#signal);
+    for (;;) {
+      let wakeAtMs: number;
+      try {
+        wakeAtMs = yield* this.#round();
+        outage.over();
+      } catch (error) {
+        if (!isGone(error)) throw error;
+        outage.goesOn(error, clock.nowMs() >= this.#deadlineMs);
+        wakeAtMs = clock.nowMs() + POLL_MS;
+      }
+      if (!this.#open.values().some(({ isTarget }) => isTarget)) return;
+      await changes.next(Math.min(wakeAtMs, this.#deadlineMs) - clock.nowMs());
+    }
+  }
+
+  #follow(service: RolloutTarget, isTarget: boolean): void {
+    const { acceptsRollback = false, followsRun = false } = service;
+    const convergence = new Convergence({ ...CONVERGENCE_DEFAULTS, acceptsRollback, followsRun });
+    this.#open.set(service.id, { service, isTarget, convergence });
+    this.#known.add(keyOf(service.name));
+  }
+
+  /** Judges every open service once. Returns when to do so again if nothing changes. */
+  async *#round(): AsyncGenerator<RolloutEvent, number> {
+    const { control, clock } = this.#cluster;
+    const judged: Judged[] = [];
+    for await (const [id, seen] of observeServices(control, [...this.#open.keys()])) {
+      this.#signal?.throwIfAborted();
+      const followed = this.#open.get(id);
+      if (followed === undefined) continue;
+      if (seen !== undefined) {
+        const progress = followed.convergence.observe(seen, clock.nowMs());
+        judged.push([followed, progress]);
+        if (followed.isTarget) yield { type: 'progress', service: followed.service, progress };
+      } else if (followed.isTarget) throw new ClientError('not-found', `service ${id} not found`);
+      else this.#open.delete(id);
+    }
+    const isLate = clock.nowMs() >= this.#deadlineMs;
+    const { ended, waiting } = this.#withDependents(judged);
+    const over = isLate ? [...ended, ...waiting] : ended;
+    yield* this.#outputs([...over, ...(isLate ? [] : waiting.filter(hasFirstFailure))]);
+    for (const each of over) yield* this.#end(each);
+    if (isLate) return 0;
+    if (await this.#followDependencies(waiting)) return 0;
+    return waiting.reduce((ms, [, { recheckAtMs = ms }]) => Math.min(ms, recheckAtMs), Infinity);
+  }
+
+  /** Separates the services that have ended, with all that wait for a dead one directly or through others. */
+  #withDependents(judged: readonly Judged[]): { ended: Judged[]; waiting: Judged[] } {
+    const ended = judged.filter(([, { outcome }]) => outcome !== 'waiting');
+    const waiting = new Set(judged.filter(([, { outcome }]) => outcome === 'waiting'));
+    for (const [{ service }, judgement] of ended) {
+      const isDown = judgement.ready + judgement.older === 0;
+      const mayRecover = judgement.outcome === 'converged' || judgement.outcome === 'rolled-back';
+      if (isDown && !mayRecover) this.#dead.set(keyOf(service.name), service.name);
+    }
+    const edges = [...waiting].flatMap((waiter) =>
+      (waiter[1].waitsFor ?? []).map((name) => ({ name, waiter })),
+    );
+    const waitersOf = Map.groupBy(edges, ({ name }) => keyOf(name));
+    // A map's iterator also visits the entries that are added meanwhile.
+    for (const [key, origin] of this.#dead) {
+      for (const { name, waiter } of waitersOf.get(key) ?? []) {
+        if (!waiting.delete(waiter)) continue;
+        const [followed, judgement] = waiter;
+        ended.push([followed, blockedBy(judgement, followed.service, { name, origin })]);
+        const isDown = judgement.ready + judgement.older === 0;
+        if (isDown) this.#dead.set(keyOf(followed.service.name), origin);
+      }
+    }
+    return { ended, waiting: [...waiting] };
+  }
+
+  /** Also follows the services outside the rollout that these wait for. Returns whether there are new ones. */
+  async #followDependencies(waiting: readonly Judged[]): Promise<boolean> {
+    const names = waiting
+      .flatMap(([, { waitsFor = [] }]) => waitsFor)
+      .filter((name) => !this.#known.has(keyOf(name)));
+    if (names.length === 0) return false;
+    const { services } = await this.#cluster.control.ListServices({ filters: { names } });
+    for (const { id, spec } of services) {
+      this.#follow({ id, name: spec.annotations.name, acceptsRollback: true }, false);
+    }
+    return services.length > 0;
+  }
+
+  /** Reports the output of the failed task of each, unless the same output was reported before. */
+  async *#outputs(judged: readonly Judged[]): AsyncGenerator<RolloutEvent, void> {
+    const failures = judged.flatMap(([followed, { failedTask: task, outcome }]) => {
+      const isNew = task !== undefined && task.id !== followed.reported?.taskId;
+      return isNew && followed.isTarget && outcome !== 'converged' ? [{ followed, task }] : [];
+    });
+    for (let from = 0; from < failures.length; from += LOG_READS_MAX) {
+      const reads = failures.slice(from, from + LOG_READS_MAX).map(async (failure) => ({
+        ...failure,
+        output: await lastLines(this.#cluster, failure.task.id, this.#signal),
+      }));
+      for (const { followed, task, output } of await Promise.all(reads)) {
+        this.#signal?.throwIfAborted();
+        const text = output.lines.join('');
+        const isRepeat = text === followed.reported?.text;
+        followed.reported = { taskId: task.id, text };
+        if (isRepeat) continue;
+        yield { type: 'task-failed', service: followed.service, task: taskObject(task), output };
+      }
+    }
+  }
+
+  *#end([{ service, isTarget }, judgement]: Judged): Generator<RolloutEvent, void> {
+    this.#open.delete(service.id);
+    if (!isTarget) return;
+    const error = failureOf(service.name, judgement);
+    yield error === undefined
+      ? { type: 'converged', service }
+      : { type: 'failed', service, error, diagnosis: judgement.diagnosis };
+  }
+}
+
+const hasFirstFailure = ([{ reported }, { transitions }]: Judged): boolean =>
+  reported === undefined && transitions.some(({ state }) => state === TaskState.FAILED);
