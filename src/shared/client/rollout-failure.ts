@@ -9,22 +9,21 @@ export function failureOf(name: string, judgement: Judgement): ClientError | und
   const because = problem === '' ? '' : `: ${problem}`;
   const kept = older === 0 ? '' : `, ${older} of the version before run on`;
   const count = `${ready} of ${wanted} tasks are ready${kept}${because}`;
-  switch (outcome) {
-    case 'converged':
-      return undefined;
-    case 'failed': {
-      const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';
-      return new ClientError('failed', `service ${name} ${state}, ${count}`);
-    }
-    case 'paused':
-      return new ClientError('paused', `the update of service ${name} is paused${because}`);
-    case 'stalled':
-      return new ClientError('timeout', `the update of service ${name} is stalled, ${count}`);
-    case 'rolled-back':
-      return new ClientError('rolled-back', `service ${name} was rolled back${because}`);
-    case 'waiting':
-      return new ClientError('timeout', `service ${name} did not converge in time, ${count}`);
+  if (outcome === 'converged') return undefined;
+  if (outcome === 'failed') {
+    const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';
+    return new ClientError('failed', `service ${name} ${state}, ${count}`);
   }
+  if (outcome === 'paused') {
+    return new ClientError('paused', `the update of service ${name} is paused${because}`);
+  }
+  if (outcome === 'stalled') {
+    return new ClientError('timeout', `the update of service ${name} is stalled, ${count}`);
+  }
+  if (outcome === 'rolled-back') {
+    return new ClientError('rolled-back', `service ${name} was rolled back${because}`);
+  }
+  return new ClientError('timeout', `service ${name} did not converge in time, ${count}`);
 }
 
 /**

@@ -89,7 +89,7 @@ class Rollout {
   readonly #deadlineMs: number;
   /** By service ID. */
   readonly #open = new Map<string, Followed>();
-  /** The names of all services that are or were followed. */
+  /** The names of all services that were followed or looked up. */
   readonly #known = new Set<string>();
   /** For each service that was given up while none of its tasks ran, the name of the one that failed first. */
   readonly #dead = new Map<string, string>();
@@ -191,11 +191,13 @@ class Rollout {
 
   /** Also follows the services outside the rollout that these wait for. Returns whether there are new ones. */
   async #followDependencies(waiting: readonly Judged[]): Promise<boolean> {
-    const names = waiting
-      .flatMap(([, { waitsFor = [] }]) => waitsFor)
-      .filter((name) => !this.#known.has(keyOf(name)));
-    if (names.length === 0) return false;
-    const { services } = await this.#cluster.control.ListServices({ filters: { names } });
+    const awaited = new Set(waiting.flatMap(([, { waitsFor = [] }]) => waitsFor.map(keyOf)));
+    const unknown = awaited.difference(this.#known);
+    if (unknown.size === 0) return false;
+    // The name filter of the control API is case-sensitive, and dependencies are not.
+    const all = await this.#cluster.control.ListServices({});
+    const services = all.services.filter(({ spec }) => unknown.has(keyOf(spec.annotations.name)));
+    for (const key of unknown) this.#known.add(key);
     for (const { id, spec } of services) {
       this.#follow({ id, name: spec.annotations.name, acceptsRollback: true }, false);
     }

@@ -1,0 +1,293 @@
+/** Diagnoses, lists and rollouts against the real control API. The tests play the leader and the nodes. */
+import assert from 'node:assert/strict';
+import { readFile } from 'node:fs/promises';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { POLL_MS } from '../../../shared/client/changes.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { diagnoseServices } from '../../../shared/client/diagnose.ts';
+import { DIAGNOSIS_CODES } from '../../../shared/client/diagnosis.ts';
+import { serviceRows } from '../../../shared/client/lists.ts';
+import { followRollout, type RolloutEvent } from '../../../shared/client/rollout.ts';
+import { withNeeds } from '../../../shared/model/depends-on.ts';
+import { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
+import { Node, type Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability, type TaskSpec } from '../../../shared/wire/gen/specs.ts';
+import {
+  NodeStatusState,
+  RestartPolicyRestartCondition,
+  TaskState,
+  UpdateStatus,
+  UpdateStatusUpdateState,
+} from '../../../shared/wire/gen/types.ts';
+import { WatchMessage } from '../../../shared/wire/gen/watch.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
+import { serviceColumns } from '../../cli/present/services.ts';
+import { progressOn } from '../../cli/progress.ts';
+import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
+import { waitForServices } from '../../cli/wait.ts';
+import { Channel } from '../../rpc/client.ts';
+import { clusterOver } from '../../rpc/cluster.ts';
+
+const { PENDING, READY, RUNNING, COMPLETE, FAILED, SHUTDOWN } = TaskState;
+const ONCE = { restart: { condition: RestartPolicyRestartCondition.NONE } };
+const TIMEOUT_MS = 600_000;
+
+const NODES = [
+  Node.create({
+    id: 'n1',
+    status: { state: NodeStatusState.READY },
+    spec: { availability: NodeSpecAvailability.DRAIN },
+    description: { hostname: 'h1' },
+  }),
+  Node.create({
+    id: 'n2',
+    status: { state: NodeStatusState.READY },
+    description: { hostname: 'h2' },
+  }),
+];
+
+/** A manager whose store the test writes, and a clock that skips every sleep. */
+async function setUp() {
+  const socket = await openControlSocket({
+    nodes: NODES,
+    logs: {
+      SubscribeLogs: (_request, _caller, sink) =>
+        sink.write({ messages: [LogMessage.create({ data: Buffer.from('no such table\n') })] }),
+    },
+  });
+  const channel = new Channel({ to: 'socket', path: socket.path });
+  let nowMs = 0;
+  const clock = {
+    nowMs: () => nowMs,
+    sleep: async (ms: number, signal?: AbortSignal) => {
+      await nextTurn(undefined, { signal });
+      nowMs += ms;
+    },
+  };
+  const cluster: Cluster = { ...clusterOver(channel), clock };
+  let tasks = 0;
+
+  async function addService(name: string, task: Init<TaskSpec> = {}, needs: string[] = []) {
+    const labels = withNeeds(
+      {},
+      needs.map((other) => ({ name: other, condition: 'started' })),
+    );
+    const { service } = await cluster.control.CreateService({
+      spec: {
+        annotations: { name, labels },
+        task: { runtime: { case: 'container', value: { image: 'shop' } }, ...task },
+        mode: { case: 'replicated', value: { replicas: 1n } },
+      },
+    });
+    return service ?? assert.fail();
+  }
+
+  async function addTask(service: Service, state: TaskState, err = '', more: Init<Task> = {}) {
+    tasks += 1;
+    const task = Task.create({
+      id: `task${tasks}`,
+      slot: 1,
+      serviceId: service.id,
+      serviceAnnotations: service.spec.annotations,
+      spec: service.spec.task,
+      specVersion: service.specVersion,
+      nodeId: state > PENDING ? 'n2' : '',
+      desiredState: state > RUNNING ? SHUTDOWN : state === READY ? READY : RUNNING,
+      status: { state, err },
+      ...more,
+    });
+    await socket.store.update((tx) => tx.tasks.create(task));
+    return task.id;
+  }
+
+  async function addWaiting(name: string, other: string, because = ''): Promise<Service> {
+    const service = await addService(name, {}, [other]);
+    await addTask(service, READY, `waits for ${other} to start${because}`);
+    return service;
+  }
+
+  async function close(): Promise<void> {
+    channel.close();
+    await socket[Symbol.asyncDispose]();
+  }
+
+  const { store } = socket;
+  return { cluster, store, addService, addTask, addWaiting, [Symbol.asyncDispose]: close };
+}
+
+const targets = (...services: readonly Service[]) =>
+  services.map(({ id, spec }) => ({ id, name: spec.annotations.name }));
+
+const failures = (events: readonly RolloutEvent[]): string[] =>
+  events.flatMap((event) => (event.type === 'failed' ? event.error.message : []));
+
+test('a task without a node is diagnosed from its full spec and the nodes', async () => {
+  await using lab = await setUp();
+  const service = await lab.addService('web', {
+    placement: { constraints: ['node.hostname == h1'] },
+  });
+  const id = await lab.addTask(service, PENDING, 'no suitable node (counts)');
+  assert.deepEqual(await diagnoseServices(lab.cluster, [service]), [
+    {
+      code: 'node-drained',
+      object: { kind: 'task', id, name: 'web.1' },
+      message: 'no suitable node (counts): the only node that fits, h1, is drained',
+      command: 'skein node update --availability active h1',
+    },
+  ]);
+  const terminal = new FakeTerminal();
+  const options = { timeoutMs: 1000, progress: progressOn(terminal, false) };
+  await assert.rejects(waitForServices(lab.cluster, targets(service), options), {
+    exitCode: 3,
+    message: /did not converge in time.*h1, is drained$/,
+  });
+  assert.match(
+    terminal.stderr,
+    /^web\.1: pending: .*h1, is drained\n[^]*web: try: skein node update/,
+  );
+});
+
+test('a failure is diagnosed until another task runs in its slot', async () => {
+  await using lab = await setUp();
+  const service = await lab.addService('web');
+  const id = await lab.addTask(service, FAILED, 'exit 1');
+  const [diagnosis] = await diagnoseServices(lab.cluster, [service]);
+  assert.deepEqual(
+    [diagnosis?.code, diagnosis?.command],
+    ['task-failed', `skein service logs ${id}`],
+  );
+  await lab.addTask(service, RUNNING);
+  assert.deepEqual(await diagnoseServices(lab.cluster, [service]), []);
+});
+
+test('a rollout ends when all that is left waits, through any chain, for a failed service', async () => {
+  await using lab = await setUp();
+  const migrate = await lab.addService('migrate', ONCE);
+  await lab.addTask(migrate, FAILED, 'exit 1');
+  const web = await lab.addWaiting('web', 'migrate', ', but it failed: exit 1');
+  const proxy = await lab.addWaiting('proxy', 'web');
+  const edge = await lab.addWaiting('edge', 'PROXY');
+  const all = targets(edge, proxy, web, migrate);
+  const events = await Array.fromAsync(followRollout(lab.cluster, all, { timeoutMs: TIMEOUT_MS }));
+  assert.deepEqual(failures(events), [
+    'service migrate keeps failing, 0 of 1 tasks are ready: migrate.1: exit 1',
+    'service web cannot start, 0 of 1 tasks are ready: it waits for migrate, which has failed',
+    'service proxy cannot start, 0 of 1 tasks are ready: it waits for web, which cannot start because migrate has failed',
+    'service edge cannot start, 0 of 1 tasks are ready: it waits for PROXY, which cannot start because migrate has failed',
+  ]);
+  assert.equal(lab.cluster.clock.nowMs(), 0, 'without any wait');
+
+  const alone = followRollout(lab.cluster, targets(edge), { timeoutMs: TIMEOUT_MS });
+  const [only, ...others] = failures(await Array.fromAsync(alone));
+  assert.match(only ?? '', /^service edge cannot start/, 'also if the chain is not in the rollout');
+  assert.deepEqual(others, []);
+  assert.ok(lab.cluster.clock.nowMs() < 10_000);
+});
+
+test('a dependency that is only slow, or does not exist yet, is waited for', async () => {
+  await using lab = await setUp();
+  const db = await lab.addService('db');
+  await lab.addTask(db, TaskState.STARTING);
+  const web = await lab.addWaiting('web', 'db');
+  const api = await lab.addWaiting('api', 'cache', ', but there is no service cache');
+  const rollout = followRollout(lab.cluster, targets(web, api), { timeoutMs: 5000 });
+  const codes = (await Array.fromAsync(rollout)).flatMap((event) =>
+    event.type === 'failed' ? [[event.error.code, event.diagnosis?.code]] : [],
+  );
+  const late = ['timeout', 'dependency-pending'];
+  assert.deepEqual(codes, [late, late]);
+});
+
+test('the last lines of a crashing task come at its first failure, and are not repeated', async () => {
+  await using lab = await setUp();
+  const db = await lab.addService('db');
+  await lab.addTask(db, READY);
+  const web = await lab.addWaiting('web', 'db');
+  const seen: string[] = [];
+  let crashes = 0;
+  for await (const event of followRollout(lab.cluster, targets(db, web), {
+    timeoutMs: TIMEOUT_MS,
+  })) {
+    if (event.type === 'task-failed') seen.push(`${crashes}: ${event.output.lines.join('')}`);
+    if (event.type === 'failed') seen.push(`${crashes}: ${event.diagnosis?.code}`);
+    if (event.type !== 'progress' || event.service.id !== db.id || crashes === 3) continue;
+    if (crashes === 1 && seen.length === 0) continue;
+    crashes += 1;
+    await lab.addTask(db, FAILED, 'exit 1');
+  }
+  assert.deepEqual(seen, ['1: no such table\n', '3: task-failed', '3: dependency-failed']);
+});
+
+test('a rollout reads again when Watch reports a change, and not before', async () => {
+  await using lab = await setUp();
+  const job = await lab.addService('once', ONCE);
+  const id = await lab.addTask(job, TaskState.STARTING);
+  const changed = Promise.withResolvers<WatchMessage>();
+  const idle = Promise.withResolvers<number>();
+  const cluster: Cluster = {
+    ...lab.cluster,
+    watch: {
+      async *Watch() {
+        yield WatchMessage.create({});
+        yield await changed.promise;
+      },
+    },
+    clock: {
+      nowMs: () => 0,
+      // Only the short pause between two reads ends by itself.
+      sleep: (ms) => {
+        if (ms < POLL_MS) return Promise.resolve();
+        idle.resolve(ms);
+        return new Promise(() => undefined);
+      },
+    },
+  };
+  const events = Array.fromAsync(followRollout(cluster, targets(job)), ({ type }) => type);
+  await idle.promise;
+  await lab.store.update((tx) => tx.tasks.patch(id, { state: COMPLETE }));
+  changed.resolve(WatchMessage.create({}));
+  assert.deepEqual(await events, ['progress', 'progress', 'converged']);
+});
+
+test('an aborted wait and a removed service are coded errors', async () => {
+  await using lab = await setUp();
+  const web = await lab.addService('web');
+  const aborted = followRollout(lab.cluster, targets(web), { signal: AbortSignal.abort() });
+  await assert.rejects(Array.fromAsync(aborted), { code: 'interrupted' });
+  await lab.cluster.control.RemoveService({ serviceId: web.id });
+  await assert.rejects(Array.fromAsync(followRollout(lab.cluster, targets(web))), {
+    code: 'not-found',
+  });
+});
+
+test('the list shows a paused update, and tells a completed one-off task from a failed one', async () => {
+  await using lab = await setUp();
+  await lab.addTask(await lab.addService('done', ONCE), COMPLETE);
+  await lab.addTask(await lab.addService('failed', ONCE), FAILED, 'exit 1');
+  await lab.addTask(await lab.addService('restarts'), COMPLETE);
+  const web = await lab.addService('web');
+  const old = { specVersion: { index: 999 }, spec: { forceUpdate: 7 } };
+  await lab.addTask(web, RUNNING, '', old);
+  const updateStatus = UpdateStatus.create({ state: UpdateStatusUpdateState.PAUSED });
+  await lab.store.update((tx) =>
+    tx.services.update({ ...(tx.services.get(web.id) ?? assert.fail()), updateStatus }),
+  );
+  const { services } = await lab.cluster.control.ListServices({});
+  const rows = await serviceRows(lab.cluster, services);
+  const replicas = serviceColumns((id) => id).find(({ title }) => title === 'replicas');
+  assert.deepEqual(
+    rows.map((row) => replicas?.cell(row)),
+    ['0/1 (1/1 completed)', '0/1', '0/1', '1/1 (update paused, 0/1 new)'],
+  );
+  assert.equal(rows[3]?.haltedUpdate?.diagnosis.command, 'skein service update --force web');
+});
+
+test('the manual has one row for each diagnosis code', async () => {
+  const page = await readFile(
+    new URL('../../../../docs/troubleshooting.md', import.meta.url),
+    'utf8',
+  );
+  const codes = [...page.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, code = '']) => code);
+  assert.deepEqual(codes.toSorted(), DIAGNOSIS_CODES.toSorted());
+});
