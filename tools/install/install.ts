@@ -1,4 +1,4 @@
-/** Installs what the tests need beyond npm's packages: Debian packages, two Docker Engines and images. */
+/** Installs what the tests need beyond npm's packages: Debian packages, two Docker Engines, Compose and images. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,6 +7,11 @@ import {
   findDockerd,
   TEST_CACHE,
 } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import {
+  COMPOSE_DIRECTORY,
+  COMPOSE_VERSION,
+  hasCompose,
+} from '../../test/compose/docker-compose.ts';
 import { imagesDirectory } from '../../test/support/images.ts';
 
 /** Each package, with the program that shows it is installed. Debian 12's `docker.io` is 20.10. */
@@ -52,6 +57,15 @@ function build(directory: string, script: string, ...args: readonly string[]): v
   }
 }
 
+/** Docker Compose is the reference of one test, which is skipped on hosts without micromamba. */
+function installCompose(): void {
+  if (hasCompose() || spawnSync('micromamba', ['--version']).status !== 0) return;
+  process.stderr.write(
+    `installing docker-compose ${COMPOSE_VERSION} in ${COMPOSE_DIRECTORY} ...\n`,
+  );
+  build(COMPOSE_DIRECTORY, 'docker-compose.sh', COMPOSE_VERSION);
+}
+
 /**
  * Installs whatever is missing. Without root or apt it only prints which tests will be skipped.
  *
@@ -85,4 +99,5 @@ export function installTestDependencies(): void {
     process.stderr.write(`building the test images in ${images} ...\n`);
     build(images, 'images/build.sh', process.execPath);
   }
+  installCompose();
 }

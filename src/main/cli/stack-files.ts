@@ -1,5 +1,4 @@
 /** Compose files as the stack commands name them. */
-import { readFile } from 'node:fs/promises';
 import { Flags } from '@oclif/core';
 import type { ClusterWish } from '../../shared/stack/cluster-file.ts';
 import { readComposeFiles } from '../../shared/stack/compose/compose-file.ts';
@@ -7,6 +6,7 @@ import { fileKind } from '../../shared/stack/compose/kind.ts';
 import type { Source } from '../../shared/stack/compose/project.ts';
 import { machine } from './machine.ts';
 import { ConfigError, problemLines } from '../../shared/stack/problems.ts';
+import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import type { Terminal } from './terminal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
@@ -52,9 +52,10 @@ export async function stackSources(
 ): Promise<readonly [Source, ...Source[]]> {
   const [first, ...others] = await Promise.all(
     paths.map(async (path): Promise<Source> => {
-      if (path === STANDARD_INPUT) return { path: 'stdin', bytes: await terminal.read() };
+      if (path === STANDARD_INPUT)
+        return { path: 'stdin', bytes: await terminal.read(FILE_BYTES_MAX) };
       try {
-        return { path, bytes: await readFile(path) };
+        return { path, bytes: machine.readFile(path) };
       } catch (error) {
         const why = whyOf(error);
         throw new CommandError(`cannot read the Compose file ${path}: ${why}`);

@@ -24,13 +24,19 @@ export type Terminal = {
   readonly columns: number | undefined;
   /** Width of what progress is drawn on, at this moment. */
   readonly progressColumns: number | undefined;
-  /** Text from standard input, to its end. */
-  readonly read: () => Promise<Buffer>;
+  /** Text from standard input, to its end, or until there are more than `maxBytes`. */
+  readonly read: (maxBytes?: number) => Promise<Buffer>;
 };
 
-async function readAll(): Promise<Buffer> {
+async function readAll(maxBytes = Infinity): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  for await (const chunk of process.stdin) chunks.push(Buffer.from(chunk));
+  let total = 0;
+  for await (const chunk of process.stdin) {
+    const bytes = Buffer.from(chunk);
+    chunks.push(bytes);
+    total += bytes.length;
+    if (total > maxBytes) break;
+  }
   return Buffer.concat(chunks);
 }
 

@@ -17,7 +17,7 @@ import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
 import { nearest } from '../spec/syntax/words.ts';
 import { nameFrom } from './cluster-name.ts';
 import { Outside, type Surroundings } from './outside.ts';
-import { ConfigError } from './problems.ts';
+import { ConfigError, PROBLEMS_MAX } from './problems.ts';
 import {
   CLUSTER,
   type ClusterShape,
@@ -34,7 +34,7 @@ import { textOf } from './source/encoding.ts';
 import { shortFormsIn, withVariables } from './source/interpolation.ts';
 import { isNames } from './source/shapes.ts';
 import { typographyIn } from './source/typography.ts';
-import { type Path, placeOf, type Problem, type Tree, treeAt } from './source/tree.ts';
+import { type Path, type Place, placeOf, type Problem, type Tree, treeAt } from './source/tree.ts';
 import { treeOf } from './source/yaml.ts';
 import { CLUSTER_LABEL } from './labels.ts';
 import { type VolumeSetting, volumeSettingsOf } from './volume-settings.ts';
@@ -128,11 +128,11 @@ export function wishIn(tree: Tree, reading: Reading): Omit<ClusterWish, 'notes'>
 }
 
 /** With its variables. A config that has others, or none of ours, stays whole, and a note says so. */
-function withOutside(tree: Tree, { variables, isSetHere }: Outside, notes: Problem[]): Tree {
+function withOutside(tree: Tree, outside: Outside, notes: Problem[]): Tree {
   const kept = scriptsIn(tree);
   const configs = configTextsIn(tree);
-  notes.push(...shortFormsIn(tree, kept, isSetHere));
-  return withVariables(tree, variables, {
+  for (const note of shortFormsIn(tree, kept, outside.isSetHere)) notes.push(note);
+  return withVariables(tree, ({ place }) => outside.variablesAt(place), {
     kept,
     otherwise: (text, problem) => {
       if (!configs.has(text)) return undefined;
@@ -235,6 +235,10 @@ class Reader {
     if (this.#said.has(key)) return;
     this.#said.add(key);
     this.#problems.push({ ...placeOf(this.#tree, path), text });
+  }
+
+  #nearest(name: string, known: ReadonlyMap<string, unknown>): string | undefined {
+    return this.#problems.length > PROBLEMS_MAX ? undefined : nearest(name, [...known.keys()]);
   }
 
   /** Runs `read`; a problem with the value stands at `path`. */
@@ -367,15 +371,16 @@ class Reader {
       return empty;
     }
     if (content !== undefined) return Buffer.from(content);
+    const place = placeOf(this.#tree, path);
     const [key, read] =
       environment === undefined
-        ? ['file', () => this.#outside.file(file ?? '')]
-        : ['environment', () => Buffer.from(this.#variable(environment))];
+        ? ['file', () => this.#outside.file(file ?? '', place)]
+        : ['environment', () => Buffer.from(this.#variable(environment, place))];
     return this.#at([...path, key], read, empty);
   }
 
-  #variable(name: string): string {
-    const value = this.#outside.variables.valueOf(name);
+  #variable(name: string, place: Place): string {
+    const value = this.#outside.variablesAt(place).valueOf(name);
     if (value !== undefined) return value;
     throw new SyntaxProblem(`the environment has no ${name}; set it and try again`);
   }
@@ -389,7 +394,12 @@ class Reader {
     writer.edit(['mode'], () => emptySpec(name, mode));
     writer.edit(['image'], (spec) => withContainer(spec, { image: shape.image ?? UNKNOWN_IMAGE }));
     const needs = this.#needs(shape, cluster, [...above, 'depends_on']);
-    writeService(writer, { ...shape, depends_on: needs }, this.#outside);
+    writeService(
+      writer,
+      { ...shape, depends_on: needs },
+      this.#outside,
+      placeOf(this.#tree, above),
+    );
     const spec = this.#extend?.(writer.spec) ?? writer.spec;
     this.#references(spec, cluster, above);
     for (const { path, text } of serviceProblems(withPlaceholders(spec))) {
@@ -408,7 +418,7 @@ class Reader {
     if (needs === undefined) return undefined;
     const known = services ?? new Map<string, never>();
     const refuse = (name: string, at: number | string): void => {
-      const meant = nearest(name, [...known.keys()]);
+      const meant = this.#nearest(name, known);
       const hint =
         meant === undefined
           ? `for one that the cluster has already write the label com.skein.depends-on.${name}: healthy`
@@ -457,7 +467,7 @@ class Reader {
       for (const [at, name] of used[kind].entries()) {
         if (known.has(name) || (kind === 'networks' && PREDEFINED_NETWORKS.includes(name)))
           continue;
-        const meant = nearest(name, [...known.keys()]);
+        const meant = this.#nearest(name, known);
         const hint =
           meant === undefined
             ? `declare it under ${kind} (with "external: true" if the cluster has it already)`

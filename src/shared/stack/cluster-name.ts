@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { FileKind } from './compose/kind.ts';
 import type { Source } from './compose/project.ts';
-import { COMPOSE_VARIABLES, projectName } from './compose/project-name.ts';
+import { projectName } from './compose/project-name.ts';
 import { Outside, type Surroundings } from './outside.ts';
 import { looseTextOf } from './source/encoding.ts';
 import { withVariables } from './source/interpolation.ts';
@@ -27,12 +27,9 @@ export function nameFrom(path: string): string {
 /** The cluster's name, which even a file that is not right may tell. */
 export function clusterName({ path, bytes }: Source, around: Surroundings, kind: FileKind): string {
   const { tree } = treeOf(looseTextOf(bytes), path);
-  if (kind === 'compose') {
-    const { variables } = new Outside(path, around, [], COMPOSE_VARIABLES);
-    return projectName(withVariables(tree, variables, { kept: new Set() }), path, variables);
-  }
+  if (kind === 'compose') return projectName([tree], path, new Outside(path, around, [], []));
   const written = tree.kind === 'entries' ? tree.entries.get('name')?.value : undefined;
-  const { variables } = new Outside(path, around, []);
+  const variables = new Outside(path, around, []).variablesAt(tree.place);
   const name = written && withVariables(written, variables, { kept: new Set() });
   return name?.kind === 'text' ? name.text : nameFrom(path);
 }

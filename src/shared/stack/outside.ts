@@ -1,80 +1,131 @@
-/** What a cluster file refers to outside itself: other files, and variables. */
+/** What a stack file refers to outside itself: other files, and variables. */
 import { dirname, join, resolve } from 'node:path';
+import { whyOf } from '../kit/why.ts';
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import { ConfigError } from './problems.ts';
 import type { Pairs } from './schema.ts';
 import { textOf } from './source/encoding.ts';
-import { rawVariablesOf, variablesOf } from './source/env-file.ts';
+import { type Lookup, rawVariablesOf, variablesOf } from './source/env-file.ts';
 import type { Variables } from './source/interpolation.ts';
+import { Budget, FILE_BYTES_MAX, FILE_TOO_LARGE } from './source/limits.ts';
 import { isNames } from './source/shapes.ts';
-import type { Problem } from './source/tree.ts';
-import { whyOf } from '../kit/why.ts';
+import type { Place, Problem } from './source/tree.ts';
 
 /** What reading a file needs of the machine. */
 export type Surroundings = {
+  /** May stop reading once it has more than `FILE_BYTES_MAX` bytes. */
   readonly readFile: (path: string) => Uint8Array;
   readonly environment: Readonly<Record<string, string | undefined>>;
 };
 
-/** One that a service names. */
+/** An `env_file` or `label_file` of a service. */
 export type VariableFile = {
   readonly path: string;
-  /** Whether it has to be there. */
   readonly isRequired: boolean;
-  /** Whether its values are taken as they stand, quotes and all. */
+  /** Whether its values are taken as written, including quotes. */
   readonly isRaw: boolean;
 };
 
-type Environment = Surroundings['environment'];
-
-/** As the cluster file has variables. */
-const BRACES_ONLY: Omit<Variables, 'valueOf'> = {
-  missing: (name) => {
-    throw new SyntaxProblem(
-      `the variable ${name} is not set; set it here or in .env, or write \${${name}:-default}; ` +
-        `$\${${name}} is the text itself`,
-    );
-  },
-  hasShortForm: false,
+/** Where a variable that is used inside a file of variables is looked up. */
+export type Scope = {
+  /** Wins over the earlier lines of the file. */
+  readonly first: Lookup;
+  readonly last: Lookup;
 };
+
+export const NO_VARIABLES: Lookup = () => undefined;
 
 export class Outside {
   readonly #path: string;
   readonly #around: Surroundings;
   readonly #problems: Problem[];
-  #environment: Environment | undefined;
-  readonly variables: Variables;
+  readonly #notes: Problem[] | undefined;
+  readonly #reportedUnset = new Set<string>();
+  #dotEnv: ReadonlyMap<string, string> | undefined;
+  readonly budget = new Budget();
 
   /**
-   * @param path the file's, from which others count
-   * @param problems where it tells what is wrong with files of variables
-   * @param manner how variables are written and what stands for those that are not set
+   * @param path the file from which relative paths are resolved
+   * @param problems receives the errors in files of variables
+   * @param notes selects Compose's rules and receives its warnings: `$NAME` is a variable too, and an unset
+   * variable is empty. In a cluster file an unset variable is an error.
    */
-  constructor(
-    path: string,
-    around: Surroundings,
-    problems: Problem[],
-    manner: Omit<Variables, 'valueOf'> = BRACES_ONLY,
-  ) {
+  constructor(path: string, around: Surroundings, problems: Problem[], notes?: Problem[]) {
     this.#path = path;
     this.#around = around;
     this.#problems = problems;
-    this.variables = {
-      ...manner,
-      valueOf: (name) => this.#around.environment[name] ?? this.environment[name],
+    this.#notes = notes;
+  }
+
+  readonly #ofProcess: Lookup = (name) =>
+    Object.hasOwn(this.#around.environment, name) ? this.#around.environment[name] : undefined;
+
+  /** A variable of this process, or of the `.env` beside the file, which is read on first use. */
+  readonly valueOf: Lookup = (name) => this.#ofProcess(name) ?? this.#ownDotEnv().get(name);
+
+  readonly isSetHere = (name: string): boolean => this.#ofProcess(name) !== undefined;
+
+  /** The variables for a text at `place`. Each use counts against the budget. */
+  variablesAt(place: Place, lookup: Lookup = this.valueOf): Variables {
+    return {
+      hasShortForm: this.#notes !== undefined,
+      missing: (name) => this.#unset(name, place),
+      valueOf: (name) => {
+        const value = lookup(name);
+        this.budget.spend(place, { text: value?.length ?? 0 });
+        return value;
+      },
     };
   }
 
-  /** @throws SyntaxProblem */
-  file(name: string): Uint8Array {
-    try {
-      return this.#around.readFile(this.pathOf(name));
-    } catch (error) {
-      const why = whyOf(error);
-      throw new SyntaxProblem(`cannot read "${name}": ${why}`);
+  #unset(name: string, place: Place): string {
+    if (this.#notes === undefined) {
+      throw new SyntaxProblem(
+        `the variable ${name} is not set; set it here or in .env, or write \${${name}:-default}; ` +
+          `$\${${name}} is the text itself`,
+      );
     }
+    if (!this.#reportedUnset.has(name)) {
+      const text = `the variable ${name} is not set and is replaced by an empty string; set it in the environment or in .env, or write \${${name}:-default}`;
+      this.#notes.push({ ...place, text });
+      this.#reportedUnset.add(name);
+    }
+    return '';
   }
 
-  /** A path as the file has it: from its own folder, or with `~` from the home folder. */
+  /**
+   * @param place where the file is named
+   * @throws SyntaxProblem if it cannot be read
+   */
+  file(name: string, place: Place): Uint8Array {
+    const bytes = this.#read(name, place, []);
+    return bytes ?? new Uint8Array();
+  }
+
+  #fileIfThere(name: string, place: Place): Uint8Array | undefined {
+    return this.#read(name, place, ['ENOENT', 'EISDIR']);
+  }
+
+  /** Undefined if reading fails with one of the `tolerated` codes. */
+  #read(name: string, place: Place, tolerated: readonly unknown[]): Uint8Array | undefined {
+    this.budget.spendRead(place);
+    let bytes: Uint8Array;
+    try {
+      bytes = this.#around.readFile(this.pathOf(name));
+    } catch (error) {
+      if (error instanceof Error && 'code' in error && tolerated.includes(error.code)) {
+        return undefined;
+      }
+      throw new SyntaxProblem(`cannot read "${name}": ${whyOf(error)}`);
+    }
+    if (bytes.length > FILE_BYTES_MAX) {
+      throw new ConfigError([{ ...place, text: `cannot read "${name}": ${FILE_TOO_LARGE}` }]);
+    }
+    this.budget.spend(place, { text: bytes.length });
+    return bytes;
+  }
+
+  /** Resolves a path from the file's directory, or with `~` from the home directory. */
   pathOf(name: string): string {
     const [, user, rest = ''] = /^~([^/]*)(?:\/(.*))?$/s.exec(name) ?? [];
     if (user === undefined) return resolve(dirname(this.#path), name);
@@ -86,74 +137,45 @@ export class Outside {
   }
 
   /**
-   * The variables of a file that a service names.
+   * Reads a file of variables. Errors inside it are reported with its own name and lines.
    *
-   * @throws SyntaxProblem when it cannot be read; what is wrong inside is told with its own lines
+   * @throws SyntaxProblem if it cannot be read
    */
-  variablesIn({ path: name, isRequired, isRaw }: VariableFile): ReadonlyMap<string, string> {
-    const file = /^[~/]/.test(name) ? this.pathOf(name) : join(dirname(this.#path), name);
-    const bytes = isRequired ? this.file(name) : this.#fileIfThere(file);
+  variablesIn(
+    { path: name, isRequired, isRaw }: VariableFile,
+    place: Place,
+    { first, last }: Scope = { first: NO_VARIABLES, last: this.valueOf },
+  ): ReadonlyMap<string, string> {
+    const bytes = isRequired ? this.file(name, place) : this.#fileIfThere(name, place);
     if (bytes === undefined) return new Map();
-    return isRaw
-      ? rawVariablesOf(textOf(bytes, file))
-      : this.#variablesOf(bytes, file, this.variables);
+    const file = /^[~/]/.test(name) ? this.pathOf(name) : join(dirname(this.#path), name);
+    const text = textOf(bytes, file);
+    this.budget.spend(place, { values: lineCount(text) });
+    const inherited = this.#notes === undefined ? NO_VARIABLES : first;
+    if (isRaw) return rawVariablesOf(text, this.variablesAt(place, inherited).valueOf);
+    const variablesAt = (at: Place, own: Lookup): Variables =>
+      this.variablesAt(at, (key) => first(key) ?? own(key) ?? last(key));
+    return variablesOf(text, variablesAt, { file, problems: this.#problems });
   }
 
-  /**
-   * Those that a file in another folder sees: what there is above it, and then its own.
-   *
-   * @param files instead of `.env` in that folder, which may be missing
-   * @throws SyntaxProblem when one of them cannot be read
-   */
-  variablesBelow(above: Variables, folder: string, files?: readonly string[]): Variables {
-    const own = new Map<string, string>();
-    const variables: Variables = {
-      ...above,
-      valueOf: (name) => above.valueOf(name) ?? own.get(name),
-    };
-    const found =
-      files === undefined
-        ? [this.#dotEnv(folder, above)]
-        : files.map((file) => this.#variablesOf(this.file(file), file, variables));
-    for (const each of found) for (const [name, value] of each) own.set(name, value);
-    return variables;
-  }
-
-  #variablesOf(bytes: Uint8Array, file: string, outside: Variables): ReadonlyMap<string, string> {
-    return variablesOf(textOf(bytes, file), outside, { file, problems: this.#problems });
-  }
-
-  /** Those of this process, and of `.env` beside the cluster file; that is read only when it is asked for. */
-  get environment(): Environment {
-    if (this.#environment === undefined) {
-      const { environment } = this.#around;
-      const own = { ...this.variables, valueOf: (name: string) => environment[name] };
-      this.#environment = { ...Object.fromEntries(this.#dotEnv('', own)), ...environment };
-    }
-    return this.#environment;
-  }
-
-  /** @param folder as seen from the file */
-  #dotEnv(folder: string, outside: Variables): ReadonlyMap<string, string> {
-    const file = join(/^[~/]/.test(folder) ? '' : dirname(this.#path), folder, '.env');
-    const bytes = this.#fileIfThere(file);
-    return bytes === undefined ? new Map() : this.#variablesOf(bytes, file, outside);
-  }
-
-  /** @throws SyntaxProblem when it is there and cannot be read */
-  #fileIfThere(path: string): Uint8Array | undefined {
+  #ownDotEnv(): ReadonlyMap<string, string> {
+    const file = { path: '.env', isRequired: false, isRaw: false };
+    const place = { file: this.#path, line: 1, column: 1 };
+    // In a cluster file's `.env`, earlier lines win over the process.
+    const first = this.#notes === undefined ? NO_VARIABLES : this.#ofProcess;
     try {
-      return this.#around.readFile(resolve(path));
+      this.#dotEnv ??= this.variablesIn(file, place, { first, last: this.#ofProcess });
     } catch (error) {
-      const code = error instanceof Error && 'code' in error ? error.code : undefined;
-      if (code === 'ENOENT' || code === 'EISDIR') return undefined;
-      throw new SyntaxProblem(`cannot read "${path}": ${whyOf(error)}`);
+      if (!(error instanceof SyntaxProblem)) throw error;
+      this.#problems.push({ ...place, text: error.message });
+      this.#dotEnv = new Map();
     }
+    return this.#dotEnv;
   }
 
-  /** The pairs with the values that names alone have here. */
-  withValues(pairs: Pairs): Pairs {
-    const { valueOf } = this.variables;
+  /** Gives each name without a value the value of the variable of that name, if it is set. */
+  withValues(pairs: Pairs, place: Place): Pairs {
+    const { valueOf } = this.variablesAt(place);
     if (isNames<string | null>(pairs)) {
       return new Map([...pairs].map(([name, value]) => [name, value ?? valueOf(name) ?? value]));
     }
@@ -162,7 +184,12 @@ export class Outside {
       return value === undefined ? text : `${text}=${value}`;
     });
   }
+}
 
-  /** Whether this process has the variable. */
-  readonly isSetHere = (name: string): boolean => this.#around.environment[name] !== undefined;
+/** Of the lines that are neither blank nor comments. */
+function lineCount(text: string): number {
+  const start = /^[^\S\n\r]*[^\s#]/gm;
+  let count = 0;
+  while (start.test(text)) count += 1;
+  return count;
 }

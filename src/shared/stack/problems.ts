@@ -1,12 +1,21 @@
 /** What is wrong with a file: every problem with its place and what to write instead. */
 import type { Problem } from './source/tree.ts';
 
+const MESSAGE_MAX = 2000;
+
+/** A message may quote a value of any length. Its end says what to do, so the middle is cut. */
+const shortened = (text: string): string =>
+  text.length > MESSAGE_MAX
+    ? `${text.slice(0, MESSAGE_MAX / 2)} ... ${text.slice(-MESSAGE_MAX / 2)}`
+    : text;
+
 /** One a line, as compilers print them. */
 export const problemLines = (problems: readonly Problem[]): readonly string[] => [
-  ...new Set(problems.map((p) => `${p.file}:${p.line}:${p.column}: ${p.text}`)),
+  ...new Set(problems.map((p) => `${p.file}:${p.line}:${p.column}: ${shortened(p.text)}`)),
 ];
 
-const SHOWN_MAX = 100;
+/** No more errors are shown, so costly work for further ones, such as suggestions, is skipped. */
+export const PROBLEMS_MAX = 100;
 
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
@@ -18,8 +27,8 @@ export class ConfigError extends Error {
       (a, b) => a.file.localeCompare(b.file) || a.line - b.line || a.column - b.column,
     );
     const lines = problemLines(inOrder);
-    const more = lines.length > SHOWN_MAX ? [`and ${lines.length - SHOWN_MAX} more`] : [];
-    super([...lines.slice(0, SHOWN_MAX), ...more].join('\n'));
+    const more = lines.length > PROBLEMS_MAX ? [`and ${lines.length - PROBLEMS_MAX} more`] : [];
+    super([...lines.slice(0, PROBLEMS_MAX), ...more].join('\n'));
     this.problems = inOrder;
   }
 }

@@ -21,16 +21,24 @@ import {
 import type { Outside, VariableFile } from './outside.ts';
 import type { MountKeys, Pairs, ServiceShape } from './schema.ts';
 import { isNames } from './source/shapes.ts';
+import type { Place } from './source/tree.ts';
 import type { SpecWriter } from './spec-writer.ts';
 
-export function writeService(writer: SpecWriter, shape: ServiceShape, outside: Outside): void {
+/** @param place where the service is defined */
+export function writeService(
+  writer: SpecWriter,
+  shape: ServiceShape,
+  outside: Outside,
+  place: Place,
+): void {
+  outside.budget.spend(place, { values: rangedPortCount(shape.ports) });
   writer.set(VALUES.replicas, shape.replicas, 'replicas');
   writer.set(VALUES.schedule, shape.schedule, 'schedule');
   writer.set(VALUES.maxConcurrent, shape.max_concurrent, 'max_concurrent');
-  writePairs(writer, shape, outside);
+  writePairs(writer, shape, outside, place);
   writeContainer(writer, shape);
   writeAttachments(writer, shape, outside);
-  writePrivileges(writer, shape, outside);
+  writePrivileges(writer, shape, outside, place);
   writeResources(writer, shape);
   writePlacement(writer, shape);
   writeRestart(writer, shape);
@@ -40,11 +48,20 @@ export function writeService(writer: SpecWriter, shape: ServiceShape, outside: O
   writeNeeds(writer, shape);
 }
 
+/** How many ports the ranges expand to, without expanding them. */
+const rangedPortCount = (ports: ServiceShape['ports'] = []): number =>
+  ports.reduce((sum, port) => sum + (typeof port === 'string' ? portRangeSize(port) : 0), 0);
+
+export function portRangeSize(text: string): number {
+  const [, first, last] = /(\d{1,5})-(\d{1,5})/.exec(text) ?? [];
+  return first === undefined ? 0 : Math.max(0, Number(last) - Number(first) + 1);
+}
+
 /** A text, or its words without those that were told as wrong. */
 const wordsOf = (words: ServiceShape['command']): string | readonly string[] | undefined =>
   typeof words === 'object' ? words.filter((word) => word !== undefined) : words;
 
-function variableFilesOf(files: ServiceShape['env_file'] = []): readonly VariableFile[] {
+export function variableFilesOf(files: ServiceShape['env_file'] = []): readonly VariableFile[] {
   return (typeof files === 'string' ? [files] : files).flatMap((file) => {
     if (file === undefined) return [];
     if (typeof file === 'string') return [{ path: file, isRequired: true, isRaw: false }];
@@ -54,7 +71,7 @@ function variableFilesOf(files: ServiceShape['env_file'] = []): readonly Variabl
 }
 
 /** What the file itself says goes over the files that it names. */
-function writePairs(writer: SpecWriter, shape: ServiceShape, outside: Outside): void {
+function writePairs(writer: SpecWriter, shape: ServiceShape, outside: Outside, place: Place): void {
   const add = <Item>(
     list: List<Item>,
     pairs: Pairs | undefined,
@@ -63,11 +80,15 @@ function writePairs(writer: SpecWriter, shape: ServiceShape, outside: Outside): 
   ): void =>
     isNames(pairs) ? writer.addNamed(list, pairs, [key], from) : writer.addTexts(list, pairs, key);
   const filesOf = (key: 'env_file' | 'label_file'): readonly (Pairs | undefined)[] =>
-    variableFilesOf(shape[key]).map((file) => writer.at([key], () => outside.variablesIn(file)));
+    variableFilesOf(shape[key]).map((file) =>
+      writer.at([key], () => outside.variablesIn(file, place)),
+    );
   for (const pairs of filesOf('env_file')) add(LISTS.env, pairs, 'env_file', variableFrom);
   for (const pairs of filesOf('label_file'))
     add(LISTS.containerLabels, pairs, 'label_file', pairFrom);
-  const environment = writer.at(['environment'], () => outside.withValues(shape.environment ?? []));
+  const environment = writer.at(['environment'], () =>
+    outside.withValues(shape.environment ?? [], place),
+  );
   add(LISTS.env, environment, 'environment', variableFrom);
   add(LISTS.labels, shape.labels, 'labels', pairFrom);
   add(LISTS.containerLabels, shape.container_labels, 'container_labels', pairFrom);
@@ -118,13 +139,18 @@ function mountIn(form: string | MountKeys, outside: Outside): Mount {
   return isHere ? { ...mount, source: outside.pathOf(mount.source) } : mount;
 }
 
-function writePrivileges(writer: SpecWriter, shape: ServiceShape, outside: Outside): void {
+function writePrivileges(
+  writer: SpecWriter,
+  shape: ServiceShape,
+  outside: Outside,
+  place: Place,
+): void {
   writer.set(VALUES.user, shape.user, 'user');
   writer.set(VALUES.noNewPrivileges, shape.no_new_privileges, 'no_new_privileges');
   writer.addTexts(LISTS.groups, shape.group_add, 'group_add');
   writer.addTexts(LISTS.addedCapabilities, shape.cap_add, 'cap_add');
   writer.addTexts(LISTS.droppedCapabilities, shape.cap_drop, 'cap_drop');
-  const read = (path: string): Uint8Array => outside.file(path);
+  const read = (path: string): Uint8Array => outside.file(path, place);
   for (const [at, text] of (shape.security_opt ?? []).entries()) {
     if (text === undefined) continue;
     writer.edit(['security_opt', at], (spec) => withSecurityOption(spec, text, read));

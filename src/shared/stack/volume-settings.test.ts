@@ -49,9 +49,13 @@ test('[VAPI13] a cluster file sets modes under volumes', () => {
   const text = `workers: 1\n${SERVICE}volumes: { data: { mode: per-node } }`;
   assert.equal(fileKind({ path: 'a.yaml', bytes: Buffer.from(text) }), 'cluster');
   assert.deepEqual(read(text).volumes, [{ name: 'data', mode: VolumeMode.PER_NODE }]);
-  const converted = wholeFile([{ path: 'a.yaml', bytes: Buffer.from(text) }], withFiles({}), {
-    profiles: [],
-  });
+  const { text: converted } = wholeFile(
+    [{ path: 'a.yaml', bytes: Buffer.from(text) }],
+    withFiles({}),
+    {
+      profiles: [],
+    },
+  );
   assert.deepEqual(readCompose([converted], withFiles({})).volumes, read(text).volumes);
   assert.match(
     problemsOf(`${SERVICE}volumes: { ./data: { mode: follow } }`),

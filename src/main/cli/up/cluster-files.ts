@@ -1,5 +1,5 @@
 /** The file that `skein up` and `skein down` are about, and where the cluster that it makes keeps its state. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { ClusterWish } from '../../../shared/stack/cluster-file.ts';
 import { clusterName } from '../../../shared/stack/cluster-name.ts';
@@ -52,7 +52,7 @@ export async function clusterFiles(
 
 function sourceAt(path: string): Source {
   try {
-    return { path, bytes: readFileSync(path) };
+    return { path, bytes: machine.readFile(path) };
   } catch (error) {
     const why = whyOf(error);
     throw new CommandError(`cannot read the cluster file ${path}: ${why}`);

@@ -4,12 +4,14 @@ import { stackFileFlags, stackSources, whole } from '../../cli/stack-files.ts';
 import { processTerminal, type Terminal } from '../../cli/terminal.ts';
 import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
 import { machine } from '../../cli/machine.ts';
+import { problemLines } from '../../../shared/stack/problems.ts';
 
 export class StackConfigCommand extends Command {
   static override summary = 'Print Compose files as one, with their variables filled in';
   static override description =
-    'What they include and extend is in it, and paths are whole. A cluster file is printed as a Compose file ' +
-    'that means the same, with its variables as they are written.';
+    'Resolves include, extends, env_file and label_file, and makes paths absolute. Problems that stack deploy ' +
+    'would report are printed to standard error. A cluster file is converted to an equivalent Compose file, ' +
+    'with its variables as they are written.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> -c compose.yaml -c compose.production.yaml',
@@ -31,6 +33,8 @@ export class StackConfigCommand extends Command {
       keepsVariables: flags['skip-interpolation'],
     };
     const names = flags['compose-file'].join(', ');
-    this.terminal.out(whole(names, () => wholeFile(sources, machine, options)));
+    const { text, warnings } = whole(names, () => wholeFile(sources, machine, options));
+    for (const line of problemLines(warnings)) this.terminal.err(`${line}\n`);
+    this.terminal.out(text);
   }
 }

@@ -192,7 +192,7 @@ const SLIPS = [
   service('colour: a'),
   service('replicas: 2'),
   service('stop_grace_period: 90'),
-  service('tty: yes'),
+  service('tty: maybe'),
   service('deploy: { replica: 2, resources: { limits: { memmory: 1m } } }'),
   service('deploy: { mode: everywhere }'),
   service('depends_on: { b: { condition: service_healthy } }'),

@@ -3,16 +3,21 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type ClusterWish, servicesProblems, wishIn } from '../cluster-file.ts';
 import { Outside, type Surroundings } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
+import type { Lookup } from '../source/env-file.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { typographyIn } from '../source/typography.ts';
 import { withDirectKeys } from './direct-keys.ts';
 import { asDockerWrites } from './docker-form.ts';
+import { Files } from './files.ts';
 import { lowered } from './lowering.ts';
 import { STACK_LABEL } from './objects.ts';
+import { activeProfiles, withProfiles } from './profiles.ts';
 import { Project, type ProjectOptions, type Source } from './project.ts';
-import { COMPOSE_VARIABLES, projectName } from './project-name.ts';
+import { PROJECT_NAME, projectName } from './project-name.ts';
 import { Said } from './said.ts';
-import { entriesOf, textOf } from './trees.ts';
+import { entriesOf, textOf, withEach } from './trees.ts';
+import { errorsIn } from './value-errors.ts';
+import { withIncludedContent, withVariableFiles } from './variable-files.ts';
 
 export type ComposeOptions = ProjectOptions & {
   /** The stack's name; the file's own, or that of its folder, when it is not given. */
@@ -21,47 +26,79 @@ export type ComposeOptions = ProjectOptions & {
 
 type Sources = readonly [Source, ...Source[]];
 
-type Read = { readonly tree: Tree; readonly outside: Outside; readonly said: Said };
+type Loaded = {
+  /** The files as one, in long form, with the services of the active profiles. */
+  readonly tree: Tree;
+  readonly path: string;
+  readonly stack: string;
+  readonly outside: Outside;
+  readonly project: Project;
+  readonly said: Said;
+};
 
-function read(sources: Sources, around: Surroundings, options: ProjectOptions): Read {
-  const [{ path }] = sources;
-  const said = new Said();
-  const outside = new Outside(path, around, said.problems, COMPOSE_VARIABLES);
-  const asked = (outside.variables.valueOf('COMPOSE_PROFILES') ?? '').split(',');
-  const profiles = [...options.profiles, ...asked].filter((each) => each !== '');
-  const project = new Project(outside, said, { ...options, profiles });
-  return { tree: project.treeOf(sources), outside, said };
-}
-
-/** The files as one, in the long forms. @throws ConfigError where they cannot be merged */
-export function mergedComposeFiles(
-  sources: Sources,
-  around: Surroundings,
-  options: ProjectOptions,
-): Tree {
-  const { tree, said } = read(sources, around, options);
-  if (said.problems.length > 0) throw new ConfigError(said.problems);
-  return tree;
-}
-
-/** @throws ConfigError with everything that is wrong */
-export function readComposeFiles(
+/** @throws ConfigError for a file that is not YAML or exceeds a limit; other errors are in `said` */
+export function loadComposeFiles(
   sources: Sources,
   around: Surroundings,
   options: ComposeOptions,
-): ClusterWish {
+): Loaded {
   const [{ path }] = sources;
-  const { tree, outside, said } = read(sources, around, options);
+  const { keepsVariables = false } = options;
+  const said = new Said();
   const { problems, notes } = said;
-  const stack = options.name ?? projectName(tree, path, outside.variables);
+  const outside = new Outside(path, around, problems, notes);
+  const files = new Files(outside, problems);
+  const parsed = sources.map((source) => files.parse(source));
+  const stack = options.name ?? projectName(parsed, path, outside);
+  const variables: Lookup = (name) =>
+    name === PROJECT_NAME ? outside.valueOf(name) || stack : outside.valueOf(name);
+  const project = new Project({ outside, files, problems, keepsVariables });
+  const profiles = activeProfiles(options.profiles, outside.valueOf('COMPOSE_PROFILES'));
+  const active = withProfiles(project.load(parsed, variables), profiles);
+  for (const error of errorsIn(active)) problems.push(error);
+  const tree = keepsVariables
+    ? active
+    : withEach(active, 'services', (service, name) =>
+        withVariableFiles(service, outside, {
+          project: variables,
+          included: project.variablesOf('services', name),
+        }),
+      );
+  return { tree, path, stack, outside, project, said };
+}
+
+/** @throws ConfigError with everything that is wrong */
+export const readComposeFiles = (
+  sources: Sources,
+  around: Surroundings,
+  options: ComposeOptions,
+): ClusterWish => stackOf(loadComposeFiles(sources, around, options));
+
+/** @throws ConfigError with everything that is wrong */
+export function stackOf({
+  tree: merged,
+  path,
+  stack,
+  outside,
+  project,
+  said,
+}: Loaded): ClusterWish {
+  const { problems, notes } = said;
+  const tree = ['secrets', 'configs'].reduce(
+    (file, kind) =>
+      withEach(file, kind, (payload, name) =>
+        withIncludedContent(payload, outside, project.variablesOf(kind, name)),
+      ),
+    merged,
+  );
   if (!/^[a-z0-9][\w.-]*$/i.test(stack)) {
     const { place } = entriesOf(tree).get('name') ?? tree;
     const text = `"${stack}" cannot be the name of a stack; write letters, digits, - and _`;
     said.wrong(place, text);
   }
   problems.push(...servicesProblems(tree));
-  notes.push(...typographyIn(tree));
-  const cluster = lowered(tree, stack, said);
+  for (const note of typographyIn(tree)) notes.push(note);
+  const cluster = lowered(tree, stack, said, outside.budget);
   const extend = (spec: ServiceSpec): ServiceSpec => {
     const service = treeAt(tree, ['services', spec.annotations.name.slice(stack.length + 1)]);
     return service === undefined ? spec : withDirectKeys(spec, service, problems);

@@ -1,75 +1,78 @@
-/** What a Compose file includes, and how that stands beside its own. */
-import type { Entry, Problem, Tree } from '../source/tree.ts';
+/** The `include` key of a Compose file, and how included files are merged with the including one. */
+import { type Budget, sizeOf } from '../source/limits.ts';
+import type { Entry, Place, Problem, Tree } from '../source/tree.ts';
+import { mergedEntry } from './merge.ts';
 import { entriesAt, entriesOf, itemsOf, problemAt, withEntries, wordOf } from './trees.ts';
 
 /** Files that are read as one. */
 export type Inclusion = {
-  readonly paths: readonly Tree[];
-  /** Where their paths count from, if not from the first one's folder. */
+  readonly place: Place;
+  readonly paths: readonly string[];
+  /** Where their relative paths start, if not in the first file's directory. */
   readonly folder: string | undefined;
-  /** Files of variables, if not `.env` in that folder. */
-  readonly variableFiles: readonly Tree[] | undefined;
+  /** Files of variables, if not `.env` in that directory. */
+  readonly variableFiles: readonly string[] | undefined;
 };
 
 const KEYS = ['path', 'project_directory', 'env_file'];
 
+const wordsOf = (tree: Tree | undefined): readonly string[] =>
+  itemsOf(tree).map((item) => wordOf(item) ?? '');
+
 export function inclusionsOf(include: Tree, problems: Problem[]): readonly Inclusion[] {
+  if (include.kind === 'entries') {
+    problems.push(problemAt(include.place, '"include" is a list; write "- path: FILE"'));
+  }
   return itemsOf(include).map((item) => {
+    const { place } = item;
     if (item.kind !== 'entries') {
-      return { paths: [item], folder: undefined, variableFiles: undefined };
+      return { place, paths: wordsOf(item), folder: undefined, variableFiles: undefined };
     }
-    for (const [key, { place }] of item.entries) {
+    for (const [key, entry] of item.entries) {
       if (KEYS.includes(key)) continue;
-      problems.push(problemAt(place, `unknown key "${key}"; known are ${KEYS.join(', ')}`));
+      problems.push(problemAt(entry.place, `unknown key "${key}"; known are ${KEYS.join(', ')}`));
     }
-    const files = item.entries.get('env_file')?.value;
+    if (!item.entries.has('path')) problems.push(problemAt(place, '"path" is missing'));
+    const files = wordsOf(item.entries.get('env_file')?.value);
     return {
-      paths: itemsOf(item.entries.get('path')?.value),
+      place,
+      paths: wordsOf(item.entries.get('path')?.value),
       folder: wordOf(item.entries.get('project_directory')?.value),
-      variableFiles: files && itemsOf(files),
+      variableFiles: files.length === 0 ? undefined : files,
     };
   });
 }
 
-const KINDS = ['services', 'networks', 'volumes', 'secrets', 'configs'];
+/** What an included file contributes. Its `name` and its `x-` keys are ignored. */
+export const KINDS = ['services', 'networks', 'volumes', 'secrets', 'configs'];
 
-/**
- * The later file with what the others declare. The same name for two things is a problem: nothing tells which
- * is meant.
- */
-export function joined(one: Tree, other: Tree, problems: Problem[]): Tree {
-  const kinds = KINDS.flatMap((kind): (readonly [string, Entry])[] => {
-    const [before, after] = [entriesOf(one).get(kind), entriesOf(other).get(kind)];
-    if (before?.value.kind !== 'entries') return [];
-    if (after === undefined || after.value.kind === 'nothing') return [[kind, before]];
-    if (after.value.kind !== 'entries') return [];
-    for (const [name, { place, value }] of after.value.entries) {
-      const taken = before.value.entries.get(name);
-      if (taken === undefined || isSame(taken.value, value)) continue;
-      const { file, line } = taken.place;
-      const text =
-        `"${name}" is included from ${file}:${line} already; give one of them another name, ` +
-        'or change it in a further file: -c FILE -c CHANGES';
-      problems.push(problemAt(place, text));
+type Included = { readonly tree: Tree; readonly place: Place };
+
+/** As in Compose, the including file is merged over the first included one, and the result over the next. */
+export function withIncluded(own: Tree, others: readonly Included[], budget: Budget): Tree {
+  const distinct = [...new Map(others.map((other) => [other.tree, other])).values()];
+  const sections = KINDS.flatMap((kind): (readonly [string, Entry])[] => {
+    const section = entriesOf(own).get(kind);
+    if (section !== undefined && !['entries', 'nothing'].includes(section.value.kind)) return [];
+    const all = new Map<string, Entry>();
+    const mine = entriesOf(section?.value);
+    let first = section;
+    for (const { tree, place } of distinct) {
+      const found = entriesOf(tree).get(kind);
+      if (found === undefined || found.value.kind === 'nothing') continue;
+      // The reader reports a section of the wrong type.
+      if (found.value.kind !== 'entries') return [[kind, found]];
+      first ??= found;
+      for (const [name, base] of found.value.entries) {
+        const over = all.get(name) ?? mine.get(name);
+        const isNew = over === undefined || over.value === base.value;
+        budget.spend(place, { values: isNew ? 1 : sizeOf(base.value).values });
+        all.set(name, isNew ? base : mergedEntry(base, over, `${kind}.*`));
+      }
     }
-    const value = entriesAt(after.value.place, [...before.value.entries, ...after.value.entries]);
-    return [[kind, { ...after, value }]];
+    if (first === undefined || all.size === 0) return [];
+    for (const [name, entry] of mine) if (!all.has(name)) all.set(name, entry);
+    return [[kind, { ...first, value: entriesAt(first.value.place, all) }]];
   });
-  return withEntries(other, kinds);
-}
-
-/** Whether both say the same, wherever they stand. */
-function isSame(one: Tree, other: Tree): boolean {
-  if (one.kind === 'text') return other.kind === 'text' && one.text === other.text;
-  if (one.kind === 'list') {
-    const others = other.kind === 'list' ? other.items : undefined;
-    if (others?.length !== one.items.length) return false;
-    return one.items.every((item, at) => others[at] !== undefined && isSame(item, others[at]));
-  }
-  if (one.kind !== 'entries' || other.kind !== 'entries') return one.kind === other.kind;
-  if (one.entries.size !== other.entries.size) return false;
-  return [...one.entries].every(([key, { value }]) => {
-    const found = other.entries.get(key);
-    return found !== undefined && isSame(value, found.value);
-  });
+  return withEntries(own, sections);
 }

@@ -4,11 +4,13 @@
  */
 import { PULL_LABEL, type PullPolicy } from '../../model/pull-policy.ts';
 import { IMAGE_LABEL } from '../labels.ts';
+import type { Budget } from '../source/limits.ts';
 import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
 import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
+import { portsOf } from './ports.ts';
 import { longLabels, Objects, PREDEFINED } from './objects.ts';
 import type { Said } from './said.ts';
 import {
@@ -34,8 +36,8 @@ const PULL_POLICIES: ReadonlyMap<string, PullPolicy> = new Map([
   ['build', 'missing'],
 ]);
 
-export function lowered(file: Tree, stack: string, said: Said): Tree {
-  return new Lowering(file, stack, said).file();
+export function lowered(file: Tree, stack: string, said: Said, budget: Budget): Tree {
+  return new Lowering(file, stack, said, budget).file();
 }
 
 type Link = { readonly to: string; readonly alias: Tree };
@@ -53,10 +55,12 @@ class Lowering {
   readonly #file: Tree;
   readonly #said: Said;
   readonly #objects: Objects;
+  readonly #budget: Budget;
   /** By the service that they lead to. */
   readonly #links: ReadonlyMap<string, readonly Link[]>;
 
-  constructor(file: Tree, stack: string, said: Said) {
+  constructor(file: Tree, stack: string, said: Said, budget: Budget) {
+    this.#budget = budget;
     this.#file = file;
     this.#said = said;
     this.#objects = new Objects(file, stack, said);
@@ -183,7 +187,13 @@ class Lowering {
     }
     const ports = at('ports');
     if (ports?.value.kind === 'list') {
-      put('ports', listAt(ports.value.place, ports.value.items.map(portOf)));
+      put(
+        'ports',
+        listAt(
+          ports.value.place,
+          ports.value.items.flatMap((item) => portsOf(item, this.#budget)),
+        ),
+      );
     } else if (ports !== undefined) parts.set('ports', ports);
     for (const key of ['env_file', 'label_file', 'extra_hosts']) {
       const entry = at(key);
@@ -366,15 +376,6 @@ const isBlank = (value: Tree): boolean =>
   ['', 'false'].includes(wordOf(value) ?? 'something') ||
   (value.kind === 'list' && value.items.length === 0) ||
   (value.kind === 'entries' && value.entries.size === 0);
-
-/** What a port speaks is for readers of the file. */
-const portOf = (item: Tree): Tree =>
-  item.kind === 'entries'
-    ? entriesAt(
-        item.place,
-        [...item.entries].filter(([key]) => key !== 'app_protocol'),
-      )
-    : item;
 
 /** Compose's words for what happens when a container ends. */
 function restartOf(value: Tree): Tree {

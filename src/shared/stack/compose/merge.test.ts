@@ -209,13 +209,13 @@ test('an included file has paths, variables and further files of its own', () =>
   );
 });
 
-test('what an included file declares cannot be declared again otherwise, but a further file may change it', () => {
+test('the including file and further files change what an included file declares', () => {
   const include = 'include: [db/compose.yaml]\n';
   const around = withFiles(INCLUDED);
-  assert.throws(
-    () => readCompose([`${include}services: { db: { image: mysql } }`], around),
-    /1\.yaml:2:13: "db" is included from db\/compose\.yaml:3 already; give one of them another name/,
+  const own = containerOf(
+    one(readCompose([`${include}services: { db: { image: mysql } }`], around)),
   );
+  assert.deepEqual([own.image, own.mounts[0]?.source], ['mysql:latest', '/srv/shop/db/data']);
   const same = readCompose([`${include}services:\nnetworks: { back: }`], around);
   assert.equal(same.networks.length, 1);
   const changed = readCompose(

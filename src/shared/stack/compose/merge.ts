@@ -1,125 +1,43 @@
 /**
- * One Compose file over another, by the specification's rules: keys merge, lists grow, and what can be there
- * once, a port or a mount, is replaced. Short forms become long ones first, so that both can be compared.
+ * Merges one Compose file over another: mappings merge, lists grow, and an item that can exist only once, such as
+ * a port or a mount, is replaced. Both files are in long form.
  */
 import { resolve } from 'node:path/posix';
-import type { Entry, Place, Tree } from '../source/tree.ts';
-import {
-  type Entries,
-  entriesAt,
-  entriesOf,
-  itemsOf,
-  listAt,
-  textAt,
-  textOf,
-  textsAt,
-  withEntries,
-  wordOf,
-} from './trees.ts';
+import type { Entry, Tree } from '../source/tree.ts';
+import { entriesAt, listAt, textOf, wordOf } from './trees.ts';
 
-/** `[A=1, B]` as `{ A: 1, B: }`; what is wrong with an item is told where the pairs are read. */
-export function pairsOf(tree: Tree): Tree {
-  if (tree.kind !== 'list') return tree;
-  return entriesAt(
-    tree.place,
-    tree.items.flatMap((item, at): (readonly [string, Entry])[] => {
-      const { place } = item;
-      if (item.kind === 'entries') {
-        return [...item.entries].map(([key, { value }]) => {
-          const pair = `${key}=${value.kind === 'text' ? value.text : ''}`;
-          const problem = `drop the dash before "${key}", here and on the other lines, or write ${pair}`;
-          return [key, { place, value: { kind: 'wrong', place, problem } }];
-        });
-      }
-      if (item.kind !== 'text') return [[`item ${at + 1}`, { place, value: item }]];
-      const equals = item.text.indexOf('=');
-      return equals === -1
-        ? [[item.text, { place, value: { kind: 'nothing', place } }]]
-        : [
-            [
-              item.text.slice(0, equals),
-              { place, value: textAt(place, item.text.slice(equals + 1)) },
-            ],
-          ];
-    }),
-  );
-}
+/** Rules are looked up by path. Below these paths the file chooses the keys, and `*` stands for each. */
+const NAMED = new Set([
+  'services',
+  'networks',
+  'volumes',
+  'secrets',
+  'configs',
+  'services.*.environment',
+  'services.*.labels',
+  'services.*.sysctls',
+  'services.*.ulimits',
+  'services.*.deploy.labels',
+]);
 
-/** `[a, b]` as `{ a: , b: }`, with something behind each. */
-const namesOf =
-  (behind: (place: Place) => Tree) =>
-  (tree: Tree): Tree => {
-    if (tree.kind !== 'list' || tree.items.some(({ kind }) => kind !== 'text')) return tree;
-    return entriesAt(
-      tree.place,
-      tree.items.map((item) => {
-        const { place } = item;
-        return [wordOf(item) ?? '', { place, value: behind(place) }];
-      }),
-    );
-  };
+/** Replaced as a whole, also by null. */
+const REPLACED = new Set([
+  'services.*.command',
+  'services.*.entrypoint',
+  'services.*.environment.*',
+  'services.*.labels.*',
+  'services.*.sysctls.*',
+  'services.*.deploy.labels.*',
+]);
 
-const listOf = (tree: Tree): Tree => (tree.kind === 'text' ? listAt(tree.place, [tree]) : tree);
+/** Replaced as a whole, but not by null. */
+const ATOMIC = new Set(['services.*.healthcheck.test']);
 
-/** `{ db: 10.0.0.5 }` and `db=10.0.0.5` as `db:10.0.0.5`. */
-function hostsOf(tree: Tree): Tree {
-  if (tree.kind === 'entries') {
-    const items = [...tree.entries].flatMap(([host, { place, value }]) =>
-      itemsOf(value).map((address) => textAt(place, `${host}:${wordOf(address) ?? ''}`)),
-    );
-    return listAt(tree.place, items);
-  }
-  return listAt(
-    tree.place,
-    itemsOf(tree).map((item) =>
-      item.kind === 'text' ? textAt(item.place, item.text.replace(/^([^:=]+)=/, '$1:')) : item,
-    ),
-  );
-}
-
-const LONG_FORMS: Readonly<Record<string, (tree: Tree) => Tree>> = {
-  environment: pairsOf,
-  labels: pairsOf,
-  sysctls: pairsOf,
-  networks: namesOf((place) => ({ kind: 'nothing', place })),
-  depends_on: namesOf((place) => textsAt(place, { condition: 'service_started' })),
-  env_file: listOf,
-  label_file: listOf,
-  tmpfs: listOf,
-  dns: listOf,
-  dns_search: listOf,
-  dns_opt: listOf,
-  extra_hosts: hostsOf,
-};
-
-function withLongForms(tree: Tree): Tree {
-  if (tree.kind !== 'entries') return tree;
-  return entriesAt(
-    tree.place,
-    [...tree.entries].map(([key, entry]) => {
-      const long = key === 'deploy' ? withLongForms : LONG_FORMS[key];
-      return [key, long === undefined ? entry : { ...entry, value: long(entry.value) }];
-    }),
-  );
-}
-
-/** The whole file with its services in long forms. */
-export function inLongForm(tree: Tree): Tree {
-  const services = entriesOf(tree).get('services');
-  if (services?.value.kind !== 'entries') return tree;
-  const long = [...services.value.entries].map(
-    ([name, entry]) => [name, { ...entry, value: withLongForms(entry.value) }] as const,
-  );
-  const value = entriesAt(services.value.place, long);
-  return withEntries(tree, [['services', { ...services, value }]]);
-}
-
-/** Replaced as a whole. */
-const REPLACED = new Set(['command', 'entrypoint', 'test']);
+const ADDRESS_RANGES = 'networks.*.ipam.config';
 
 const targetOfMount = (item: Tree): string => {
   const [first = '', second] = (wordOf(item) ?? '').split(':');
-  return textOf(item, 'target') ?? second ?? first;
+  return resolve('/', textOf(item, 'target') ?? second ?? first);
 };
 
 function portKey(item: Tree): string {
@@ -137,64 +55,82 @@ const fileKey =
   (item: Tree): string =>
     resolve(folder, textOf(item, 'target') ?? textOf(item, 'source') ?? wordOf(item) ?? '');
 
-/** Lists in which two items that are one thing cannot stand beside each other. */
-const UNIQUE: Readonly<Record<string, (item: Tree) => string>> = {
-  volumes: targetOfMount,
-  ports: portKey,
-  secrets: fileKey('/run/secrets'),
-  configs: fileKey('/'),
-  label_file: (item) => textOf(item, 'path') ?? wordOf(item) ?? '',
-  env_file: (item) => textOf(item, 'path') ?? wordOf(item) ?? '',
-  // Of a network's addresses.
-  config: (item) => textOf(item, 'subnet') ?? '',
-};
+const pathOfFile = (item: Tree): string => textOf(item, 'path') ?? wordOf(item) ?? '';
 
-/** Both in long forms. */
-export function merged(base: Tree, over: Tree, key = ''): Tree {
-  if (base.kind === 'entries' && over.kind === 'entries' && isOneThing(key, base, over)) {
-    return entriesAt(base.place, mergedEntries(base.entries, over.entries, key));
+/** What identifies an item of these lists. In other lists it is the whole item. */
+const IDENTITY: ReadonlyMap<string, (item: Tree) => string> = new Map([
+  ['services.*.volumes', targetOfMount],
+  ['services.*.devices', targetOfMount],
+  ['services.*.ports', portKey],
+  ['services.*.secrets', fileKey('/run/secrets')],
+  ['services.*.configs', fileKey('/')],
+  ['services.*.label_file', pathOfFile],
+  ['services.*.env_file', pathOfFile],
+  [ADDRESS_RANGES, (item) => textOf(item, 'subnet') ?? ''],
+]);
+
+/** The same for trees with the same content, wherever they are defined. */
+function contentOf(tree: Tree): string {
+  if (tree.kind === 'text') return JSON.stringify(tree.text);
+  if (tree.kind === 'list') return `[${tree.items.map(contentOf).join()}]`;
+  if (tree.kind !== 'entries') return tree.kind;
+  const pairs = [...tree.entries].map(([key, { value }]) => `${key}:${contentOf(value)}`);
+  return `{${pairs.toSorted().join()}}`;
+}
+
+/** @param path where both trees are in their files; empty for whole files */
+export function merged(base: Tree, over: Tree, path = ''): Tree {
+  if (REPLACED.has(path)) return over;
+  if (over.kind === 'nothing') return base;
+  if (ATOMIC.has(path)) return over;
+  if (base.kind === 'entries' && over.kind === 'entries' && !changesLogDriver(path, base, over)) {
+    const all = new Map(base.entries);
+    for (const [key, entry] of over.entries) {
+      const before = all.get(key);
+      const inner = path === '' ? key : `${path}.${NAMED.has(path) ? '*' : key}`;
+      all.set(key, before === undefined ? entry : mergedEntry(before, entry, inner));
+    }
+    return entriesAt(base.place, all);
   }
-  if (base.kind !== 'list' || over.kind !== 'list' || REPLACED.has(key)) {
-    return over.kind === 'nothing' ? base : over;
-  }
-  const identity = (Object.hasOwn(UNIQUE, key) ? UNIQUE[key] : undefined) ?? wordOf;
+  if (base.kind !== 'list' || over.kind !== 'list') return over;
+  const identity = IDENTITY.get(path) ?? contentOf;
   const items = new Map<unknown, Tree>();
   for (const item of [...base.items, ...over.items]) {
-    const name = identity(item) ?? item;
-    const before = key === 'config' ? items.get(name) : undefined;
-    items.set(name, before === undefined ? item : merged(before, item));
+    const name = item.kind === 'wrong' ? item : identity(item);
+    const before = path === ADDRESS_RANGES ? items.get(name) : undefined;
+    items.set(name, before === undefined ? item : merged(before, item, `${path}.*`));
   }
   return listAt(over.place, [...items.values()]);
 }
 
+export const mergedService = (base: Tree, over: Tree): Tree => merged(base, over, 'services.*');
+
+export const mergedEntry = (base: Entry, over: Entry, path: string): Entry =>
+  base.mark === '!reset' || over.mark !== undefined
+    ? over
+    : { ...over, value: merged(base.value, over.value, path) };
+
 /** Options of one log driver mean nothing to another. */
-function isOneThing(key: string, base: Tree, over: Tree): boolean {
+function changesLogDriver(path: string, base: Tree, over: Tree): boolean {
+  if (path !== 'services.*.logging') return false;
   const [before, after] = [textOf(base, 'driver'), textOf(over, 'driver')];
-  return key !== 'logging' || before === undefined || after === undefined || before === after;
+  return before !== undefined && after !== undefined && before !== after;
 }
 
-/** Free names with a text each: one alone takes the value that it has outside, whatever stood there before. */
-const PAIRS = new Set(['environment', 'labels', 'sysctls']);
-
-function mergedEntries(base: Entries, over: Entries, above: string): ReadonlyMap<string, Entry> {
-  const all = new Map(base);
-  for (const [key, entry] of over) {
-    const before = base.get(key);
-    const isAlone = before?.mark === '!reset' || entry.mark !== undefined || PAIRS.has(above);
-    const value =
-      before === undefined || isAlone ? entry.value : merged(before.value, entry.value, key);
-    all.set(key, { ...entry, value });
-  }
-  return all;
-}
-
-/** Without what a later file has taken out. */
+/** Drops the keys that are tagged `!reset`, and all tags. A subtree without tags is returned as it is. */
 export function withoutResets(tree: Tree): Tree {
-  if (tree.kind === 'list') return listAt(tree.place, tree.items.map(withoutResets));
+  if (tree.kind === 'list') {
+    const items = tree.items.map(withoutResets);
+    return items.every((item, at) => item === tree.items[at]) ? tree : listAt(tree.place, items);
+  }
   if (tree.kind !== 'entries') return tree;
-  const kept = [...tree.entries].filter(([, { mark }]) => mark !== '!reset');
-  return entriesAt(
-    tree.place,
-    kept.map(([key, { place, value }]) => [key, { place, value: withoutResets(value) }]),
-  );
+  let changed: Map<string, Entry> | undefined;
+  for (const [key, entry] of tree.entries) {
+    const value = withoutResets(entry.value);
+    if (value === entry.value && entry.mark === undefined) continue;
+    changed ??= new Map(tree.entries);
+    if (entry.mark === '!reset') changed.delete(key);
+    else changed.set(key, { place: entry.place, value });
+  }
+  return changed === undefined ? tree : entriesAt(tree.place, changed);
 }

@@ -1,6 +1,6 @@
 /** What stands at the top of a Compose file beside its services: networks, volumes, secrets and configs. */
 import type { Entry, Place, Tree } from '../source/tree.ts';
-import { pairsOf } from './merge.ts';
+import { pairsOf } from './long-form.ts';
 import type { Said } from './said.ts';
 import {
   type Entries,

@@ -1,7 +1,7 @@
 /** Paths of a file that another one includes or extends: they count from its own folder. */
 import { join } from 'node:path';
 import type { Tree } from '../source/tree.ts';
-import { entriesAt, entriesOf, itemsOf, listAt, textAt, wordOf, withEntries } from './trees.ts';
+import { entriesOf, listAt, textAt, textOf, withEach, wordOf, withEntries } from './trees.ts';
 
 type Change = (value: Tree) => Tree;
 
@@ -9,13 +9,14 @@ type Change = (value: Tree) => Tree;
 export function movedTo(folder: string, tree: Tree): Tree {
   if (folder === '' || folder === '.') return tree;
   const path: Change = (item) =>
-    item.kind === 'text' && !/^[~/]/.test(item.text)
+    item.kind === 'text' && !/^(?:[~/]|\{\{)/.test(item.text)
       ? textAt(item.place, relative(join(folder, item.text)))
       : item;
   const bound: Change = (item) =>
     item.kind === 'text' && item.text.startsWith('.') ? path(item) : item;
   const mount: Change = (item) => {
-    if (item.kind !== 'text') return changed(item, 'source', bound);
+    if (item.kind !== 'text')
+      return changed(item, 'source', textOf(item, 'type') === 'bind' ? path : bound);
     const [source = '', ...rest] = item.text.split(':');
     const moved = wordOf(bound(textAt(item.place, source))) ?? source;
     return textAt(item.place, [moved, ...rest].join(':'));
@@ -37,11 +38,11 @@ export function movedTo(folder: string, tree: Tree): Tree {
         ['security_opt', profile],
       ] as const
     ).reduce((moved, [key, change]) => changed(moved, key, each(change)), value);
-  const payloads = every((value) => changed(value, 'file', path));
-  return changed(
-    changed(changed(tree, 'services', every(service)), 'secrets', payloads),
+  const payload: Change = (value) => changed(value, 'file', path);
+  return withEach(
+    withEach(withEach(tree, 'services', service), 'secrets', payload),
     'configs',
-    payloads,
+    payload,
   );
 }
 
@@ -52,20 +53,7 @@ const relative = (path: string): string =>
 const each =
   (change: Change): Change =>
   (list) =>
-    listAt(list.place, itemsOf(list).map(change));
-
-const every =
-  (change: Change): Change =>
-  (tree) =>
-    tree.kind === 'entries'
-      ? entriesAt(
-          tree.place,
-          [...tree.entries].map(([name, entry]) => [
-            name,
-            { ...entry, value: change(entry.value) },
-          ]),
-        )
-      : tree;
+    list.kind === 'list' ? listAt(list.place, list.items.map(change)) : list;
 
 function changed(tree: Tree, key: string, change: Change): Tree {
   const entry = entriesOf(tree).get(key);

@@ -1,19 +1,25 @@
-/** What a stack is called when nobody says it, and how variables are written in its file. */
+/** The name of a stack for which the command gives none. */
 import { basename, dirname, resolve } from 'node:path';
-import type { Variables } from '../source/interpolation.ts';
+import type { Outside } from '../outside.ts';
+import { withVariables } from '../source/interpolation.ts';
 import type { Tree } from '../source/tree.ts';
-import { textOf } from './trees.ts';
+import { entriesOf, wordOf } from './trees.ts';
 
-/** `$NAME` is a variable too, and one that is not set is empty. */
-export const COMPOSE_VARIABLES: Omit<Variables, 'valueOf'> = {
-  missing: () => '',
-  hasShortForm: true,
-};
+export const PROJECT_NAME = 'COMPOSE_PROJECT_NAME';
 
-/** As the environment says, the file's `name`, or that of the folder that it stands in. */
-export function projectName(tree: Tree, path: string, { valueOf }: Variables): string {
+/**
+ * The variable `COMPOSE_PROJECT_NAME`, the last `name` in the files, or the name of the first file's directory.
+ *
+ * @param files as parsed, before interpolation
+ */
+export function projectName(files: readonly Tree[], path: string, outside: Outside): string {
   const folder = basename(dirname(resolve(path))).toLowerCase();
   const plain = folder.replaceAll(/[^a-z0-9_-]/g, '').replace(/^[_-]+/, '');
-  const named = valueOf('COMPOSE_PROJECT_NAME') || textOf(tree, 'name');
-  return named ?? (plain === '' ? 'default' : plain);
+  const names = files.map((file) => {
+    const name = entriesOf(file).get('name')?.value;
+    return (
+      name && wordOf(withVariables(name, outside.variablesAt(name.place), { kept: new Set() }))
+    );
+  });
+  return outside.valueOf(PROJECT_NAME) || names.findLast(Boolean) || plain || 'default';
 }

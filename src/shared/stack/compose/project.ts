@@ -1,214 +1,213 @@
-/**
- * Compose files as one: with their variables, what they include and extend, one over the other, and
- * without the services of profiles that nobody asked for.
- */
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+/** Loads Compose files as one tree: interpolated, with `include` and `extends` resolved, merged in order. */
+import { dirname, isAbsolute, join } from 'node:path';
 import { SyntaxProblem } from '../../spec/syntax/problem.ts';
-import type { Outside } from '../outside.ts';
+import { NO_VARIABLES, type Outside } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
-import { textOf as decoded } from '../source/encoding.ts';
-import { type Variables, withVariables } from '../source/interpolation.ts';
-import type { Entry, Place, Problem, Tree } from '../source/tree.ts';
-import { treeOf } from '../source/yaml.ts';
-import { type Inclusion, inclusionsOf, joined } from './include.ts';
-import { inLongForm, merged, withoutResets } from './merge.ts';
+import type { Lookup } from '../source/env-file.ts';
+import { withVariables } from '../source/interpolation.ts';
+import { INCLUDE_DEPTH_MAX, sizeOf } from '../source/limits.ts';
+import type { Place, Problem, Tree } from '../source/tree.ts';
+import { extended, ServiceFile } from './extends.ts';
+import type { Files } from './files.ts';
+import { type Inclusion, inclusionsOf, KINDS, withIncluded } from './include.ts';
+import { inLongForm } from './long-form.ts';
+import { merged, withoutResets } from './merge.ts';
 import { movedTo } from './paths.ts';
-import {
-  entriesAt,
-  entriesOf,
-  itemsOf,
-  problemAt,
-  textOf,
-  textsAt,
-  withEntries,
-  wordOf,
-} from './trees.ts';
+import { entriesOf, problemAt, withEach, without, wordOf } from './trees.ts';
+import { errorsIn } from './value-errors.ts';
+import { withInheritedValues } from './variable-files.ts';
 
-export type Source = { readonly path: string; readonly bytes: Uint8Array };
-
-type Said = { readonly problems: Problem[]; readonly notes: Problem[] };
+export type { Source } from './files.ts';
 
 export type ProjectOptions = {
-  /** Services of others stay out; `*` is all of them. */
+  /** Services of other profiles are left out; `*` selects all. */
   readonly profiles: readonly string[];
   /** Whether variables stay as they are written. */
   readonly keepsVariables?: boolean;
 };
 
-/** Where a file stands among others. */
-type Spot = {
-  /** Where its paths count from, as seen from the first file; empty for that one's own. */
+/** A set of variables, with the files that were loaded with it. */
+class Environment {
+  readonly valueOf: Lookup;
+  readonly included = new Map<string, Tree | undefined>();
+  readonly extended = new Map<string, ServiceFile | undefined>();
+
+  constructor(valueOf: Lookup) {
+    this.valueOf = valueOf;
+  }
+}
+
+type Context = {
+  /** Where the file's relative paths start, as seen from the first file. */
   readonly folder: string;
-  readonly variables: Variables;
-  /** The files that brought it, one by way of the other. */
+  readonly environment: Environment;
+  /** The absolute paths of the files that are being included, outermost first. */
   readonly above: readonly string[];
 };
 
-/** Where an extended service is looked for. */
-type Extending = {
-  readonly all: ReadonlyMap<string, Entry>;
-  readonly spot: Spot;
-  readonly depth: number;
+type Parts = {
+  readonly outside: Outside;
+  readonly files: Files;
+  readonly problems: Problem[];
+  readonly keepsVariables: boolean;
 };
 
-/** A service that extends itself by way of others would go on for ever. */
-const EXTENDED_MAX = 20;
-
 export class Project {
-  readonly #outside: Outside;
-  readonly #said: Said;
-  readonly #options: ProjectOptions;
-  /** Variables that were told to be missing. */
-  readonly #missing = new Set<string>();
+  readonly #parts: Parts;
+  readonly #ofIncluded = new Map<string, Lookup>();
 
-  constructor(outside: Outside, said: Said, options: ProjectOptions) {
-    this.#outside = outside;
-    this.#said = said;
-    this.#options = options;
+  constructor(parts: Parts) {
+    this.#parts = parts;
   }
 
-  /** @throws ConfigError for a file that is no YAML */
-  treeOf(sources: readonly Source[]): Tree {
-    const spot = { folder: '', variables: this.#outside.variables, above: [] };
-    const trees = sources.map((source) => this.#whole(source, spot));
-    const tree = withoutResets(trees.reduce((base, over) => merged(base, over)));
-    return withoutProfiles(tree, new Set(this.#options.profiles));
+  /** @throws ConfigError for a file that is not YAML or exceeds a limit */
+  load(parsed: readonly Tree[], variables: Lookup): Tree {
+    const context = { folder: '', environment: new Environment(variables), above: [] };
+    const trees = parsed.map((tree) => this.#whole(tree, tree.place, context));
+    return withoutResets(trees.reduce((base, over) => merged(base, over)));
   }
 
-  #whole(source: Source, spot: Spot): Tree {
-    const tree = this.#written(source, spot);
-    const services = entriesOf(tree).get('services');
-    if (services?.value.kind !== 'entries') return this.#withIncluded(tree, source.path, spot);
-    const all = services.value.entries;
-    const extended = [...all].map(([name, entry]): [string, Entry] => [
-      name,
-      { ...entry, value: this.#extended(entry.value, { all, spot, depth: 0 }) },
-    ]);
-    const value = entriesAt(services.value.place, extended);
-    const whole = withEntries(tree, [['services', { ...services, value }]]);
-    return this.#withIncluded(whole, source.path, spot);
+  /** The variables of the included file that defines an object, if one does. */
+  variablesOf(kind: string, name: string): Lookup {
+    return this.#ofIncluded.get(`${kind}.${name}`) ?? NO_VARIABLES;
   }
 
-  /** The file alone. */
-  #written({ path, bytes }: Source, spot: Spot): Tree {
-    const text = decoded(bytes, path);
-    const { tree: written, isBroken, problems } = treeOf(text, path, ['!reset', '!override']);
-    if (isBroken) throw new ConfigError(problems);
-    this.#said.problems.push(...problems);
-    const { keepsVariables = false } = this.#options;
-    const whole = keepsVariables ? written : this.#withVariables(written, spot.variables);
-    return movedTo(spot.folder, inLongForm(whole));
-  }
-
-  #withVariables(tree: Tree, variables: Variables): Tree {
-    const at = ({ place }: { readonly place: Place }): Variables => ({
-      ...variables,
-      missing: (name) => {
-        const text = `the variable ${name} is not set, and nothing stands for it; write \${${name}:-default}, or set it here or in .env`;
-        if (!this.#missing.has(name)) this.#said.notes.push(problemAt(place, text));
-        this.#missing.add(name);
-        return '';
-      },
-    });
-    return withVariables(tree, at, { kept: new Set() });
-  }
-
-  /** Another file that a key names; what is wrong with reading it stands there. */
-  #other(name: Tree, path: string, read: (source: Source) => Tree): Tree | undefined {
-    try {
-      return read({ path, bytes: this.#outside.file(path) });
-    } catch (error) {
-      if (!(error instanceof SyntaxProblem)) throw error;
-      this.#said.problems.push(problemAt(name.place, error.message));
-      return undefined;
-    }
-  }
-
-  #withIncluded(tree: Tree, path: string, spot: Spot): Tree {
+  /** @param place where the file is named */
+  #whole(parsed: Tree, place: Place, context: Context): Tree {
+    const { outside, problems } = this.#parts;
+    const written = this.#written(parsed, place, context);
+    const file = this.#serviceFile(written, context);
+    const tree = withEach(
+      written,
+      'services',
+      (service, name) => extended(file, name, { problems, budget: outside.budget }) ?? service,
+    );
     const include = entriesOf(tree).get('include')?.value;
     if (include === undefined) return tree;
-    const own = entriesAt(
-      tree.place,
-      [...entriesOf(tree)].filter(([key]) => key !== 'include'),
-    );
-    const inner = { ...spot, above: [...spot.above, path] };
-    const others = inclusionsOf(include, this.#said.problems).flatMap(
-      (inclusion) => this.#included(inclusion, inner) ?? [],
-    );
-    return [...others, own].reduce((all, next) => joined(all, next, this.#said.problems));
+    const errors = errorsIn(include);
+    for (const error of errors) problems.push(error);
+    const others = inclusionsOf(include, problems).flatMap((inclusion) => {
+      const included = errors.length === 0 ? this.#included(inclusion, context) : undefined;
+      return included === undefined ? [] : [{ tree: included, place: inclusion.place }];
+    });
+    return withIncluded(without(tree, 'include'), others, outside.budget);
   }
 
-  /** Files that are one to the file that includes them, with variables and paths of their own. */
-  #included({ paths, folder: named, variableFiles }: Inclusion, above: Spot): Tree | undefined {
-    const files = paths.map((item) => ({ item, path: placed(wordOf(item) ?? '', above.folder) }));
-    const [first] = files;
+  /** One file alone. */
+  #written(parsed: Tree, place: Place, { folder, environment }: Context): Tree {
+    const { outside, keepsVariables } = this.#parts;
+    outside.budget.spend(place, sizeOf(parsed));
+    const whole = keepsVariables
+      ? parsed
+      : withVariables(parsed, (text) => outside.variablesAt(text.place, environment.valueOf), {
+          kept: new Set(),
+        });
+    return movedTo(folder, inLongForm(whole));
+  }
+
+  #serviceFile(tree: Tree, context: Context): ServiceFile {
+    return new ServiceFile(tree, (name) => {
+      const path = placed(wordOf(name) ?? '', context.folder);
+      const inner = { ...context, folder: dirname(path) };
+      return cached(context.environment.extended, path, () =>
+        this.#reporting(name.place, () => {
+          const parsed = this.#parts.files.named(path, name.place);
+          return this.#serviceFile(this.#written(parsed, name.place, inner), inner);
+        }),
+      );
+    });
+  }
+
+  /** One item of `include`: files that are merged, with a directory and variables of their own. */
+  #included(inclusion: Inclusion, outer: Context): Tree | undefined {
+    const { place } = inclusion;
+    const [paths = [], variableFiles] = [inclusion.paths, inclusion.variableFiles].map((list) =>
+      list?.map((path) => placed(path, outer.folder)),
+    );
+    const [first] = paths;
     if (first === undefined) return undefined;
-    const folder = named === undefined ? dirname(first.path) : placed(named, above.folder);
-    const ofFiles = variableFiles?.map((file) => placed(wordOf(file) ?? '', above.folder));
-    const place = variableFiles?.[0]?.place ?? first.item.place;
+    const folder =
+      inclusion.folder === undefined ? dirname(first) : placed(inclusion.folder, outer.folder);
+    return cached(outer.environment.included, JSON.stringify([paths, folder, variableFiles]), () =>
+      this.#reporting(place, () => {
+        const environment = this.#environmentOf({ folder, variableFiles, place }, outer);
+        const trees = paths.map((path) => {
+          const above = this.#below(outer.above, path, place);
+          const parsed = this.#parts.files.named(path, place);
+          return this.#whole(parsed, place, { folder, environment, above });
+        });
+        const tree = trees.reduce((base, over) => {
+          this.#parts.outside.budget.spend(place, { values: objectCount(base) });
+          return merged(base, over);
+        });
+        return this.#bound(withoutResets(tree), environment.valueOf);
+      }),
+    );
+  }
+
+  /** @throws SyntaxProblem for a cycle */
+  #below(above: readonly string[], path: string, place: Place): readonly string[] {
+    const absolute = this.#parts.outside.pathOf(path);
+    if (above.includes(absolute)) throw new SyntaxProblem(`${path} includes itself`);
+    if (above.length < INCLUDE_DEPTH_MAX) return [...above, absolute];
+    const text = `cannot include ${path}: includes are nested deeper than the limit of ${INCLUDE_DEPTH_MAX}`;
+    throw new ConfigError([problemAt(place, text)]);
+  }
+
+  /** The variables of the including file win over those of the included one. */
+  #environmentOf(
+    {
+      folder,
+      variableFiles,
+      place,
+    }: Pick<Inclusion, 'variableFiles' | 'place'> & { folder: string },
+    { environment: outer }: Context,
+  ): Environment {
+    const own = new Map<string, string>();
+    const scope = { first: outer.valueOf, last: (name: string) => own.get(name) };
+    for (const path of variableFiles ?? [join(folder, '.env')]) {
+      const file = { path, isRequired: variableFiles !== undefined, isRaw: false };
+      for (const [name, value] of this.#parts.outside.variablesIn(file, place, scope)) {
+        if (outer.valueOf(name) === undefined) own.set(name, value);
+      }
+    }
+    return own.size === 0 ? outer : new Environment((name) => own.get(name) ?? outer.valueOf(name));
+  }
+
+  /** Ties what an included file defines to that file's variables. */
+  #bound(tree: Tree, variables: Lookup): Tree {
+    const { outside, keepsVariables } = this.#parts;
+    if (keepsVariables) return tree;
+    for (const kind of KINDS) {
+      for (const name of entriesOf(entriesOf(tree).get(kind)?.value).keys()) {
+        cached(this.#ofIncluded, `${kind}.${name}`, () => variables);
+      }
+    }
+    return withEach(tree, 'services', (service) =>
+      withInheritedValues(service, outside, variables),
+    );
+  }
+
+  /** Reports a SyntaxProblem of `read` at `place`. */
+  #reporting<T>(place: Place, read: () => T): T | undefined {
     try {
-      const variables = this.#outside.variablesBelow(above.variables, folder, ofFiles);
-      const trees = files.flatMap(({ item, path }) => {
-        if (above.above.some((each) => resolve(each) === resolve(path)))
-          throw new SyntaxProblem(`${path} includes itself`);
-        const spot = { ...above, folder, variables };
-        return this.#other(item, path, (source) => this.#whole(source, spot)) ?? [];
-      });
-      return trees.length === 0 ? undefined : trees.reduce((base, over) => merged(base, over));
+      return read();
     } catch (error) {
       if (!(error instanceof SyntaxProblem)) throw error;
-      this.#said.problems.push(problemAt(place, error.message));
+      this.#parts.problems.push(problemAt(place, error.message));
       return undefined;
     }
   }
-
-  #extended(service: Tree, around: Extending): Tree {
-    const extended = entriesOf(service).get('extends');
-    if (extended === undefined) return service;
-    const own = entriesAt(
-      service.place,
-      [...entriesOf(service)].filter(([key]) => key !== 'extends'),
-    );
-    const name = wordOf(extended.value) ?? textOf(extended.value, 'service') ?? '';
-    const file = entriesOf(extended.value).get('file')?.value;
-    const base = file === undefined ? around : this.#extendedFile(file, around);
-    if (base === undefined) return withPlaceholder(own);
-    const found = base.all.get(name)?.value;
-    if (found !== undefined && around.depth < EXTENDED_MAX) {
-      return merged(this.#extended(found, { ...base, depth: around.depth + 1 }), own);
-    }
-    const text =
-      found === undefined
-        ? `there is no service "${name}" to extend`
-        : `"${name}" extends itself by way of others`;
-    this.#said.problems.push(problemAt(extended.place, text));
-    return withPlaceholder(own);
-  }
-
-  #extendedFile(file: Tree, { spot, depth }: Extending): Extending | undefined {
-    const path = placed(wordOf(file) ?? '', spot.folder);
-    const inner = { ...spot, folder: dirname(path) };
-    const tree = this.#other(file, path, (source) => this.#written(source, inner));
-    if (tree === undefined) return undefined;
-    return { all: entriesOf(entriesOf(tree).get('services')?.value), spot: inner, depth };
-  }
 }
 
-/** A path of a file as seen from the first one. */
+function cached<T>(cache: Map<string, T>, key: string, make: () => T): T | undefined {
+  if (!cache.has(key)) cache.set(key, make());
+  return cache.get(key);
+}
+
+const objectCount = (tree: Tree): number =>
+  KINDS.reduce((sum, kind) => sum + entriesOf(entriesOf(tree).get(kind)?.value).size, 0);
+
+/** A path of a file, as seen from the first file. */
 const placed = (path: string, folder: string): string =>
   isAbsolute(path) || path.startsWith('~') ? path : join(folder, path);
-
-/** What could not be read may well have had the image; that it is missing would be a second problem for one. */
-const withPlaceholder = (service: Tree): Tree =>
-  withEntries(textsAt(service.place, { image: 'unknown' }), entriesOf(service));
-
-function withoutProfiles(tree: Tree, active: ReadonlySet<string>): Tree {
-  const services = entriesOf(tree).get('services');
-  if (services?.value.kind !== 'entries' || active.has('*')) return tree;
-  const wanted = [...services.value.entries].filter(([, { value }]) => {
-    const profiles = itemsOf(entriesOf(value).get('profiles')?.value);
-    return profiles.length === 0 || profiles.some((item) => active.has(wordOf(item) ?? ''));
-  });
-  const value = entriesAt(services.value.place, wanted);
-  return withEntries(tree, [['services', { ...services, value }]]);
-}

@@ -1,5 +1,6 @@
 /** What there is to say about a Compose file, each thing where it stands. */
 import { nearest } from '../../spec/syntax/words.ts';
+import { PROBLEMS_MAX } from '../problems.ts';
 import type { Place, Problem, Tree } from '../source/tree.ts';
 import { type Entries, entriesOf } from './trees.ts';
 
@@ -19,7 +20,7 @@ export class Said {
 
   /** @param instead what to write, where that is known; otherwise what may have been meant is looked for */
   unknown(place: Place, key: string, known: readonly string[], instead?: string): void {
-    const meant = nearest(key, known);
+    const meant = this.#nearest(key, known);
     const guess =
       meant === undefined ? 'docs/compose.md lists the known ones' : `did you mean "${meant}"?`;
     this.wrong(place, `unknown key "${key}"; ${instead ?? guess}`);
@@ -27,13 +28,17 @@ export class Said {
 
   /** A name that stands for nothing at the top of the file. */
   missing(place: Place, name: string, kind: string, known: Entries): void {
-    const meant = nearest(name, [...known.keys()]);
+    const meant = this.#nearest(name, known.keys());
     const declaration =
       kind === 'services'
         ? 'write it there'
         : `declare it there ("${name}:" alone is enough, with "external: true" if the cluster has it already)`;
     const hint = meant === undefined ? declaration : `did you mean "${meant}"?`;
     this.wrong(place, `there is no "${name}" under ${kind} at the top; ${hint}`);
+  }
+
+  #nearest(word: string, known: Iterable<string>): string | undefined {
+    return this.problems.length > PROBLEMS_MAX ? undefined : nearest(word, [...known]);
   }
 
   lost(place: Place, key: string, instead: string): void {

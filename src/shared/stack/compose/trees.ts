@@ -24,8 +24,10 @@ export const textsAt = (place: Place, texts: Readonly<Record<string, string>>): 
     Object.entries(texts).map(([key, text]) => [key, { place, value: textAt(place, text) }]),
   );
 
+const NO_ENTRIES: Entries = new Map();
+
 export const entriesOf = (tree: Tree | undefined): Entries =>
-  tree?.kind === 'entries' ? tree.entries : new Map();
+  tree?.kind === 'entries' ? tree.entries : NO_ENTRIES;
 
 /** The items of a list; a text alone is a list of one. */
 export function itemsOf(tree: Tree | undefined): readonly Tree[] {
@@ -45,6 +47,26 @@ export const isTrue = (tree: Tree | undefined): boolean => /^true$/i.test(wordOf
 /** With some entries in front of or behind its own, or instead of those of the same name. */
 export const withEntries = (tree: Tree, more: Iterable<readonly [string, Entry]>): Tree =>
   entriesAt(tree.place, [...entriesOf(tree), ...more]);
+
+export const without = (tree: Tree, key: string): Tree =>
+  entriesAt(
+    tree.place,
+    [...entriesOf(tree)].filter(([name]) => name !== key),
+  );
+
+/** Changes each object of a top-level section, such as `services`. */
+export function withEach(
+  file: Tree,
+  key: string,
+  change: (value: Tree, name: string) => Tree,
+): Tree {
+  const section = entriesOf(file).get(key);
+  if (section?.value.kind !== 'entries') return file;
+  const changed = [...section.value.entries].map(
+    ([name, entry]) => [name, { ...entry, value: change(entry.value, name) }] as const,
+  );
+  return withEntries(file, [[key, { ...section, value: entriesAt(section.value.place, changed) }]]);
+}
 
 export const problemAt = (place: Place, text: string): Problem => ({ ...place, text });
 

@@ -18,7 +18,7 @@ const around = withFiles(
 );
 
 const printed = (text: string, path = `${FOLDER}/1.yaml`, keepsVariables = false): string =>
-  wholeFile([{ path, bytes: Buffer.from(text) }], around, { profiles: [], keepsVariables });
+  wholeFile([{ path, bytes: Buffer.from(text) }], around, { profiles: [], keepsVariables }).text;
 
 const CLUSTER = `
 workers: { count: 2, labels: { zone: a } }

@@ -3,51 +3,64 @@ import { dirname, resolve } from 'node:path';
 import type { Surroundings } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
 import { textOf as decoded } from '../source/encoding.ts';
-import type { Entry, Tree } from '../source/tree.ts';
+import type { Problem, Tree } from '../source/tree.ts';
 import { treeOf } from '../source/yaml.ts';
-import { mergedComposeFiles } from './compose-file.ts';
+import { loadComposeFiles, stackOf } from './compose-file.ts';
 import { composeFrom } from './from-cluster-file.ts';
 import { fileKind } from './kind.ts';
 import { movedTo } from './paths.ts';
 import { yamlOf } from './print.ts';
 import type { ProjectOptions, Source } from './project.ts';
-import { entriesAt, entriesOf, listAt, textAt, textOf, withEntries } from './trees.ts';
+import { entriesAt, entriesOf, listAt, textAt, textOf, withEach, withEntries } from './trees.ts';
+import { isAside } from './value-errors.ts';
 
-/** @throws ConfigError with what is wrong */
+export type Printed = {
+  readonly text: string;
+  /** What `stack deploy` would report: its warnings, and the errors that do not affect the printed values. */
+  readonly warnings: readonly Problem[];
+};
+
+/** @throws ConfigError if the files cannot be merged, or a value cannot be interpolated */
 export function wholeFile(
   sources: readonly [Source, ...Source[]],
   around: Surroundings,
   options: ProjectOptions,
-): string {
+): Printed {
   const [first, ...others] = sources;
   if (others.length === 0 && fileKind(first) === 'cluster') {
     const { tree, isBroken, problems } = treeOf(decoded(first.bytes, first.path), first.path);
     if (isBroken || problems.length > 0) throw new ConfigError(problems);
-    return yamlOf(composeFrom(tree, first.path));
+    return { text: yamlOf(composeFrom(tree, first.path)), warnings: [] };
   }
-  const tree = mergedComposeFiles(sources, around, options);
-  const whole = withShortNeeds(movedTo(resolve(dirname(first.path)), tree));
-  return yamlOf(withoutAsides(options.keepsVariables === true ? whole : withDollars(whole)));
+  const loaded = loadComposeFiles(sources, around, options);
+  const { problems, notes } = loaded.said;
+  if (problems.length > 0) throw new ConfigError([...problems, ...notes]);
+  const absolute = movedTo(resolve(dirname(first.path)), withoutAsides(loaded.tree));
+  const whole = withEach(absolute, 'services', withShortNeeds);
+  if (options.keepsVariables === true) return { text: yamlOf(whole), warnings: [] };
+  let warnings: readonly Problem[];
+  try {
+    warnings = stackOf(loaded).notes;
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    warnings = error.problems;
+  }
+  return { text: yamlOf(withDollars(whole)), warnings };
 }
 
-/** As a list where nothing more is said: that is all that Docker's client reads. */
-function withShortNeeds(tree: Tree): Tree {
-  const services = entriesOf(tree).get('services');
-  if (services?.value.kind !== 'entries') return tree;
-  const short = [...services.value.entries].map(([name, entry]): readonly [string, Entry] => {
-    const needs = entriesOf(entry.value).get('depends_on');
-    const all = [...entriesOf(needs?.value)];
-    const isPlain = all.every(
-      ([, { value }]) =>
-        entriesOf(value).size === 1 && textOf(value, 'condition') === 'service_started',
-    );
-    if (needs?.value.kind !== 'entries' || !isPlain) return [name, entry];
-    const names = all.map(([each, { place }]) => textAt(place, each));
-    const list = { ...needs, value: listAt(needs.place, names) };
-    return [name, { ...entry, value: withEntries(entry.value, [['depends_on', list]]) }];
-  });
-  const value = entriesAt(services.value.place, short);
-  return withEntries(tree, [['services', { ...services, value }]]);
+/** Writes `depends_on` as a list where possible: Docker's client reads only that form. */
+function withShortNeeds(service: Tree): Tree {
+  const needs = entriesOf(service).get('depends_on');
+  if (needs?.value.kind !== 'entries') return service;
+  const all = [...needs.value.entries];
+  const isPlain = all.every(
+    ([, { value }]) =>
+      textOf(value, 'condition') === 'service_started' &&
+      entriesOf(value).size === (textOf(value, 'required') === 'true' ? 2 : 1),
+  );
+  if (!isPlain) return service;
+  const names = all.map(([name, { place }]) => textAt(place, name));
+  return withEntries(service, [['depends_on', { ...needs, value: listAt(needs.place, names) }]]);
 }
 
 /** So that who reads it takes no dollar sign for a variable. */
@@ -66,6 +79,6 @@ const withoutAsides = (tree: Tree): Tree =>
   tree.kind === 'entries'
     ? entriesAt(
         tree.place,
-        [...tree.entries].filter(([key]) => !key.startsWith('x-') || key === 'x-skein'),
+        [...tree.entries].filter(([key]) => !isAside(key)),
       )
     : tree;

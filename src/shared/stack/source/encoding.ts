@@ -1,5 +1,6 @@
 /** A file's bytes as the text that was saved. */
 import { ConfigError } from '../problems.ts';
+import { FILE_BYTES_MAX, FILE_TOO_LARGE } from './limits.ts';
 
 /** DOS has ended texts by a letter of its own, and some editors still do. */
 const DOS_END = '\u001a';
@@ -19,6 +20,9 @@ function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16
  * @throws ConfigError when the bytes are no Unicode text: guessing a code page could change a password
  */
 export function textOf(bytes: Uint8Array, file: string): string {
+  if (bytes.length > FILE_BYTES_MAX) {
+    throw new ConfigError([{ file, line: 1, column: 1, text: FILE_TOO_LARGE }]);
+  }
   const encoding = encodingOf(bytes);
   try {
     const decoded = new TextDecoder(encoding, { fatal: true }).decode(bytes);

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { variablesOf } from './env-file.ts';
+import { type Lookup, variablesOf } from './env-file.ts';
 import type { Variables } from './interpolation.ts';
-import type { Problem } from './tree.ts';
+import type { Place, Problem } from './tree.ts';
 
-const outside: Variables = {
-  valueOf: (name) => (name === 'OUT' ? 'out' : undefined),
+const outside = (_: Place, earlier: Lookup): Variables => ({
+  valueOf: (name) => (name === 'OUT' ? 'out' : earlier(name)),
   missing: () => '',
   hasShortForm: true,
-};
+});
 
 function read(text: string): Readonly<Record<string, string>> {
   const problems: Problem[] = [];

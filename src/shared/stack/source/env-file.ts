@@ -4,12 +4,12 @@
  */
 import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { interpolated, type Variables } from './interpolation.ts';
-import type { Problem } from './tree.ts';
+import { PROBLEMS_MAX } from '../problems.ts';
+import type { Place, Problem } from './tree.ts';
 
 /** A name may have colons in it when an equals sign follows: `Logging:Level=info`. */
 const NAMES = [/^([^\s=]+?)[^\S\n]*(?:=|:(?=\s|$))/, /^([^\s=:]+):/];
 const ALONE = /^([^\s=:]+)[^\S\n]*(?:#[^\n]*)?(?=\n|$)/;
-const QUOTED = /^[^\S\n]*(?:'(?<single>(?:\\[^]|[^'\\])*)'|"(?<double>(?:\\[^]|[^"\\])*)")/;
 const END = /^[^\S\n]*(?:#[^\n]*)?(?=\n|$)/;
 
 const ESCAPES: Readonly<Record<string, string>> = {
@@ -24,55 +24,61 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '"': '"',
 };
 
+export type Lookup = (name: string) => string | undefined;
+
 /**
- * @param file its name, for the places of problems
- * @param outside for names alone and for `${NAME}` in values; what the file itself has set goes first
- * @param problems where it tells what is wrong
+ * @param variablesAt the variables for a line, given those that earlier lines have set. They are used for
+ * `${NAME}` in values and for names without a value.
+ * @param problems receives the errors
  */
 export function variablesOf(
   text: string,
-  outside: Variables,
+  variablesAt: (place: Place, earlier: Lookup) => Variables,
   { file, problems }: { readonly file: string; readonly problems: Problem[] },
 ): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
-  const variables = {
-    ...outside,
-    valueOf: (name: string): string | undefined => found.get(name) ?? outside.valueOf(name),
-  };
   let rest = text.replaceAll('\r\n', '\n');
   let line = 1;
   for (;;) {
-    const [space = ''] = /^(?:\s|#[^\n]*)*/.exec(rest) ?? [];
-    line += lineEnds(space);
-    rest = rest.slice(space.length);
-    if (rest === '') return found;
+    const start = rest.search(/\S/);
+    if (start === -1) return found;
+    line += lineEnds(rest.slice(0, start));
+    rest = rest.slice(start);
+    const place = { file, line, column: 1 };
     let length = rest.search(/\n|$/);
     try {
-      const setting = settingAt(rest, variables);
-      if (setting.value !== undefined) found.set(setting.name, setting.value);
-      ({ length } = setting);
+      const setting = settingAt(
+        rest,
+        variablesAt(place, (name) => found.get(name)),
+      );
+      if (setting?.value !== undefined) found.set(setting.name, setting.value);
+      length = setting?.length ?? length;
     } catch (error) {
       if (!(error instanceof SyntaxProblem)) throw error;
-      problems.push({ file, line, column: 1, text: error.message });
+      problems.push({ ...place, text: error.message });
+      if (problems.length > PROBLEMS_MAX) return found;
     }
     line += lineEnds(rest.slice(0, length));
     rest = rest.slice(length);
   }
 }
 
-/** `NAME=VALUE` on a line, with everything after the sign as it stands. */
-export const rawVariablesOf = (text: string): ReadonlyMap<string, string> =>
-  new Map(
-    text
-      .split(/\r?\n/)
-      .filter((line) => /^[^#=]+=/.test(line))
-      .map((line) => {
-        const equals = line.indexOf('=');
-        return [line.slice(0, equals).trim(), line.slice(equals + 1)];
-      }),
-  );
+/** `NAME=VALUE` on a line, with everything after the sign as written. A name alone is looked up. */
+export function rawVariablesOf(text: string, inherited: Lookup): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const [line] of text.matchAll(/[^\s][^\n]*/g)) {
+    if (/^[#=]/.test(line)) continue;
+    const [name = '', value = inherited(name)] = line.replace(/\r$/, '').split(/=(.*)/s);
+    if (value !== undefined) found.set(name.trim(), value);
+  }
+  return found;
+}
 
-const lineEnds = (text: string): number => text.split('\n').length - 1;
+function lineEnds(text: string): number {
+  let count = 0;
+  for (let at = text.indexOf('\n'); at !== -1; at = text.indexOf('\n', at + 1)) count += 1;
+  return count;
+}
 
 type Setting = {
   readonly name: string;
@@ -81,7 +87,9 @@ type Setting = {
   readonly length: number;
 };
 
-function settingAt(text: string, variables: Variables): Setting {
+/** Undefined for a comment. */
+function settingAt(text: string, variables: Variables): Setting | undefined {
+  if (text.startsWith('#')) return undefined;
   const prefix = /^export[^\S\n]+(?![=:])/.exec(text)?.[0].length ?? 0;
   const rest = text.slice(prefix);
   const alone = ALONE.exec(rest);
@@ -100,25 +108,29 @@ function settingAt(text: string, variables: Variables): Setting {
 }
 
 function valueAt(text: string, name: string, variables: Variables): Omit<Setting, 'name'> {
-  const quoted = QUOTED.exec(text);
-  if (quoted === null) {
+  const [opening, quote] = /^[^\S\n]*(['"])/.exec(text) ?? [];
+  if (opening === undefined) {
     const line = text.split('\n', 1)[0] ?? '';
-    if (/^\s*['"]/.test(line)) throw new SyntaxProblem(`${name}: the quote does not end`);
-    const value = line.replace(/\s#.*$/, '').trim();
+    const comment = line.search(/\s#/);
+    const value = (comment === -1 ? line : line.slice(0, comment)).trim();
     return { value: interpolated(value, variables), length: line.length };
   }
-  const [all] = quoted;
-  const end = END.exec(text.slice(all.length));
+  let close = opening.length;
+  while (close < text.length && text[close] !== quote) close += text[close] === '\\' ? 2 : 1;
+  const inside = text.slice(opening.length, close);
+  const end = close < text.length ? END.exec(text.slice(close + 1)) : null;
   if (end === null) {
-    if (all.includes('\n')) throw new SyntaxProblem(`${name}: the quote does not end`);
-    throw new SyntaxProblem(`${name}: text follows the closing quote; put quotes around the whole`);
+    throw new SyntaxProblem(
+      close >= text.length || inside.includes('\n')
+        ? `${name}: the quote does not end`
+        : `${name}: text follows the closing quote; put quotes around the whole`,
+    );
   }
-  const { single, double = '' } = quoted.groups ?? {};
   const value =
-    single === undefined
-      ? interpolated(unescaped(double, variables), variables)
-      : single.replaceAll("\\'", "'");
-  return { value, length: all.length + end[0].length };
+    quote === '"'
+      ? interpolated(unescaped(inside, variables), variables)
+      : inside.replaceAll("\\'", "'");
+  return { value, length: close + 1 + end[0].length };
 }
 
 /** What backslashes mean between double quotes; before a dollar sign they keep it from being a variable. */

@@ -26,6 +26,9 @@ test("variables as in Compose's files", () => {
     ['${NO:-${NO:-$A}}/${NO:-{}}', 'one/{}'],
     ['${NO:-a:b?c-d}', 'a:b?c-d'],
     ['$$A $${A} $NO.', '$A ${A} .'],
+    ['$(date) ^/api$ $1 $', '$(date) ^/api$ $1 $'],
+    ['${A:-{}} ${A:-{{.Task.Slot}}} ${NO:-{"a":{}}}', 'one one {"a":{}}'],
+    ['${A:-{}', 'one'],
     ['', ''],
   ] as const) {
     assert.equal(interpolated(text, compose), expected, text);
@@ -34,7 +37,6 @@ test("variables as in Compose's files", () => {
     ['${NO:?set it in $A}', 'the variable NO has to be set: set it in one'],
     ['${EMPTY:?}', 'the variable EMPTY has to be set'],
     ['${a.b}', '"${a.b}" is not a variable; write ${NAME}, or $${a.b} for the text itself'],
-    ['$(date)', '"$(" is not a variable; write ${NAME}, or $$( for the text itself'],
     ['a ${A', '"${A" has no closing brace; write $${A for the text itself'],
   ] as const) {
     assert.throws(() => interpolated(text, compose), { message: problem }, text);

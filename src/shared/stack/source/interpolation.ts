@@ -31,7 +31,6 @@ export function interpolated(text: string, variables: Variables): string {
     pattern.lastIndex = dollar;
     const match = pattern.exec(text);
     if (match === null) {
-      if (variables.hasShortForm) throw notVariable(text.slice(dollar, dollar + 2));
       result += '$';
       at = dollar + 1;
     } else if (match.groups?.['dollar'] !== undefined) {
@@ -54,19 +53,25 @@ const notVariable = (text: string): SyntaxProblem =>
 
 const DEPTH_MAX = 50;
 
-/** Where the brace ends that begins at `start`; variables may stand inside. */
+/**
+ * The end of the variable that begins at `start`. Pairs of braces in a default belong to it: `${A:-{}}`. If a brace
+ * has no partner, the last closing brace ends the variable, as in Compose.
+ */
 function closingBrace(text: string, start: number): number {
   let depth = 0;
   for (let at = start; at < text.length; at += 1) {
-    if (text.startsWith('${', at)) {
+    if (text[at] === '{') {
       depth += 1;
-      at += 1;
-      if (depth > DEPTH_MAX) throw new SyntaxProblem('variables are nested too deeply');
+      if (depth > DEPTH_MAX) {
+        throw new SyntaxProblem(`variables are nested deeper than the limit of ${DEPTH_MAX}`);
+      }
     } else if (text[at] === '}') {
       depth -= 1;
       if (depth === 0) return at;
     }
   }
+  const last = text.lastIndexOf('}');
+  if (last > start) return last;
   const rest = text.slice(start);
   throw new SyntaxProblem(`"${rest}" has no closing brace; write $${rest} for the text itself`);
 }

@@ -1,5 +1,6 @@
 /** What the YAML parser has to say, in words that tell what to write instead. */
 import type { Document, YAMLError } from 'yaml';
+import { NESTING_MAX } from './limits.ts';
 
 /** What to do about a text that YAML takes for something else. */
 export const needsQuotes = (text: string): string =>
@@ -103,7 +104,9 @@ const PLAIN = [
 
 function wordsFor({ code, message, pos: [offset] }: YAMLError, text: string): string {
   const rest = meantAt(text, offset);
-  if (message.startsWith('Maximum call stack')) return 'this is nested too deeply';
+  if (message.startsWith('Maximum call stack')) {
+    return `this is nested deeper than the limit of ${NESTING_MAX} levels`;
+  }
   if (code === 'MULTIPLE_DOCS') return 'one document a file: begin no second one with "---"';
   if (code === 'TAG_RESOLVE_FAILED' && rest.startsWith('!')) return taken(rest, 'a tag');
   if (code === 'BAD_SCALAR_START') return needsQuotes(rest);

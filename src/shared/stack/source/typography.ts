@@ -5,9 +5,9 @@
 import type { Problem, Tree } from './tree.ts';
 
 /** A whole value, or that of a line in a longer text. */
-const QUOTED = /(?:^|[:=-][ \t]*)(?<value>[“”„‟‘’‚«»‹›][^\n]*[“”‟‘’«»‹›])[ \t]*$/mu;
+const QUOTED = /(?:^|[:=-][ \t]*)(?<value>[“”„‟‘’‚«»‹›][^\n]{0,500}[“”‟‘’«»‹›])[ \t]*$/mu;
 /** `—config`, which was `--config` once. */
-const OPTION = /(?:^|[\s"'=])([—–]{1,2})(?=[a-z][\w.-]*(?:[\s=]|$))/u;
+const OPTION = /(?:^|[\s"'=])([—–]{1,2})(?=[a-z][\w.-]{0,100}(?:[\s=]|$))/u;
 
 /** @param seen what has been looked at: an alias stands for the same once more */
 export function* typographyIn(tree: Tree, seen: Set<Tree> = new Set()): Generator<Problem, void> {

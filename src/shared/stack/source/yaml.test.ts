@@ -82,5 +82,5 @@ test('a few lines of aliases cannot stand for billions of values', () => {
     lines.push(`a${at}: &a${at} [${Array.from({ length: 10 }, () => `*a${at - 1}`).join(', ')}]`);
   }
   const [problem] = problemsOf(lines.join('\n'));
-  assert.match(problem ?? '', /aliases stand for more than 100000 values here/);
+  assert.match(problem ?? '', /exceeds the limit of 1,000,000 values here, with its aliases/);
 });

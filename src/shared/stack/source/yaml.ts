@@ -8,16 +8,24 @@ import {
   isMap,
   isScalar,
   isSeq,
+  Lexer,
   LineCounter,
   parseDocument,
   type ParsedNode,
   type YAMLMap,
 } from 'yaml';
+import {
+  countText,
+  FILE_BYTES_MAX,
+  FILE_TOKENS_MAX,
+  FILE_TOO_LARGE,
+  mibText,
+  NESTING_MAX,
+  TEXT_MAX,
+  VALUES_MAX,
+} from './limits.ts';
 import { needsQuotes, syntaxProblems, taken } from './syntax.ts';
 import type { Entry, Mark, Place, Problem, Tree } from './tree.ts';
-
-/** The most values that aliases may add to a file: a few lines can stand for billions. */
-const ALIASED_MAX = 100_000;
 
 /** Tags that only say what the value is anyway. */
 const HARMLESS_TAGS = ['str', 'int', 'float', 'bool', 'null', 'map', 'seq'].map(
@@ -36,6 +44,8 @@ export type Parsed = {
  * @param marks tags that mean something behind a key of this file
  */
 export function treeOf(text: string, file: string, marks: readonly Mark[] = []): Parsed {
+  const excess = excessIn(text, file);
+  if (excess !== undefined) return refused(excess);
   const lines = new LineCounter();
   const placeAt = (offset: number): Place => {
     const { line, col } = lines.linePos(offset);
@@ -54,8 +64,31 @@ export function treeOf(text: string, file: string, marks: readonly Mark[] = []):
   const planting = new Planting(text, placeAt, marks);
   const tree = planting.tree(document.contents, 0);
   if (syntax.length > 0) return { tree, isBroken: true, problems: syntax };
+  if (planting.excess !== undefined) return refused(planting.excess);
   planting.tellUnusedAnchors();
   return { tree, isBroken: false, problems: planting.problems };
+}
+
+const refused = (problem: Problem): Parsed => ({
+  tree: { kind: 'wrong', place: problem },
+  isBroken: true,
+  problems: [problem],
+});
+
+/** A limit that has to be checked before the parser builds anything. */
+function excessIn(text: string, file: string): Problem | undefined {
+  if (text.length > FILE_BYTES_MAX) return { file, line: 1, column: 1, text: FILE_TOO_LARGE };
+  // The lexer adds up to two markers for each token of the text.
+  if (text.length * 3 <= FILE_TOKENS_MAX) return undefined;
+  let [tokens, line] = [0, 1];
+  for (const token of new Lexer().lex(text)) {
+    tokens += 1;
+    for (let at = token.indexOf('\n'); at !== -1; at = token.indexOf('\n', at + 1)) line += 1;
+    if (tokens <= FILE_TOKENS_MAX) continue;
+    const limit = `the file exceeds the limit of ${countText(FILE_TOKENS_MAX)} YAML tokens here`;
+    return { file, line, column: 1, text: `${limit}; split it with include` };
+  }
+  return undefined;
 }
 
 type Anchor = {
@@ -64,6 +97,10 @@ type Anchor = {
   readonly tree: Tree;
   /** How many values it stands for. */
   readonly size: number;
+  /** The length of its texts together. */
+  readonly length: number;
+  /** How many levels it has. */
+  readonly height: number;
   isUsed: boolean;
 };
 
@@ -75,7 +112,12 @@ class Planting {
   readonly #anchors: Anchor[] = [];
   readonly #anchorOf = new Map<string, Anchor>();
   #count = 0;
-  #aliased = 0;
+  #length = 0;
+  #depth = 0;
+  /** The greatest depth reached below the current node. */
+  #deepest = 0;
+  /** The first limit that was exceeded. A few lines of aliases can expand to billions of values. */
+  excess: Problem | undefined;
   /** Above zero below an `x-` key, where values wait for an alias. */
   #asides = 0;
 
@@ -96,17 +138,43 @@ class Planting {
   tree(node: ParsedNode | null, above: number, mark?: Mark): Tree {
     if (node === null) return { kind: 'nothing', place: this.#placeAt(above) };
     if (isAlias(node)) return this.#meantBy(node);
-    const before = this.#count;
-    this.#count += 1;
+    const [count, length, deepest] = [this.#count, this.#length, this.#deepest];
+    const [offset] = node.range;
+    this.#deepest = 0;
+    const own = { size: 1, length: isScalar(node) ? node.source.length : 0, height: 1 };
+    if (!this.#fits(own, offset)) return { kind: 'wrong', place: this.#placeAt(offset) };
+    this.#depth += 1;
     const tree = this.#content(node, mark);
+    this.#depth -= 1;
+    const height = this.#deepest - this.#depth;
+    this.#deepest = Math.max(deepest, this.#deepest);
     const { anchor: name } = node;
     if (name !== undefined) {
-      const size = this.#count - before;
-      const anchor = { name, node, tree, size, isUsed: this.#asides > 0 };
+      const extent = { size: this.#count - count, length: this.#length - length, height };
+      const anchor = { name, node, tree, ...extent, isUsed: this.#asides > 0 };
       this.#anchors.push(anchor);
       this.#anchorOf.set(name, anchor);
     }
     return tree;
+  }
+
+  /** Counts a value, or all that an alias expands to. */
+  #fits(
+    { size, length, height }: Pick<Anchor, 'size' | 'length' | 'height'>,
+    offset: number,
+  ): boolean {
+    if (this.excess !== undefined) return false;
+    this.#count += size;
+    this.#length += length;
+    this.#deepest = Math.max(this.#deepest, this.#depth + height);
+    let limit: string;
+    if (this.#count > VALUES_MAX) limit = `${countText(VALUES_MAX)} values`;
+    else if (this.#length > TEXT_MAX) limit = `${mibText(TEXT_MAX)} of text`;
+    else if (this.#deepest > NESTING_MAX) limit = `${NESTING_MAX} levels of nesting`;
+    else return true;
+    const text = `the file exceeds the limit of ${limit} here, with its aliases expanded`;
+    this.excess = { ...this.#placeAt(offset), text };
+    return false;
   }
 
   #content(node: Exclude<ParsedNode, Alias.Parsed>, mark: Mark | undefined): Tree {
@@ -140,6 +208,7 @@ class Planting {
         this.#problem(offset, 'a key is a text; put this one in quotes');
         continue;
       }
+      this.#length += key.source.length;
       const isAside = key.source.startsWith('x-');
       if (isAside) this.#asides += 1;
       const mark = this.#markOf(value);
@@ -184,12 +253,7 @@ class Planting {
       return wrong;
     }
     anchor.isUsed = true;
-    if (this.#aliased > ALIASED_MAX) return wrong;
-    this.#count += anchor.size;
-    this.#aliased += anchor.size;
-    if (this.#aliased <= ALIASED_MAX) return anchor.tree;
-    this.#problem(offset, `aliases stand for more than ${ALIASED_MAX} values here`);
-    return wrong;
+    return this.#fits(anchor, offset) ? anchor.tree : wrong;
   }
 
   /** Whether the node has a tag that changes its value. */
