@@ -163,18 +163,6 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     await reaches('one', api, 'store', store);
   });
 
-  test('[TUN3] an encrypted network spans machines', async () => {
-    const sealed = await network({
-      annotations: { name: 'sealed' },
-      driverConfig: { name: 'overlay', options: { encrypted: '' } },
-    });
-    const [near, far] = await Promise.all([
-      serve('near', 'one', [sealed]),
-      serve('far', 'two', [sealed]),
-    ]);
-    await reaches('one', near, 'far', far);
-  });
-
   test('[TUN4] nothing is left of them', async () => {
     for (const { id } of services) await lab.swarm.control.RemoveService({ serviceId: id });
     for (const name of NAMES) {

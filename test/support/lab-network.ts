@@ -2,7 +2,9 @@
  * A small network of this machine's own: one bridge, and network namespaces on it. Names and addresses
  * hold the process id, so that runs beside each other do not meet.
  */
+import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
+import { wireGuardNames } from '../../src/shared/model/tunnels.ts';
 import { run } from './run.ts';
 import type { Undo } from './undo.ts';
 
@@ -12,6 +14,8 @@ export type Namespace = {
   readonly address: string;
   /** Put before a command, it runs in there (with this machine's files and cgroups). */
   readonly prefix: readonly string[];
+  /** What a worker in there creates for encrypted networks. */
+  readonly wireGuard: ReturnType<typeof wireGuardNames>;
   /** Takes it off the bridge, without a word to anybody: as a machine that loses its power. */
   readonly unplug: () => void;
   /** Reverses `unplug`. */
@@ -60,6 +64,13 @@ export class LabNetwork {
     const prefix = ['nsenter', `--net=/run/netns/${name}`];
     run('ip', 'netns', 'add', name);
     this.#undo.add('remove the namespace', () => run('ip', 'netns', 'del', name));
+    const wireGuard = wireGuardNames(
+      run('nsenter', ...prefix.slice(1), 'readlink', '/proc/self/ns/net'),
+    );
+    // This also stops wireguard-go.
+    this.#undo.add('remove the namespace of encrypted networks', () => {
+      if (existsSync(wireGuard.path)) run('ip', 'netns', 'del', wireGuard.namespace);
+    });
     const link = `${this.#bridge}v${number}`;
     run('ip', 'link', 'add', link, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', name);
     // Not left to the namespace: the kernel keeps that while it has unfinished connections.
@@ -75,6 +86,6 @@ export class LabNetwork {
     }
     const unplug = (): void => void run('ip', 'link', 'set', link, 'down');
     const plugIn = (): void => void run('ip', 'link', 'set', link, 'up');
-    return { name, address, prefix, unplug, plugIn };
+    return { name, address, prefix, wireGuard, unplug, plugIn };
   }
 }

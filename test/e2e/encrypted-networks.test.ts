@@ -1,0 +1,238 @@
+/**
+ * An encrypted network between two hosts with different MTUs. A container on each host pings the other one all the
+ * time, on that network and on a plain one, while tcpdump captures everything between the hosts.
+ */
+import assert from 'node:assert/strict';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { wireGuardKey } from '../../src/shared/model/engines.ts';
+import { addressesIn } from '../../src/shared/model/named-places.ts';
+import type { Service, Task } from '../../src/shared/wire/gen/objects.ts';
+import type { Daemon } from '../support/daemon.ts';
+import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
+import type { Namespace } from '../support/lab-network.ts';
+import { Lab } from '../support/lab.ts';
+import { run, tryRun } from '../support/run.ts';
+import { containerOf } from '../support/swarm.ts';
+import { until } from '../support/until.ts';
+
+const PATIENCE_MS = 90_000;
+/** The byte that fills the pings on each network. */
+const FILL = { secret: '53', plain: '50' } as const;
+const SERVE =
+  'mkdir /www; head -c 300000 /dev/zero | tr "\\0" S > /www/large; ' +
+  "httpd -p 80 -h /www; trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
+
+type Network = keyof typeof FILL;
+type Host = {
+  readonly name: string;
+  readonly engine: DockerEngine;
+  readonly namespace: Namespace;
+  readonly worker: Daemon;
+  readonly service: Service;
+  readonly task: Task;
+};
+
+const addressOf = ({ task }: Host, name: Network): string => {
+  const found = task.networks.find(({ network }) => network?.spec.annotations.name === name);
+  return addressesIn(found ?? assert.fail(name))[0] ?? '';
+};
+
+async function pings(from: Host, to: Host, network: Network, ...flags: string[]): Promise<boolean> {
+  const ping = [
+    'ping',
+    '-c1',
+    '-W1',
+    '-p',
+    FILL[network],
+    '-s200',
+    ...flags,
+    addressOf(to, network),
+  ];
+  return (await from.engine.try('exec', containerOf(from.task), ...ping)).code === 0;
+}
+
+const reaches = (from: Host, to: Host, network: Network, ...flags: string[]): Promise<unknown> =>
+  until(`${from.name} reaches ${to.name} on ${network}`, PATIENCE_MS, () =>
+    pings(from, to, network, ...flags),
+  );
+
+/** Undefined while the host has no WireGuard interface. */
+async function wg({ namespace }: Host, field: 'peers' | 'public-key'): Promise<string | undefined> {
+  const { path, device } = namespace.wireGuard;
+  const { code, stdout } = await tryRun('nsenter', `--net=${path}`, 'wg', 'show', device, field);
+  return code === 0 ? stdout.trim() : undefined;
+}
+
+describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, () => {
+  let lab: Lab;
+  let one: Host;
+  let two: Host;
+  let tcpdump: ChildProcess | undefined;
+  const captureFile = (): string => join(lab.folder('capture'), 'eth0.pcap');
+
+  async function startHost(name: string, mtu: number): Promise<Omit<Host, 'service' | 'task'>> {
+    const { engine, namespace } = await lab.startEngine(name);
+    run('ip', '-n', namespace.name, 'link', 'set', 'eth0', 'mtu', String(mtu));
+    const flags = ['--executor=docker', `--engine-addr=unix://${engine.socketPath}`];
+    const worker = await lab.startWorkerIn(namespace.prefix, name, ...flags);
+    await lab.swarm.readyNode(name, PATIENCE_MS);
+    return { name, engine, namespace, worker };
+  }
+
+  async function createNetwork(name: Network, options: Record<string, string>): Promise<string> {
+    const spec = { annotations: { name }, driverConfig: { name: 'overlay', options } };
+    return (await lab.swarm.control.CreateNetwork({ spec })).network?.id ?? '';
+  }
+
+  async function serve(
+    name: string,
+    networkIds: string[],
+  ): Promise<Pick<Host, 'service' | 'task'>> {
+    const service = await lab.swarm.createService({
+      annotations: { name },
+      task: {
+        runtime: {
+          case: 'container',
+          value: { image: 'busybox:latest', command: ['sh', '-c', SERVE] },
+        },
+        placement: { constraints: [`node.hostname==${name}`] },
+        networks: networkIds.map((target) => ({ target })),
+      },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+    });
+    const [task] = await lab.swarm.running(service, 1, PATIENCE_MS);
+    return { service, task: task ?? assert.fail('no task') };
+  }
+
+  async function capture({ prefix: [command = '', ...args] }: Namespace): Promise<void> {
+    const flags = ['-i', 'eth0', '-Z', 'root', '--immediate-mode', '-U', '-w', captureFile()];
+    tcpdump = spawn(command, [...args, 'tcpdump', ...flags], { stdio: 'ignore' });
+    await until('tcpdump has started', PATIENCE_MS, () => existsSync(captureFile()));
+  }
+
+  const describedKey = async ({ task }: Host): Promise<string | undefined> =>
+    wireGuardKey(await lab.swarm.node(task.nodeId));
+
+  const capturedFrom = ({ namespace }: Host): number =>
+    Number(
+      run(
+        'sh',
+        '-c',
+        'tcpdump -Z root -nr "$0" "udp port 7948 and src $1" | wc -l',
+        captureFile(),
+        namespace.address,
+      ),
+    );
+
+  before(async () => {
+    lab = new Lab();
+    await lab.startManager();
+    const [first, second] = await Promise.all([startHost('one', 1500), startHost('two', 1400)]);
+    await capture(first.namespace);
+    const ids = [
+      await createNetwork('secret', { encrypted: '' }),
+      await createNetwork('plain', {}),
+    ];
+    const [near, far] = await Promise.all([serve('one', ids), serve('two', ids)]);
+    one = { ...first, ...near };
+    two = { ...second, ...far };
+    for (const [from, to] of [
+      [one, two],
+      [two, one],
+    ] as const) {
+      const ping = ['ping', '-q', '-i0.1', '-s200', '-p', FILL.secret, addressOf(to, 'secret')];
+      await from.engine.docker('exec', '-d', containerOf(from.task), ...ping);
+    }
+  });
+  after(() => {
+    tcpdump?.kill('SIGKILL');
+    lab[Symbol.dispose]();
+  });
+
+  test('[TUN3] containers reach each other, with one MTU for each network', async () => {
+    await Promise.all([reaches(one, two, 'secret'), reaches(one, two, 'plain')]);
+    for (const { engine, task } of [one, two]) {
+      const mtus = await engine.inside(
+        containerOf(task),
+        'sh',
+        '-c',
+        'cat /sys/class/net/eth*/mtu',
+      );
+      assert.deepEqual(mtus.split('\n').toSorted(), ['1270', '1350']);
+    }
+    await reaches(one, two, 'secret', '-s3000');
+    await reaches(one, two, 'plain', '-s3000');
+    const download = `timeout 60 wget -qO- http://${addressOf(one, 'secret')}/large | wc -c`;
+    assert.equal(await two.engine.inside(containerOf(two.task), 'sh', '-c', download), '300000');
+  });
+
+  test('[WG3] traffic continues without the worker, which restores what a host restart loses', async () => {
+    const key = await wg(two, 'public-key');
+    await two.worker.kill();
+    await reaches(one, two, 'secret');
+    run('ip', 'netns', 'del', two.namespace.wireGuard.namespace);
+    await until(
+      'the encrypted network is cut',
+      PATIENCE_MS,
+      async () => !(await pings(two, one, 'secret')),
+    );
+    two.worker.start();
+    await reaches(two, one, 'secret');
+    assert.equal(await wg(two, 'public-key'), key);
+    const [task] = await lab.swarm.running(two.service, 1, PATIENCE_MS);
+    assert.equal(task?.id, two.task.id);
+  });
+
+  test('[WG2] keys are renewed with the certificates', async () => {
+    const old = await Promise.all([one, two].map(describedKey));
+    const { code, stderr } = await lab.skein('cluster', 'ca', '--rotate');
+    assert.equal(code, 0, stderr);
+    for (const [host, peer] of [
+      [one, two],
+      [two, one],
+    ] as const) {
+      await until(`${peer.name} has the new key of ${host.name}`, PATIENCE_MS, async () => {
+        const key = await describedKey(host);
+        return (
+          !old.includes(key) &&
+          key === (await wg(host, 'public-key')) &&
+          key === (await wg(peer, 'peers'))
+        );
+      });
+    }
+    await reaches(one, two, 'secret');
+  });
+
+  test('[WG1] a removed node is no peer, though its containers keep sending', async () => {
+    await two.worker.kill();
+    await lab.swarm.control.RemoveNode({ nodeId: two.task.nodeId, force: true });
+    await until('the peer is removed', PATIENCE_MS, async () => (await wg(one, 'peers')) === '');
+    const sent = capturedFrom(two);
+    assert.deepEqual(await Promise.all([pings(two, one, 'secret'), pings(one, two, 'secret')]), [
+      false,
+      false,
+    ]);
+    await until('more packets of the removed node', PATIENCE_MS, () => capturedFrom(two) > sent);
+  });
+
+  test('[TUN3] the capture has payloads of the plain network, and none of the encrypted one', async () => {
+    assert.equal(tcpdump?.exitCode, null, 'tcpdump has captured until now');
+    tcpdump.kill('SIGINT');
+    await once(tcpdump, 'exit');
+    const bytes = readFileSync(captureFile());
+    assert.ok(bytes.includes(Buffer.alloc(32, FILL.plain, 'hex')));
+    assert.ok(!bytes.includes(Buffer.alloc(32, FILL.secret, 'hex')));
+  });
+
+  test('[TUN4] the WireGuard interface goes with the last encrypted network', async () => {
+    await lab.swarm.control.RemoveService({ serviceId: one.service.id });
+    await until('the namespace and the port are gone', PATIENCE_MS, () => {
+      const sockets = run('nsenter', ...one.namespace.prefix.slice(1), 'ss', '-Hlun');
+      return !existsSync(one.namespace.wireGuard.path) && !sockets.includes(':7948');
+    });
+  });
+});
