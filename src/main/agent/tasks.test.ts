@@ -165,9 +165,8 @@ test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, asy
   const running = (id: string) => stateOf(id) === TaskState.RUNNING;
   await owner.until(() => running('lives') && running('ends'));
   const pids = [containerOf('lives')?.pid, containerOf('ends')?.pid];
-  const dead = threads.kill(0);
+  await threads.kill(0);
   writeFileSync(join(stateDir, 'go'), '');
-  await dead;
   await owner.until(() => stateOf('ends') === TaskState.FAILED);
   assert.equal(owner.tasks.get('ends')?.status.err, 'task: non-zero exit (5)');
   assert.deepEqual([containerOf('lives')?.pid, containerOf('ends')?.pid], pids);
