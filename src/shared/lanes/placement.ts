@@ -28,6 +28,21 @@ export type Plugin = { readonly type: string; readonly name: string };
 
 export type Platform = { readonly os: string; readonly architecture: string };
 
+/** How a node takes part in overlay networks. A plain worker has no WireGuard. */
+export type NetworkNode = {
+  readonly kind: 'engine' | 'plain-worker' | 'wireguard-worker';
+  readonly host: string;
+};
+
+/** Nodes that cannot get a task because of where one of its networks has tasks. */
+export type NetworkLimit = {
+  readonly rule: 'kind' | 'encryption';
+  readonly refuses: readonly NetworkNode['kind'][];
+  readonly exceptHosts: readonly string[];
+  /** For the task's status. */
+  readonly cause: string;
+};
+
 /** What placement knows of a node. */
 export type NodeFacts = {
   readonly subject: ConstraintSubject;
@@ -40,6 +55,8 @@ export type NodeFacts = {
   readonly generic: readonly GenericOffer[];
   /** Undefined when the node described no engine: then every plugin is taken to be there. */
   readonly plugins: readonly Plugin[] | undefined;
+  /** Absent for a node that runs no containers. */
+  readonly network?: NetworkNode;
 };
 
 /** The filters and preferences of a task spec. */
@@ -62,6 +79,7 @@ export type Profile = {
   readonly runtime: string;
   /** Ids of the only nodes that have the task's data; absent for any node. */
   readonly homes?: readonly string[];
+  readonly networkLimits?: readonly NetworkLimit[];
 };
 
 /** The type under which a node lists its executors among its plugins. */

@@ -10,6 +10,7 @@ import {
   RUNTIME_PLUGIN,
 } from '../../../shared/lanes/placement.ts';
 import { constraintSubject } from '../../../shared/model/constraints.ts';
+import { networkNodeOf } from '../../../shared/model/network-limits.ts';
 import { awaitsOthers } from '../../../shared/model/node-status.ts';
 import { pluginsNeededBy } from '../../../shared/model/plugins.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -21,7 +22,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 
 /** The service label that names the executor its tasks must run on. */
-const RUNTIME_LABEL = 'com.skein.runtime';
+export const RUNTIME_LABEL = 'com.skein.runtime';
 
 /** Whether a node may be given new tasks. */
 export function isAvailable(node: Node): boolean {
@@ -43,6 +44,7 @@ export function canRunTasks(node: Node): boolean {
 
 export function nodeFacts(node: Node): NodeFacts {
   const { description } = node;
+  const network = networkNodeOf(node);
   return {
     subject: constraintSubject(node),
     available: isAvailable(node),
@@ -51,6 +53,7 @@ export function nodeFacts(node: Node): NodeFacts {
     memoryBytes: description?.resources?.memoryBytes ?? 0,
     generic: offers(description?.resources?.generic ?? []),
     plugins: description?.engine?.plugins.map(({ type, name }) => ({ type, name })),
+    ...(network && { network }),
   };
 }
 

@@ -18,13 +18,14 @@ import { PlacementNodes } from './nodes.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { PlacementShapes } from './shapes.ts';
+import { type NetworkRules, NO_RULES } from './task-networks.ts';
 
 /** The thread decided it, so a refusal makes it wait again by itself. */
 const DECIDED = 1;
 /** The decision is with the store. */
 const PROPOSED = 2;
 const DIRTY = 4;
-/** Its pin has changed, so the thread must forget it and get it again with another shape. */
+/** Its pin or its network rules have changed, so the thread must forget it and get it again with another shape. */
 const STALE = 8;
 
 const NOWHERE = -1;
@@ -63,9 +64,17 @@ export class PlacementMirror {
   #owesTurn = false;
   #proposed = 0;
   readonly #pinOf: (row: TaskRow) => Pin;
+  readonly #rulesOf: (row: TaskRow) => NetworkRules;
 
-  /** @param pinOf where the volumes of a task that waits let it run */
-  constructor(pinOf: (row: TaskRow) => Pin = () => NO_PIN) {
+  /**
+   * @param pinOf where the volumes of a task that waits let it run
+   * @param rulesOf where its networks do
+   */
+  constructor(
+    pinOf: (row: TaskRow) => Pin = () => NO_PIN,
+    rulesOf: (row: TaskRow) => NetworkRules = () => NO_RULES,
+  ) {
+    this.#rulesOf = rulesOf;
     this.#pinOf = pinOf;
   }
 
@@ -108,7 +117,7 @@ export class PlacementMirror {
     this.#setWant(known, AS.none, '');
   }
 
-  /** The pin of a task that waits has changed. */
+  /** The pin or the network rules of a task that waits have changed. */
   repin(row: TaskRow): void {
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) return;
@@ -219,7 +228,8 @@ export class PlacementMirror {
   #enter(row: TaskRow, as: As): number {
     const number = this.#tasks.enter(row);
     this.#grow(number);
-    this.#shape[number] = this.shapes.take(row, as === AS.waiting ? this.#pinOf(row) : NO_PIN);
+    const pin = as === AS.waiting ? this.#pinOf(row) : NO_PIN;
+    this.#shape[number] = this.shapes.take(row, pin, this.#rulesOf(row));
     this.#want[number] = AS.none;
     this.#wantNode[number] = NOWHERE;
     this.#told[number] = AS.none;
@@ -291,7 +301,7 @@ export class PlacementMirror {
     // What was decided is told when the store has answered, with all that goes with it.
     if ((this.#flag(number) & PROPOSED) !== 0) return;
     const want = this.#want[number] ?? AS.none;
-    if ((this.#flag(number) & STALE) !== 0 && want === AS.waiting) {
+    if ((this.#flag(number) & STALE) !== 0 && (want === AS.waiting || want === AS.confirming)) {
       if (this.#told[number] !== AS.none) columns.gone.push(number);
       this.#leave(number, want, { columns, view });
       return;

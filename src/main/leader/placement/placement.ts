@@ -4,7 +4,7 @@
  * Nothing waits on purpose. Each commit marks what changed in the mirror; the next look tells the thread,
  * which decides at once. A decision is checked against the head before it is written: the task must still
  * wait and be wanted, its service must exist, and the node must be READY and ACTIVE and have the devices that
- * were chosen, and the data of its volumes. What fails is undone by the thread and decided again, after the commit that made it fail.
+ * were chosen, and the data of its volumes, and suit its networks. What fails is undone by the thread and decided again, after the commit that made it fail.
  */
 import type {
   Explanation,
@@ -28,6 +28,7 @@ import { genericResources, isAvailable, isOffered } from './facts.ts';
 import { isObsolete } from './meaning.ts';
 import { PlacementMirror, type Proposal } from './mirror.ts';
 import { inPieces } from './pieces.ts';
+import { TaskNetworks } from './task-networks.ts';
 import { PlacementVerdicts } from './verdicts.ts';
 
 /** All that is looked at. */
@@ -51,7 +52,11 @@ const NO_CLAIMS: readonly GenericClaim[] = [];
 export class Placement implements Controller {
   readonly name = 'placement';
   readonly #leading: Leading;
-  readonly #mirror = new PlacementMirror((row) => this.#withVolumes.add(row));
+  readonly #networks = new TaskNetworks();
+  readonly #mirror = new PlacementMirror(
+    (row) => this.#withVolumes.add(row),
+    (row) => this.#networks.rulesOf(row),
+  );
   readonly #withVolumes: WaitingTasks;
   readonly #claims: VolumeClaims;
   readonly #verdicts = new PlacementVerdicts();
@@ -114,11 +119,21 @@ export class Placement implements Controller {
   hear(changes: readonly Change[], mark: Mark): void {
     for (const change of changes) this.#note(change);
     this.#withVolumes.refresh(changes, (row) => this.#mirror.repin(row));
+    this.#refreshNetworkRules();
     for (const proposal of this.#refused.splice(0)) this.#mirror.refused(proposal, false);
     if (this.#mirror.hasNews || this.#obsolete.length > 0) mark(THREAD);
   }
 
+  #refreshNetworkRules(): void {
+    const ids = this.#networks.refresh();
+    if (ids.length === 0) return;
+    this.#leading.store.view((view) => {
+      for (const row of ids.flatMap((id) => view.tasks.get(id) ?? [])) this.#mirror.repin(row);
+    });
+  }
+
   #note(change: Change): void {
+    this.#networks.note(change);
     switch (change.kind) {
       case 'task':
         if (change.action === 'remove' || !waitsForNode(change.object)) {
@@ -225,13 +240,19 @@ export class Placement implements Controller {
       const answer = this.#check(tx, decision);
       if (answer === 'over') return this.#mirror.refused(decision, true);
       if (answer === 'later') return this.#later(decision);
-      if (!this.#claimVolumes(tx, decision)) return this.#elsewhere(decision);
+      const { taskId, nodeId } = decision;
+      const fits = this.#networks.allows(taskId, nodeId) && this.#claimVolumes(tx, decision);
+      if (!fits) return this.#elsewhere(decision);
+      this.#networks.propose(taskId, nodeId);
       const status = answer === 'confirmed' ? confirmed : chosen;
-      tx.tasks.patch(decision.taskId, assignment(decision, status), decision.place);
+      tx.tasks.patch(taskId, assignment(decision, status), decision.place);
     });
     // Tried again after a commit only: a store that takes nothing must not keep the thread busy.
     this.#track(written, () => {
-      for (const decision of decisions) this.#refused.push(decision);
+      for (const decision of decisions) {
+        this.#networks.propose(decision.taskId, undefined);
+        this.#refused.push(decision);
+      }
     });
   }
 
@@ -255,7 +276,7 @@ export class Placement implements Controller {
     return row !== undefined && node !== undefined && this.#claims.claim(tx, row, node);
   }
 
-  /** The record that says so has been committed since the thread decided, or is about to be. */
+  /** The volume record or the decision that rules this one out has been committed since the thread decided, or is about to be. */
   #elsewhere(decision: Proposal): void {
     if (this.#mirror.isStale(decision)) this.#mirror.refused(decision, false);
     else this.#refused.push(decision);

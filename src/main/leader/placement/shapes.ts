@@ -10,6 +10,7 @@ import type { TaskRow, TaskShared, View } from '../../store/view.ts';
 import { hostPortsOf, profileOf } from './facts.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { Numbers } from '../mirror/numbers.ts';
+import { type NetworkRules, NO_RULES } from './task-networks.ts';
 
 type Send = (message: ToPlacement) => void;
 
@@ -66,13 +67,14 @@ export class PlacementShapes {
   }
 
   /** The shape of a task, which from now on counts among its users until `release`. */
-  take(row: TaskRow, pin: Pin = NO_PIN): number {
+  take(row: TaskRow, pin: Pin = NO_PIN, rules: NetworkRules = NO_RULES): number {
     const version = row.specVersion;
     // A task has the ports that its service had when it was allocated, which may be those of a later version.
     const ports = row.allocated ? hostPortsOf(row.endpoint()).join() : '';
     const own = pin === NO_PIN ? ports : `${ports} ${pin.homes?.join()} ${pin.preferred}`;
-    const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, own);
-    const shape = (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row, pin);
+    const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, own + rules.key);
+    const shape =
+      (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row, pin, rules);
     shape.tasks++;
     this.#idle.delete(shape);
     return shape.number;
@@ -178,9 +180,12 @@ export class PlacementShapes {
     this.#untoldProfiles = [];
   }
 
-  #add(key: string, row: TaskRow, pin: Pin): KnownShape {
+  #add(key: string, row: TaskRow, pin: Pin, rules: NetworkRules): KnownShape {
     const service = this.#takeService(row.serviceId);
-    const profile = pin === NO_PIN ? this.#profileFor(row) : this.#profileOfTask(row, pin);
+    const profile =
+      pin === NO_PIN && rules === NO_RULES
+        ? this.#profileFor(row)
+        : this.#profileOfTask(row, pin, rules);
     profile.users++;
     const shape: KnownShape = {
       key,
@@ -228,13 +233,13 @@ export class PlacementShapes {
     const shared = row.allocated ? undefined : row.shared();
     const found = shared === undefined ? undefined : this.#profileOfShared.get(shared);
     if (found?.isKept === true) return found;
-    const profile = this.#profileOfTask(row, NO_PIN);
+    const profile = this.#profileOfTask(row, NO_PIN, NO_RULES);
     if (shared !== undefined) this.#profileOfShared.set(shared, profile);
     return profile;
   }
 
-  #profileOfTask(row: TaskRow, pin: Pin): KnownProfile {
-    const facts = pinned(profileOf(row.toTask()), pin);
+  #profileOfTask(row: TaskRow, pin: Pin, rules: NetworkRules): KnownProfile {
+    const facts = pinned(limited(profileOf(row.toTask()), rules), pin);
     const key = JSON.stringify(facts);
     const profile = this.#profiles.get(key) ?? {
       key,
@@ -262,6 +267,16 @@ export class PlacementShapes {
     shape.profile.users--;
     if (shape.profile.users === 0) this.#unusedProfiles.add(shape.profile);
   }
+}
+
+function limited(profile: Profile, rules: NetworkRules): Profile {
+  if (rules === NO_RULES) return profile;
+  const avoided = rules.avoided.map((id) => `affinity=node.id!=${id}`);
+  return {
+    ...profile,
+    networkLimits: rules.limits,
+    preferences: [...avoided, ...profile.preferences],
+  };
 }
 
 /** The node that has a loose volume comes before all that the service prefers. */

@@ -1,5 +1,11 @@
 /** A profile made ready for asking: constraints parsed, rooms computed, requests summed by kind. */
-import type { GenericRequest, Platform, Plugin, Profile } from '../../../shared/lanes/placement.ts';
+import type {
+  GenericRequest,
+  NetworkLimit,
+  Platform,
+  Plugin,
+  Profile,
+} from '../../../shared/lanes/placement.ts';
 import { parseConstraints, type Constraint } from '../../../shared/model/constraints.ts';
 import { preferenceOf } from '../../../shared/model/preferences.ts';
 import type { Level } from './order.ts';
@@ -12,6 +18,7 @@ export type CompiledProfile = {
   readonly plugins: readonly Plugin[];
   readonly runtime: string;
   readonly homes: readonly string[] | undefined;
+  readonly networkLimits?: readonly NetworkLimit[];
   /** What it prefers, outermost first. */
   readonly levels: readonly Level[];
   /** Whether its tasks keep together, after all that. */
@@ -54,10 +61,10 @@ export function compileProfile(profile: Profile): CompiledProfile {
   const preferences = profile.preferences.flatMap((text) => preferenceOf(text) ?? []);
   const levels = preferences.filter((preference) => preference.by !== 'pack');
   const isPacked = levels.length < preferences.length;
-  const { plugins, runtime, homes, nanoCpus, memoryBytes } = profile;
+  const { plugins, runtime, homes, networkLimits = [], nanoCpus, memoryBytes } = profile;
   const generic = summed(profile.generic);
   const hostPorts = [...new Set(profile.hostPorts)];
-  const ofFacts = [constraints, platforms, plugins, runtime, homes];
+  const ofFacts = [constraints, platforms, plugins, runtime, homes, networkLimits];
   const ofTaking = [nanoCpus, memoryBytes, generic, hostPorts];
   return {
     constraints,
@@ -65,6 +72,7 @@ export function compileProfile(profile: Profile): CompiledProfile {
     plugins,
     runtime,
     homes,
+    networkLimits,
     levels,
     isPacked,
     isEven: !isPacked && levels.every(({ by }) => by === 'label'),

@@ -6,16 +6,21 @@ import {
   RUNTIME_DEFAULT,
   RUNTIME_NONE,
   RUNTIME_PLUGIN,
+  type NetworkLimit,
   type NodeFacts,
 } from '../../../shared/lanes/placement.ts';
 import { matchesConstraints } from '../../../shared/model/constraints.ts';
 import { isOutagePlugin } from '../../../shared/model/engine-outage.ts';
+import { isRefusedBy } from '../../../shared/model/network-limits.ts';
 import { hasPlugin } from '../../../shared/model/plugins.ts';
 import { architectureName, type CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
 
 /** What is left of a node, and how many active tasks of the service are on it. */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
+
+/** What the texts of the filters need of a profile. */
+type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits'>;
 
 type Row<Asks extends string, Asked> = {
   readonly name: string;
@@ -26,8 +31,21 @@ type Row<Asks extends string, Asked> = {
   readonly asks: Asks;
   readonly passes: (asked: Asked, profile: CompiledProfile) => boolean;
   /** What a user reads; `nodes` is such as `2 nodes`. */
-  readonly says: (nodes: string, profile: Pick<CompiledProfile, 'runtime'>) => string;
+  readonly says: (nodes: string, profile: Explained) => string;
 };
+
+/** The filter for one rule of networks. */
+const networkFilter = <Rule extends NetworkLimit['rule']>(rule: Rule) =>
+  ({
+    name: rule,
+    asks: 'node',
+    passes: ({ network }: NodeFacts, { networkLimits = [] }: CompiledProfile) =>
+      !networkLimits.some((limit) => limit.rule === rule && isRefusedBy(limit, network)),
+    says: (nodes: string, { networkLimits = [] }: Explained) => {
+      const causes = networkLimits.filter((limit) => limit.rule === rule).map(({ cause }) => cause);
+      return `${causes.join(' and ')}, which rules out ${nodes}`;
+    },
+  }) as const;
 
 export const FILTERS = [
   {
@@ -92,6 +110,8 @@ export const FILTERS = [
     passes: isHome,
     says: (nodes) => `volume not on ${nodes}`,
   },
+  networkFilter('kind'),
+  networkFilter('encryption'),
 ] as const satisfies readonly (Row<'node', NodeFacts> | Row<'rest', Rest>)[];
 
 /** What the position of a filter is where none refuses. */
@@ -177,10 +197,7 @@ function hasPlatform(facts: NodeFacts, profile: CompiledProfile): boolean {
  *
  * @param counts refused nodes by filter
  */
-export function explanation(
-  counts: ArrayLike<number>,
-  profile: Pick<CompiledProfile, 'runtime'>,
-): string {
+export function explanation(counts: ArrayLike<number>, profile: Explained): string {
   return FILTERS.map(({ says }, at) => ({ says, count: counts[at] ?? 0 }))
     .filter(({ count }) => count > 0)
     .toSorted((a, b) => b.count - a.count)
@@ -189,10 +206,7 @@ export function explanation(
 }
 
 /** The text for a task that no node could be found for. */
-export function noSuitableNode(
-  counts: ArrayLike<number>,
-  profile: Pick<CompiledProfile, 'runtime'>,
-): string {
+export function noSuitableNode(counts: ArrayLike<number>, profile: Explained): string {
   const reasons = explanation(counts, profile);
   return reasons === '' ? 'no suitable node' : `no suitable node (${reasons})`;
 }
