@@ -13,7 +13,7 @@ function linesOf(value: unknown, path: string): readonly string[] {
   if (value instanceof Uint8Array) return linesOf(Buffer.from(value).toString(), path);
   if (Array.isArray(value)) {
     if (!UNORDERED.test(path)) return value.flatMap((item, at) => linesOf(item, `${path}.${at}`));
-    return value.map((item) => `${path}[] ${linesOf(item, '').join(' ')}`);
+    return value.map((item) => `${path}[] ${linesOf(item, '').toSorted().join(' ')}`);
   }
   if (typeof value === 'object' && value !== null) {
     return Object.entries(value).flatMap(([key, inner]) => linesOf(inner, `${path}.${key}`));

@@ -113,26 +113,30 @@ class Generator {
   /** @param folder where the file's relative paths start */
   #file(folder: string, variables: readonly string[], depth: number): Mapping {
     const dice = this.#dice;
+    const before = new Set(this.#defined);
     const include =
       depth < 2 && dice.chance(0.35)
         ? dice.times(1, 2, () => this.#inclusion(folder, depth + 1))
         : [];
-    if (include.length > 0 && dice.chance(0.15)) include.push(include[0]);
+    if (include.length > 0 && dice.chance(0.15)) include.push(include.at(-1));
+    const included = this.#defined.difference(before);
     const services: Mapping = {};
     const anchored = serviceKeys(this.#scope(variables, '', false));
     for (const name of dice
       .some(SERVICES)
       .toSorted((a, b) => SERVICES.indexOf(a) - SERVICES.indexOf(b))) {
-      const earlier = Object.keys(services).filter((each) => this.#dependable.has(each));
+      const earlier = [...included, ...Object.keys(services)].filter((each) => this.#dependable.has(each) && SERVICES.indexOf(each) < SERVICES.indexOf(name));
       const base = dice.chance(0.3) ? { extends: this.#base(folder, variables, earlier, 0) } : {};
       const isNew = !this.#defined.has(name);
       const profiles = isNew ? dice.keys(0.2, { profiles: () => dice.some(PROFILES, 2) }) : {};
+      const overrides = 'extends' in base || !isNew;
       services[name] = {
-        ...(dice.chance(0.15) && { '<<': anchored }),
+        // In Compose, a merge key brings back a value that `!reset` has removed.
+        ...(!overrides && dice.chance(0.3) && { '<<': anchored }),
         image: dice.pick(['app', 'app:1.2', 'registry.example/app:${NEVER:-1}', 'app:v${A:+2}']),
         ...base,
         ...profiles,
-        ...serviceKeys(this.#scope(variables, name, 'extends' in base || !isNew)),
+        ...serviceKeys(this.#scope(variables, name, overrides)),
       };
       this.#defined.add(name);
       if (isNew && !('profiles' in profiles)) this.#dependable.add(name);
@@ -241,7 +245,9 @@ class Generator {
     // Compose keeps a carriage return inside a quoted value of a file of variables, and Skein does not.
     const isCrlf = dice.chance(0.15) && !text.includes(QUOTED_BREAK);
     const lines = isCrlf ? text.replaceAll('\n', '\r\n') : text;
-    const ended = dice.chance(0.15) ? lines.replace(/\r?\n$/, '') : lines;
+    // Without a final newline, Compose loses the one of a block scalar and misreads a variable's name alone.
+    const isCut = dice.chance(0.15) && (path.endsWith('.yaml') ? !text.includes(' |') : /=.*\n$/.test(text));
+    const ended = isCut ? lines.replace(/\r?\n$/, '') : lines;
     this.#files.set(path, Buffer.from(dice.chance(0.1) ? `\ufeff${ended}` : ended));
   }
 }

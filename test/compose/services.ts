@@ -68,7 +68,8 @@ function pairs(scope: Scope, names: readonly string[]): unknown {
       : text(scope);
   const chosen = dice.some(names);
   if (dice.chance(0.5)) {
-    return part(scope, 1, Object.fromEntries(chosen.map((name) => [name, value])));
+    // No `!reset` for one name: Compose ignores it if an earlier file has written the pairs as a list.
+    return Object.fromEntries(chosen.map((name) => [name, value()]));
   }
   return chosen.map((name) => (dice.chance(0.2) ? name : `${name}=${text(scope)}`));
 }

@@ -50,14 +50,13 @@ type Included = { readonly tree: Tree; readonly place: Place };
 
 /** As in Compose, the including file is merged over the first included one, and the result over the next. */
 export function withIncluded(own: Tree, others: readonly Included[], budget: Budget): Tree {
-  const distinct = [...new Map(others.map((other) => [other.tree, other])).values()];
   const sections = KINDS.flatMap((kind): (readonly [string, Entry])[] => {
     const section = entriesOf(own).get(kind);
     if (section !== undefined && !['entries', 'nothing'].includes(section.value.kind)) return [];
     const all = new Map<string, Entry>();
     const mine = entriesOf(section?.value);
     let first = section;
-    for (const { tree, place } of distinct) {
+    for (const { tree, place } of others) {
       const found = entriesOf(tree).get(kind);
       if (found === undefined || found.value.kind === 'nothing') continue;
       // The reader reports a section of the wrong type.

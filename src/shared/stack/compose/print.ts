@@ -1,5 +1,5 @@
 /** A Compose file's tree as YAML that Skein, Docker and other readers of YAML take for the same. */
-import { type ScalarTag, stringify } from 'yaml';
+import { Scalar, type ScalarTag, stringify } from 'yaml';
 import type { Tree } from '../source/tree.ts';
 
 /** Keys whose values are numbers or flags: these stand without quotes, as Docker wants them. */
@@ -35,22 +35,33 @@ const PLAIN: ScalarTag = {
 
 const isTyped = (text: string): boolean => /^(?:[-+]?\d+(?:\.\d+)?|true|false)$/.test(text);
 
-function valueOf(tree: Tree, key: string, above: string): unknown {
-  if (tree.kind === 'list') return tree.items.map((item) => valueOf(item, '', key));
+/**
+ * Whether a text of several lines is printed in quotes: the library's block form loses a line that is only
+ * spaces, and indenting very short lines would multiply the size of the output.
+ */
+function needsQuotes(text: string, depth: number): boolean {
+  const breaks = text.length - text.replaceAll('\n', '').length;
+  return breaks > 0 && (/^\s/.test(text) || breaks * depth > text.length + 100);
+}
+
+function valueOf(tree: Tree, key: string, above: string, depth: number): unknown {
+  if (tree.kind === 'list') return tree.items.map((item) => valueOf(item, '', key, depth + 1));
   if (tree.kind === 'entries') {
-    return new Map([...tree.entries].map(([name, { value }]) => [name, valueOf(value, name, key)]));
+    return new Map([...tree.entries].map(([name, { value }]) => [name, valueOf(value, name, key, depth + 1)]));
   }
   if (tree.kind !== 'text') return null;
+  if (needsQuotes(tree.text, depth)) return Object.assign(new Scalar(tree.text), { type: Scalar.QUOTE_DOUBLE });
   const isMeant = above === 'ulimits' || (TYPED.has(key) && !FREE.has(above));
   return isMeant && isTyped(tree.text) ? new Plain(tree.text) : tree.text;
 }
 
 /** Texts that some reader would take for a number, a date or a flag are in quotes. */
 export const yamlOf = (tree: Tree): string =>
-  stringify(valueOf(tree, '', ''), {
+  stringify(valueOf(tree, '', '', 0), {
     customTags: [PLAIN],
     compat: 'yaml-1.1',
     lineWidth: 0,
+    doubleQuotedAsJSON: true,
     nullStr: '',
     aliasDuplicateObjects: false,
   });

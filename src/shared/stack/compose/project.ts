@@ -75,13 +75,18 @@ export class Project {
   /** @param place where the file is named */
   #whole(parsed: Tree, place: Place, context: Context): Tree {
     const { outside, problems } = this.#parts;
-    const written = this.#written(parsed, place, context);
-    const file = this.#serviceFile(written, context);
-    const tree = withEach(
-      written,
+    // As in Compose, `include` comes first: a service may extend an included one.
+    const tree = this.#withIncluded(this.#written(parsed, place, context), context);
+    const file = this.#serviceFile(tree, context);
+    return withEach(
+      tree,
       'services',
       (service, name) => extended(file, name, { problems, budget: outside.budget }) ?? service,
     );
+  }
+
+  #withIncluded(tree: Tree, context: Context): Tree {
+    const { outside, problems } = this.#parts;
     const include = entriesOf(tree).get('include')?.value;
     if (include === undefined) return tree;
     const errors = errorsIn(include);
