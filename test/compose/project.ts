@@ -125,7 +125,9 @@ class Generator {
     for (const name of dice
       .some(SERVICES)
       .toSorted((a, b) => SERVICES.indexOf(a) - SERVICES.indexOf(b))) {
-      const earlier = [...included, ...Object.keys(services)].filter((each) => this.#dependable.has(each) && SERVICES.indexOf(each) < SERVICES.indexOf(name));
+      const earlier = [...included, ...Object.keys(services)].filter(
+        (each) => this.#dependable.has(each) && SERVICES.indexOf(each) < SERVICES.indexOf(name),
+      );
       const base = dice.chance(0.3) ? { extends: this.#base(folder, variables, earlier, 0) } : {};
       const isNew = !this.#defined.has(name);
       const profiles = isNew ? dice.keys(0.2, { profiles: () => dice.some(PROFILES, 2) }) : {};
@@ -246,7 +248,8 @@ class Generator {
     const isCrlf = dice.chance(0.15) && !text.includes(QUOTED_BREAK);
     const lines = isCrlf ? text.replaceAll('\n', '\r\n') : text;
     // Without a final newline, Compose loses the one of a block scalar and misreads a variable's name alone.
-    const isCut = dice.chance(0.15) && (path.endsWith('.yaml') ? !text.includes(' |') : /=.*\n$/.test(text));
+    const isCut =
+      dice.chance(0.15) && (path.endsWith('.yaml') ? !text.includes(' |') : /=.*\n$/.test(text));
     const ended = isCut ? lines.replace(/\r?\n$/, '') : lines;
     this.#files.set(path, Buffer.from(dice.chance(0.1) ? `\ufeff${ended}` : ended));
   }

@@ -25,6 +25,9 @@ export function onlyProcesses(nodes: readonly Node[]): boolean {
   return runtimes.length > 0 && runtimes.every((name) => name === 'process');
 }
 
+export const hasDockerNode = async (control: Control): Promise<boolean> =>
+  (await control.ListNodes({})).nodes.some((node) => runtimeOf(node) === 'docker');
+
 export const hasOnlyProcesses = async (control: Control): Promise<boolean> =>
   onlyProcesses((await control.ListNodes({})).nodes);
 

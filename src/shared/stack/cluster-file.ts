@@ -85,6 +85,8 @@ export type ClusterWish = {
   readonly services: readonly ServiceSpec[];
   /** Images of Compose services that have a `build` key, as the file spells them. */
   readonly builtImages?: readonly string[];
+  /** Host paths that a Compose file binds in short form. Compose creates them if they are missing. */
+  readonly shortBindSources?: readonly string[];
   /** What may have been meant otherwise, to be shown. */
   readonly notes: readonly Problem[];
 };

@@ -13,11 +13,12 @@ import type { Cluster, Control } from '../../../shared/client/cluster.ts';
 import { summaryOf } from '../present/plan.ts';
 import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../../../shared/client/published-ports.ts';
-import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
+import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import type { Terminal } from '../terminal.ts';
 import { driverChangesIn } from '../volume/driver-changes.ts';
 import { deployNotes } from '../volume/notes.ts';
 import { NotConverged, waitForServices } from '../wait.ts';
+import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
 
@@ -49,6 +50,10 @@ export async function bringUp(ways: Cluster, options: Options): Promise<BroughtU
   const plan = await planDeploy(ways, wish, { prune: true });
   requireAccepted(plan);
   terminal.err(await driverChangesIn(control, wish.services));
+  const { shortBindSources: sources = [] } = wish;
+  if (sources.length > 0 && (await hasDockerNode(control))) {
+    for (const line of createBindSources(sources)) warn(`${line}\n`);
+  }
   const applied = await apply(ways, plan);
   terminal.err(summaryOf(applied.changes));
   const missing = [...needs];

@@ -107,6 +107,6 @@ export function environmentOf(
     throw new SyntaxProblem(`"${text}" is not an environment variable; write NAME=VALUE`);
   }
   if (text.includes('=')) return [text];
-  const value = environment[name];
+  const value = Object.hasOwn(environment, name) ? environment[name] : undefined;
   return value === undefined ? [] : [`${name}=${value}`];
 }

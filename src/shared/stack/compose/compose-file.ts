@@ -15,7 +15,7 @@ import { activeProfiles, withProfiles } from './profiles.ts';
 import { Project, type ProjectOptions, type Source } from './project.ts';
 import { PROJECT_NAME, projectName } from './project-name.ts';
 import { Said } from './said.ts';
-import { entriesOf, textOf, withEach } from './trees.ts';
+import { entriesOf, itemsOf, textOf, withEach, wordOf } from './trees.ts';
 import { errorsIn } from './value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './variable-files.ts';
 
@@ -108,8 +108,16 @@ export function stackOf({
     asDockerWrites(spec, treeAt(cluster, ['services', spec.annotations.name])),
   );
   const owner = { label: STACK_LABEL, value: stack };
-  return { ...wish, services, name: stack, owner, notes, builtImages: builtImagesIn(tree) };
+  const builtImages = builtImagesIn(tree);
+  const shortBindSources = shortBindsIn(tree).map((source) => outside.pathOf(source));
+  return { ...wish, services, name: stack, owner, notes, builtImages, shortBindSources };
 }
+
+/** Without sources that are templates, which only a task can fill in. */
+const shortBindsIn = (file: Tree): readonly string[] =>
+  [...entriesOf(entriesOf(file).get('services')?.value).values()]
+    .flatMap(({ value }) => itemsOf(entriesOf(value).get('volumes')?.value))
+    .flatMap((item) => /^([./~][^:{]*):/.exec(wordOf(item) ?? '')?.[1] ?? []);
 
 const builtImagesIn = (file: Tree): readonly string[] =>
   [...entriesOf(entriesOf(file).get('services')?.value).values()]

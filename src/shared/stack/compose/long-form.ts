@@ -131,11 +131,15 @@ const SERVICE = keys({
 
 /** A label without a value is empty. */
 const emptyLabels = keys({
-  '*': (tree) => (tree.kind === 'nothing' && tree.comment === undefined ? textAt(tree.place, '') : tree),
+  '*': (tree) =>
+    tree.kind === 'nothing' && tree.comment === undefined ? textAt(tree.place, '') : tree,
 });
 
 const OBJECTS = keys({
-  '*': keys({ labels: (tree) => emptyLabels(pairsOf(tree)), ...flags('external', 'internal', 'attachable', 'enable_ipv6') }),
+  '*': keys({
+    labels: (tree) => emptyLabels(pairsOf(tree)),
+    ...flags('external', 'internal', 'attachable', 'enable_ipv6'),
+  }),
 });
 
 export const inLongForm: Rewrite = keys({

@@ -47,10 +47,13 @@ function needsQuotes(text: string, depth: number): boolean {
 function valueOf(tree: Tree, key: string, above: string, depth: number): unknown {
   if (tree.kind === 'list') return tree.items.map((item) => valueOf(item, '', key, depth + 1));
   if (tree.kind === 'entries') {
-    return new Map([...tree.entries].map(([name, { value }]) => [name, valueOf(value, name, key, depth + 1)]));
+    return new Map(
+      [...tree.entries].map(([name, { value }]) => [name, valueOf(value, name, key, depth + 1)]),
+    );
   }
   if (tree.kind !== 'text') return null;
-  if (needsQuotes(tree.text, depth)) return Object.assign(new Scalar(tree.text), { type: Scalar.QUOTE_DOUBLE });
+  if (needsQuotes(tree.text, depth))
+    return Object.assign(new Scalar(tree.text), { type: Scalar.QUOTE_DOUBLE });
   const isMeant = above === 'ulimits' || (TYPED.has(key) && !FREE.has(above));
   return isMeant && isTyped(tree.text) ? new Plain(tree.text) : tree.text;
 }
