@@ -94,9 +94,9 @@ function debianPackage(arch: string, common: Files): void {
     Maintainer: 'The Skein authors',
     Section: 'admin',
     Priority: 'optional',
-    Depends: 'libc6 (>= 2.34), libstdc++6, libgcc-s1, libatomic1',
-    // Networks between machines.
-    Recommends: 'iproute2',
+    // The programs are for overlay networks, virtual IPs and encryption.
+    Depends:
+      'libc6 (>= 2.34), libstdc++6, libgcc-s1, libatomic1, iproute2, nftables, conntrack, wireguard-tools',
     'Installed-Size': Math.ceil(readFileSync(skein.from).length / 1024),
     Description: manifest.description,
   };

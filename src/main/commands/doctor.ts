@@ -1,5 +1,8 @@
 /** `skein doctor`: whether this machine has what a node needs. */
 import { Command, Flags } from '@oclif/core';
+import { meshAddress } from '../../shared/model/engines.ts';
+import { RpcError } from '../../shared/rpc/errors.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   clock,
   controlGroups,
@@ -11,6 +14,11 @@ import {
   port,
   stateDirectory,
 } from '../cli/doctor/checks.ts';
+import { type Endpoint, nodePorts } from '../cli/doctor/node-ports.ts';
+import { programs, thisHost, user, wireGuard } from '../cli/doctor/programs.ts';
+import { socketFlag } from '../cli/client-command.ts';
+import { CommandError } from '../cli/command-error.ts';
+import { withCluster } from '../cli/connection.ts';
 import { DEFAULT_PORT, hostPort, nodeFlags } from '../cli/node-flags.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
 import { processTerminal, type Terminal } from '../cli/terminal.ts';
@@ -23,13 +31,36 @@ const COLUMNS: readonly Column<Finding>[] = [
   { title: 'what to do', wraps: 'below', cell: ({ advice }) => advice },
 ];
 
+const MANAGER_TIMEOUT_MS = 5000;
+
+/** Where the other ready nodes take connections; undefined if no manager on this host can list them. */
+async function otherMeshes(socket: string): Promise<readonly Endpoint[] | undefined> {
+  const options = { timeoutMs: MANAGER_TIMEOUT_MS };
+  try {
+    return await withCluster(socket, async ({ control, operations }) => {
+      const [{ nodes }, { manager }] = await Promise.all([
+        control.ListNodes({}, options),
+        operations.Status({}, options),
+      ]);
+      return nodes
+        .filter(({ id, status }) => id !== manager.nodeId && status.state === NodeStatusState.READY)
+        .flatMap((node) => meshAddress(node) ?? [])
+        .map((address) => hostPort('listen-mesh', address, 0));
+    });
+  } catch (error) {
+    if (error instanceof CommandError || error instanceof RpcError) return undefined;
+    throw error;
+  }
+}
+
 export class DoctorCommand extends Command {
   static override summary = 'Look whether this machine has what a node needs';
   static override description =
-    'Only looks, and needs no manager. "bad" keeps a node from working, and makes the exit code 1; "weak" ' +
-    'takes something from it.';
+    'Changes nothing, and needs no manager. Also tests the ports of the other nodes that this host knows. ' +
+    '"bad" keeps a node from working and makes the exit code 1; "weak" costs a feature or speed.';
 
   static override flags = {
+    ...socketFlag,
     'state-dir': nodeFlags['state-dir'],
     'engine-addr': nodeFlags['engine-addr'],
     'listen-remote-api': Flags.string({
@@ -53,6 +84,7 @@ export class DoctorCommand extends Command {
       flags['listen-remote-api'],
       DEFAULT_PORT,
     );
+    const machine = thisHost();
     const findings: readonly Finding[] = [
       { check: 'clock', ...clock(realEnv.nowMs()) },
       { check: 'port', ...port(host, number) },
@@ -62,6 +94,10 @@ export class DoctorCommand extends Command {
       { check: 'disk', ...diskSync(stateDir, () => performance.now()) },
       { check: 'control groups', ...controlGroups() },
       { check: 'file descriptors', ...descriptors() },
+      { check: 'user', ...user(machine) },
+      { check: 'programs', ...programs(machine) },
+      { check: 'wireguard', ...wireGuard(machine) },
+      { check: 'node ports', ...(await nodePorts(await otherMeshes(flags.socket))) },
     ];
     this.terminal.out(
       flags.format === 'json'

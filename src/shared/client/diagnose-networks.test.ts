@@ -74,8 +74,10 @@ test('service ps says where names end', () => {
     notesOf([...pair, stock]),
     /: stock engines \(stock\) have theirs among themselves\n$/,
   );
-  assert.match(
-    notesOf(pair, { encrypted: '' }),
-    /on an encrypted network each is found by those of/,
+  assert.match(notesOf(pair, { encrypted: '' }), /WireGuard is not available on a, b/);
+  const key = { type: 'WireGuardKey', name: Buffer.alloc(32).toString('base64') };
+  const withKeys = pair.map(({ id, description }) =>
+    node(id, [...(description?.engine?.plugins ?? []), key]),
   );
+  assert.equal(notesOf(withKeys, { encrypted: '' }), '');
 });

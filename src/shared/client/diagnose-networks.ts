@@ -1,6 +1,6 @@
 /** Why running tasks of a service cannot reach each other on its networks. */
 import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../lanes/placement.ts';
-import { tunnelAddress } from '../model/engines.ts';
+import { tunnelAddress, wireGuardKey } from '../model/engines.ts';
 import { isEncrypted } from '../model/networks.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';
 import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
@@ -23,10 +23,9 @@ function splitOf(running: readonly TaskRow[]): string | undefined {
     return `its containers are on several machines, and by name not all of them are found everywhere: ${endsText(nodes)}`;
   }
   if (!networks.some(({ network }) => network && isEncrypted(network.spec))) return undefined;
-  return (
-    'its containers are on several machines: on an encrypted network each is found by those of its ' +
-    'own alone, as Skein’s workers encrypt nothing between them'
-  );
+  const lacking = nodes.filter((node) => wireGuardKey(node) === undefined);
+  if (lacking.length === 0) return undefined;
+  return `its encrypted network does not connect all of its hosts: WireGuard is not available on ${nodeNames(lacking)}`;
 }
 
 type Attachment = TaskRow['task']['networks'][number];

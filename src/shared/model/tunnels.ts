@@ -34,3 +34,11 @@ export function macOf(ipv4: string): string {
   const bytes = ipv4.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return ['02', '42', ...bytes].join(':');
 }
+
+/** The reverse of `macOf`. */
+export const addressOfMac = (mac: string): string =>
+  mac
+    .split(':')
+    .slice(2)
+    .map((byte) => Number.parseInt(byte, 16))
+    .join('.');

@@ -29,10 +29,10 @@ export type Finding = {
   readonly advice: string;
 };
 
-type Seen = Omit<Finding, 'check'>;
+export type Seen = Omit<Finding, 'check'>;
 
-const good = (text: string): Seen => ({ state: 'good', text, advice: '' });
-const weak = (text: string, advice: string): Seen => ({ state: 'weak', text, advice });
+export const good = (text: string): Seen => ({ state: 'good', text, advice: '' });
+export const weak = (text: string, advice: string): Seen => ({ state: 'weak', text, advice });
 const bad = (text: string, advice: string): Seen => ({ state: 'bad', text, advice });
 
 /** No certificate is older. */
@@ -77,7 +77,7 @@ export function port(host: string, number: number): Seen {
 }
 
 /** Modules that are loaded, built in, or could be loaded. */
-function hasModule(name: string): boolean {
+export function hasModule(name: string): boolean {
   if (existsSync(`/sys/module/${name}`)) return true;
   const folder = join('/lib/modules', release());
   return ['modules.builtin', 'modules.dep'].some((file) => {
