@@ -27,6 +27,8 @@ const TEST_ENV = {
   NODE_ENV: 'test',
   // Workers and commands do not ask a public registry about the tests' images.
   DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1',
+  // Nodes write no nftables rules on the host that runs the tests.
+  SKEIN_HOLD_ON_RESTART: '0',
   NODE_COMPILE_CACHE: enableCompileCache().directory,
 };
 

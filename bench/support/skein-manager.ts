@@ -80,6 +80,7 @@ export class SkeinManager implements Subject {
     const cached = {
       NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
       SKEIN_BENCH_WATCH_TURNS: watchTurns ? 'yes' : 'no',
+      SKEIN_HOLD_ON_RESTART: '0',
       ...process.env,
     };
     const env =

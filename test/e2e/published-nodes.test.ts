@@ -1,13 +1,19 @@
 /**
  * Three Skein nodes, each with a network of its own: every one answers every published port, wherever the
- * tasks are, and one that loses its power takes only those connections with it that went through it.
+ * tasks are. One that restarts loses no request, and one that loses its power takes only those connections
+ * with it that went through it.
  */
 import assert from 'node:assert/strict';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
+import type { Daemon } from '../support/daemon.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
 import { killMarked } from '../support/programs.ts';
-import { missingCommands } from '../support/run.ts';
+import { missingCommands, run } from '../support/run.ts';
 import { removeTraces } from '../support/traces.ts';
 import { until } from '../support/until.ts';
 import { Asker, answers, lossText, WEB_PROGRAM } from '../support/web.ts';
@@ -18,18 +24,27 @@ const PORT = 8080;
 const MARK = `SKEIN_TEST_NODES=${process.pid}`;
 const NAMES = ['one', 'two', 'three'] as const;
 
+/** Responds on TCP and closes first, which leaves the node's side in TIME_WAIT; echoes on UDP. */
+const TCP_AND_UDP = `
+  const reply = (client) => client.on('error', () => {}).once('data', () => client.end('HTTP/1.0 200 OK\\r\\n\\r\\nok'));
+  require('node:net').createServer(reply).listen(process.env.SKEIN_PORT_80);
+  const udp = require('node:dgram').createSocket('udp4', (data, from) => udp.send(data, from.port, from.address));
+  udp.bind(process.env.SKEIN_PORT_53);
+`;
+
 const bothAnswer = ({ answers: seen }: Asker): boolean =>
   (seen.get('one') ?? 0) > 50 && (seen.get('two') ?? 0) > 50;
 
 function whyNoNodes(): string | false {
   if (process.getuid?.() !== 0) return 'network namespaces need root';
-  const missing = missingCommands('ip', 'nsenter');
+  const missing = missingCommands('ip', 'nsenter', 'nft');
   return missing.length > 0 && `this machine lacks ${missing.join(', ')}`;
 }
 
 describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
   let lab: Lab;
   const seats = new Map<string, Namespace>();
+  const daemons = new Map<string, Daemon>();
   const nodeIds: string[] = [];
   const urlOf = (name: string): string => `http://${seats.get(name)?.address}:${PORT}/`;
 
@@ -39,7 +54,7 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
     for (const name of NAMES) {
       const namespace = lab.network.namespace();
       seats.set(name, namespace);
-      await lab.startWorkerIn(namespace.prefix, name, '--executor=process');
+      daemons.set(name, await lab.startWorkerIn(namespace.prefix, name, '--executor=process'));
     }
     for (const name of NAMES) nodeIds.push((await lab.swarm.readyNode(name, PATIENCE_MS)).id);
   });
@@ -48,6 +63,84 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
     // Tasks outlive their workers.
     killMarked(MARK);
     nodeIds.forEach(removeTraces);
+  });
+
+  describe('with the only task of a service on the third', () => {
+    const [TCP_PORT, UDP_PORT] = [8081, 5353];
+    let three: Namespace;
+    let daemon: Daemon;
+    const onlyUrl = (name: string): string => `http://${seats.get(name)?.address}:${TCP_PORT}/`;
+    const rules = (): string => run('ip', 'netns', 'exec', three.name, 'nft', 'list', 'ruleset');
+
+    before(async () => {
+      three = seats.get('three') ?? assert.fail();
+      daemon = daemons.get('three') ?? assert.fail();
+      const value = { image: 'none', command: [process.execPath, '-e', TCP_AND_UDP], env: [MARK] };
+      const service = await lab.swarm.createService({
+        annotations: { name: 'only' },
+        task: {
+          runtime: { case: 'container', value },
+          placement: { constraints: ['node.hostname==three'] },
+        },
+        mode: { case: 'replicated', value: { replicas: 1n } },
+        endpoint: {
+          ports: [
+            { targetPort: 80, publishedPort: TCP_PORT },
+            { targetPort: 53, publishedPort: UDP_PORT, protocol: 1 },
+          ],
+        },
+      });
+      await lab.swarm.running(service, 1, PATIENCE_MS);
+      for (const name of NAMES) await answers(onlyUrl(name), PATIENCE_MS);
+      await until('the rules are written', PATIENCE_MS, () =>
+        rules().includes(`dport ${TCP_PORT}`),
+      );
+    });
+
+    test('[MSH15] a UDP reply comes from the address that was asked, also one that is added later', async () => {
+      const floating = three.address.replace(/\d+$/, '100');
+      run('ip', '-n', three.name, 'addr', 'add', `${floating}/24`, 'dev', 'eth0');
+      await using client = createSocket('udp4');
+      for (const address of [three.address, floating]) {
+        await until(`a reply from ${address}`, PATIENCE_MS, async () => {
+          client.send('x', UDP_PORT, address);
+          const [, from] = await once(client, 'message', { signal: AbortSignal.timeout(1000) });
+          return from.address === address;
+        });
+      }
+    });
+
+    test('[MSH16] the rules let a client reuse its source port, and other ports still refuse', async () => {
+      const target = { host: three.address, port: TCP_PORT };
+      const first = connect(target);
+      await once(first, 'connect');
+      const { localPort } = first;
+      first.write('x');
+      assert.match(await text(first), /ok$/);
+      const second = await until('the source port is free', PATIENCE_MS, async () => {
+        const socket = connect({ ...target, localPort, signal: AbortSignal.timeout(20_000) });
+        await once(socket, 'connect');
+        return socket;
+      });
+      second.write('x');
+      assert.match(await text(second), /ok$/);
+      assert.match(rules(), /counter packets 0 bytes 0 drop/);
+      await assert.rejects(once(connect({ ...target, port: 9 }), 'connect'), {
+        code: 'ECONNREFUSED',
+      });
+    });
+
+    test('[MSH16] [MSH17] a restart loses no request, neither at that node nor through another', async () => {
+      await using direct = new Asker(onlyUrl('three'), 20);
+      await using proxied = new Asker(onlyUrl('one'), 20);
+      await until('both are answered', PATIENCE_MS, () => direct.asked > 3 && proxied.asked > 3);
+      assert.equal((await daemon.stop()).code, 0);
+      daemon.start();
+      await answers(onlyUrl('three'), PATIENCE_MS);
+      await Promise.all([direct.stop(), proxied.stop()]);
+      assert.equal(lossText([...direct.lost, ...proxied.lost]), '');
+      await lab.swarm.readyNode('three', PATIENCE_MS);
+    });
   });
 
   test('each answers, and a node without power costs no more than what went through it', async () => {
@@ -85,5 +178,15 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
       assert.equal(lossText(asker.lost, goneMs), '', `of ${asker.asked}, since ${goneMs}`);
       assert.ok(asker.lost.length < 50, 'it had few in hand');
     }
+  });
+
+  test('[MSH16] Ctrl-C removes the rules', async () => {
+    const daemon = daemons.get('three') ?? assert.fail();
+    const namespace = seats.get('three')?.name ?? '';
+    const tables = (): string => run('ip', 'netns', 'exec', namespace, 'nft', 'list', 'tables');
+    assert.match(tables(), /skein_restart_/);
+    daemon.signal('SIGINT');
+    await daemon.ended;
+    assert.equal(tables().trim(), '');
   });
 });

@@ -59,9 +59,11 @@ export class Daemon {
     const { args, logFile, env, entry = ENTRY, prefix = [] } = this.#options;
     const log = openSync(logFile, 'a');
     const [program = process.execPath, ...rest] = [...prefix, process.execPath, entry, ...args];
+    // Only a node in a network namespace of its own may leave nftables rules behind.
+    const hold = { SKEIN_HOLD_ON_RESTART: prefix.some((word) => /net/.test(word)) ? '1' : '0' };
     const child = spawn(program, rest, {
       stdio: ['ignore', log, log],
-      env: { ...process.env, DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1', ...env },
+      env: { ...process.env, DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1', ...hold, ...env },
     });
     closeSync(log);
     this.#child = child;

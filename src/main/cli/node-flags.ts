@@ -176,6 +176,7 @@ export function meshSettingsOf(flags: {
   return {
     publish: text === 'none' ? [] : addresses,
     listen: hostPort('listen-mesh', flags['listen-mesh'], MESH_PORT),
+    holdsOnRestart: process.env['SKEIN_HOLD_ON_RESTART'] !== '0',
   };
 }
 

@@ -2,12 +2,14 @@
  * The main side of the mesh thread: keeps what the thread was told, and tells its successor all of it
  * when it dies. Connections that went through a dead thread are lost; ports answer again at once.
  */
-import type {
-  FromMesh,
-  MeshPort,
-  MeshThreadData,
-  OpenTask,
-  ToMesh,
+import {
+  type FromMesh,
+  type MeshPort,
+  type MeshStop,
+  type MeshThreadData,
+  type OpenTask,
+  STOP_GRACE_MS,
+  type ToMesh,
 } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
 import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
@@ -22,6 +24,8 @@ import { wireGuardKeys } from './wireguard-keys.ts';
 /** How long the end of a task may wait for the thread's word. */
 const DRAIN_ANSWER_MS = 1000;
 const BRIDGE_ANSWER_MS = 5000;
+/** Time for the thread to stop, beyond the grace period of requests. */
+const STOP_MS = 5000;
 
 export type MeshThreadOptions = MeshThreadData & {
   readonly identity: () => NodeIdentity;
@@ -55,10 +59,11 @@ export class MeshThread {
   #port = 0;
 
   constructor(options: MeshThreadOptions) {
+    const { holdsOnRestart = false, runsContainers = false } = options;
     const { publish, listen, log } = options;
     this.#options = options;
     this.#tables = options.tables ?? new MeshTables();
-    const data: MeshThreadData = { publish, listen };
+    const data: MeshThreadData = { holdsOnRestart, runsContainers, publish, listen };
     this.#engine = new Engine({
       name: 'mesh',
       entry: workerEntry('mesh'),
@@ -74,9 +79,11 @@ export class MeshThread {
     await this.#engine.start();
   }
 
-  async stop(): Promise<void> {
+  /** With a reason, requests in progress get time to finish. */
+  async stop(reason?: MeshStop): Promise<void> {
     this.#listening.resolve();
-    await this.#engine.stop();
+    if (reason !== undefined) this.#send({ t: 'stopping', reason });
+    await this.#engine.stop(STOP_GRACE_MS + STOP_MS);
   }
 
   /** Terminates the thread as it stands, as a crash would: for tests. */

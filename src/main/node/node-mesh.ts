@@ -4,9 +4,10 @@
  */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { MeshPort, OpenTask } from '../../shared/lanes/mesh.ts';
+import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
 import { MESH_PLUGIN } from '../../shared/model/engines.ts';
+import { namedPlaces } from '../../shared/model/named-places.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
 import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
@@ -27,10 +28,13 @@ export type MeshSettings = {
   readonly publish: readonly string[];
   /** Where other nodes reach this one's tasks. */
   readonly listen: { readonly host: string; readonly port: number };
+  /** Whether clients wait while the node restarts, instead of being refused. */
+  readonly holdsOnRestart?: boolean;
 };
 
 export type NodeMeshOptions = {
   readonly settings: MeshSettings;
+  readonly runsContainers?: boolean;
   readonly security: SecurityContext;
   /** Keeps the leader's tables across restarts; closed when the mesh stops. */
   readonly file: MeshFile;
@@ -53,6 +57,8 @@ const aborted = async (signal: AbortSignal): Promise<void> => {
 };
 
 export class NodeMesh {
+  /** Set before `stop`, unless the node has failed. */
+  stopReason: MeshStop | undefined;
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
   readonly #unwatch: () => void;
@@ -68,6 +74,7 @@ export class NodeMesh {
     this.#options = options;
     this.#thread = new MeshThread({
       ...settings,
+      runsContainers: options.runsContainers ?? false,
       identity: () => security.identity,
       log,
       tables: file.tables,
@@ -90,7 +97,25 @@ export class NodeMesh {
 
   async stop(): Promise<void> {
     this.#unwatch();
-    await Promise.all([this.#thread.stop(), this.#options.file.close()]);
+    await Promise.all([this.#thread.stop(this.stopReason), this.#options.file.close()]);
+  }
+
+  /**
+   * Restores the names of the containers that ran before a restart. Their controllers find them one by one, and the
+   * DNS server starts with the first: it would not know the others, neither as clients nor as names (MSH16).
+   */
+  restoreNames(stored: Iterable<StoredTask>): void {
+    const tasks = Array.from(stored, ({ bytes }) => Task.decode(bytes)).flatMap(
+      (task): NamedTask | [] => {
+        const { state } = task.status;
+        const places = namedPlaces(task);
+        if (state < TaskState.STARTING || state > TaskState.RUNNING || places.length === 0)
+          return [];
+        const isHealthy = state === TaskState.RUNNING && task.desiredState <= TaskState.RUNNING;
+        return { taskId: task.id, places, isHealthy };
+      },
+    );
+    if (tasks.length > 0) this.named(tasks);
   }
 
   opened(tasks: readonly OpenTask[]): void {

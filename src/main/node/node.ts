@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path';
 import type { Env } from '../../shared/kit/env.ts';
+import type { MeshStop } from '../../shared/lanes/mesh.ts';
 import type { StopReason } from '../../shared/model/node-status.ts';
 import type { Node as NodeObject } from '../../shared/wire/gen/objects.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
@@ -406,12 +407,18 @@ export class Node {
   /** Tells the leader why this node stops, then stops. Its tasks keep running. */
   async stopFor(reason: StopReason): Promise<void> {
     await this.#worker?.agent?.announceStop(reason);
-    await this.stop();
+    await this.#stopGracefully(reason);
   }
 
   /** Ends this node's tasks, then stops. */
   async leave(): Promise<void> {
     await this.#worker?.agent?.leave(LEAVE_TIMEOUT_MS);
+    await this.#stopGracefully('leave');
+  }
+
+  async #stopGracefully(reason: MeshStop): Promise<void> {
+    const mesh = this.#worker?.mesh;
+    if (mesh !== undefined) mesh.stopReason = reason;
     await this.stop();
   }
 

@@ -86,7 +86,9 @@ export class WorkerPart implements Component {
     });
     const context = { stateDir, history, tasks: database.all(), log };
     const executor = await settleExecutor(this.#options.executor, context);
-    await this.#startMesh();
+    const runsContainers = executor?.kind === 'docker';
+    await this.#startMesh(runsContainers);
+    if (runsContainers) this.mesh?.restoreNames(database.all());
     const controllers = await this.#startControllers(executor, database);
     await this.#startAgent(database, this.mesh?.guard(controllers) ?? controllers);
     onFailure.move();
@@ -96,11 +98,11 @@ export class WorkerPart implements Component {
     return this.#components[Symbol.asyncDispose]();
   }
 
-  async #startMesh(): Promise<void> {
+  async #startMesh(runsContainers: boolean): Promise<void> {
     const { mesh: settings, taskKey: key, isNewNode, security, log } = this.#options;
     if (settings === undefined) return;
     const file = await MeshFile.open({ directory: this.#directory, key, isNewNode, log });
-    const mesh = new NodeMesh({ settings, security, file, log });
+    const mesh = new NodeMesh({ runsContainers, settings, security, file, log });
     await this.#components.start({
       name: 'mesh',
       start: () =>

@@ -5,6 +5,7 @@
  * of this node, which their controllers open, and those of others, whose nodes it asks. A fresh thread
  * is told everything at once: `identity`, `routes` with a complete message, and `open`.
  */
+import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, NamedTask } from './names.ts';
 
@@ -43,13 +44,24 @@ export type MeshThreadData = {
   readonly publish: readonly string[];
   /** Where connections of other nodes are taken; with port 0 any free one. */
   readonly listen: { readonly host: string; readonly port: number };
+  /** Whether nftables rules make clients wait while the node restarts. */
+  readonly holdsOnRestart?: boolean;
+  /** Whether the node's executor is Docker. */
+  readonly runsContainers?: boolean;
 };
+
+/** Why the node's process stops. */
+export type MeshStop = StopReason | 'leave';
+
+/** How long a node that stops waits for requests in progress. */
+export const STOP_GRACE_MS = 5000;
 
 /** A port of this node as `skein.v1.PortState` has it. */
 export type MeshPort = {
   readonly port: number;
   readonly protocol: number;
   readonly error: string;
+  readonly warning: string;
   readonly connections: number;
   readonly bytes: number;
   readonly refused: number;
@@ -94,6 +106,8 @@ export type ToMesh =
       readonly taskIds: readonly string[];
       readonly waitMs: number;
     }
+  /** The lane ends next. Requests in progress then get time to finish. */
+  | { readonly t: 'stopping'; readonly reason: MeshStop }
   /** These have ended. */
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 

@@ -7,8 +7,10 @@
 import type { PortConfigProtocol } from '../wire/gen/types.ts';
 
 export type PortOptions = {
-  /** The one address of each node on which the port is published; empty for all it publishes on. */
+  /** The address of each node on which the port is published; empty for all it publishes on. */
   readonly address: string;
+  /** More addresses. They come before `address` in the label, because older versions read only the last one. */
+  readonly otherAddresses: readonly string[];
   /** Tasks are told the client's address, in a header of the PROXY protocol, version 2. */
   readonly proxyProtocol: boolean;
   /** Tasks of the node that was asked come first. */
@@ -19,6 +21,7 @@ export type PortOptions = {
 
 export const NO_PORT_OPTIONS: PortOptions = {
   address: '',
+  otherAddresses: [],
   proxyProtocol: false,
   localFirst: false,
   holdSeconds: 0,
@@ -44,23 +47,44 @@ export const portLabel = ({ publishedPort, protocol }: Port): string =>
  * word is ignored, and a malformed address restricts the port to loopback.
  */
 export function portOptionsOf(labels: Readonly<Record<string, string>>, port: Port): PortOptions {
+  return parsePortOptions(labels[portLabel(port)] ?? '');
+}
+
+export function parsePortOptions(label: string): PortOptions {
   const options = { ...NO_PORT_OPTIONS };
-  for (const word of (labels[portLabel(port)] ?? '').split(/[\s,]+/)) {
+  const addresses: string[] = [];
+  for (const word of label.split(/[\s,]+/)) {
     const address = /^address=(.*)$/.exec(word)?.[1];
     const hold = /^hold=(\d{1,4})s$/.exec(word)?.[1];
-    if (address !== undefined) options.address = ADDRESS.test(address) ? address : LOOPBACK;
+    if (address !== undefined) addresses.push(ADDRESS.test(address) ? address : LOOPBACK);
     else if (hold !== undefined) options.holdSeconds = Number(hold);
     else if (word === 'proxy-protocol') options.proxyProtocol = true;
     else if (word === 'balance=local') options.localFirst = true;
   }
-  return options;
+  return withAddresses(options, addresses);
 }
+
+/** Empty for a port that is published on all addresses. */
+export const addressesOf = ({
+  address,
+  otherAddresses,
+}: Pick<PortOptions, 'address' | 'otherAddresses'>): readonly string[] =>
+  address === '' ? [] : [...otherAddresses, address];
+
+/** A wildcard cannot be combined with other addresses: it applies only if it comes last, and then alone. */
+export function withAddresses(options: PortOptions, addresses: readonly string[]): PortOptions {
+  const address = addresses.at(-1) ?? '';
+  const others = addresses.filter((other) => other !== address && !isWildcard(other));
+  return { ...options, address, otherAddresses: isWildcard(address) ? [] : [...new Set(others)] };
+}
+
+const isWildcard = (address: string): boolean => ['', '0.0.0.0', '::'].includes(address);
 
 /** The options as a label holds them. */
 export function portOptionsText(options: PortOptions): string {
-  const { address, proxyProtocol, localFirst, holdSeconds } = options;
+  const { proxyProtocol, localFirst, holdSeconds } = options;
   const words = [
-    ...(address === '' ? [] : [`address=${address}`]),
+    ...addressesOf(options).map((address) => `address=${address}`),
     ...(proxyProtocol ? ['proxy-protocol'] : []),
     ...(localFirst ? ['balance=local'] : []),
     ...(holdSeconds === 0 ? [] : [`hold=${holdSeconds}s`]),

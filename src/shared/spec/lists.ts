@@ -1,7 +1,13 @@
 /** What a service has many of: how an item is written, where the items stand, and what makes two the same. */
 import { needsOf, withNeeds } from '../model/depends-on.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
-import { portLabel, portOptionsText } from '../model/port-options.ts';
+import {
+  addressesOf,
+  parsePortOptions,
+  portLabel,
+  portOptionsText,
+  withAddresses,
+} from '../model/port-options.ts';
 import { preferenceText } from '../model/preferences.ts';
 import { Placement, type PortConfig, Resources } from '../wire/gen/types.ts';
 import {
@@ -44,15 +50,22 @@ export type List<Item> = {
   readonly means?: (item: Item, text: string) => boolean;
   /** Two items of one key that are given together contradict each other: neither is the newer. */
   readonly isSaidOnce?: true;
+  /** Merges two items of one key that are given together. Without it the later one stays. */
+  readonly combine?: (earlier: Item, later: Item) => Item;
 };
 
 /** The spec with these items more, each in the place of one that has its key. */
 export function withItems<Item>(
-  { get, set, key }: List<Item>,
+  { get, set, key, combine }: List<Item>,
   spec: ServiceSpec,
   added: readonly Item[],
 ): ServiceSpec {
-  const items = new Map([...get(spec), ...added].map((item) => [key(item), item]));
+  const given = new Map<string, Item>();
+  for (const item of added) {
+    const earlier = given.get(key(item));
+    given.set(key(item), earlier === undefined ? item : (combine?.(earlier, item) ?? item));
+  }
+  const items = new Map([...get(spec).map((item) => [key(item), item] as const), ...given]);
   return set(spec, [...items.values()]);
 }
 
@@ -138,6 +151,11 @@ const publishedPorts = list<Labelled>({
   name: ({ port: p }) =>
     `${p.publishedPort === 0 ? '' : `${p.publishedPort}:`}${p.targetPort}/${protocolOf(p.protocol)}`,
   means: ({ port }, text) => namesPort(port, text),
+  combine: (earlier, { port, label }) => {
+    const options = parsePortOptions(label);
+    const addresses = [...addressesOf(parsePortOptions(earlier.label)), options.address];
+    return labelledPort({ port, options: withAddresses(options, addresses) });
+  },
 });
 
 const genericResources = list({

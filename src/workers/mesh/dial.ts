@@ -2,6 +2,7 @@
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
 import { choose, Suspects } from './core/choose.ts';
+import { LEASE_SECONDS } from './core/restart-rules.ts';
 import type { Destination, ServedPort, Way, Ways } from './core/ways.ts';
 import { Hold, HOLD_MS } from './hold.ts';
 import { InHand } from './in-hand.ts';
@@ -41,15 +42,11 @@ export class Dialler {
   readonly #datagrams = new Map<string, Set<Duplex>>();
   readonly #inHand = new InHand();
   #turn = 0;
+  #isEnded = false;
 
   constructor(ways: Ways, peers: Peers) {
     this.#ways = ways;
     this.#peers = peers;
-  }
-
-  /** Connections that wait for a task. */
-  get held(): number {
-    return [...this.#holds.values()].reduce((sum, { size }) => sum + size, 0);
   }
 
   /** A task came or went: who waits may have better luck. */
@@ -68,6 +65,7 @@ export class Dialler {
   }
 
   end(): void {
+    this.#isEnded = true;
     for (const hold of this.#holds.values()) hold.end();
   }
 
@@ -78,7 +76,7 @@ export class Dialler {
    */
   async anywhere(port: ServedPort, mayWait: () => boolean): Promise<Duplex | undefined> {
     const holdMs = port.holdSeconds === 0 ? HOLD_MS : port.holdSeconds * 1000;
-    const untilMs = performance.now() + holdMs;
+    const startMs = performance.now();
     for (;;) {
       const found = await this.#try(() => this.#ways.everywhere(port), port, port.localFirst);
       const hold = this.#holds.get(port.serviceId);
@@ -86,8 +84,18 @@ export class Dialler {
         hold?.release();
         return found;
       }
-      if (!mayWait() || !(await this.#wait(port.serviceId, untilMs))) return undefined;
+      const isRestart = port.holdSeconds === 0 && this.#awaitsRestart(port);
+      const untilMs = startMs + (isRestart ? LEASE_SECONDS * 1000 : holdMs);
+      if (this.#isEnded || !mayWait() || !(await this.#wait(port.serviceId, untilMs)))
+        return undefined;
     }
+  }
+
+  /** Whether the leader counts a task on a node that is down, or on this one before it has found the task again. */
+  #awaitsRestart(port: ServedPort): boolean {
+    const isDown = (way: Way): boolean =>
+      way.to === 'peer' && !this.#peers.isConnected(way.address);
+    return this.#ways.lacksOwnTasks(port.serviceId) || this.#ways.everywhere(port).some(isDown);
   }
 
   /** The same among this node's own tasks, for another node, which then asks elsewhere. */

@@ -4,110 +4,18 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
 import { after, before, describe, test } from 'node:test';
-import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
-import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
-import { RouteChanges } from '../../shared/wire/gen/routes.ts';
-import type { Init } from '../../shared/wire/runtime.ts';
 import { type TestCluster, testCluster } from '../../main/ca/testing/identities.ts';
-import { Role } from '../../main/rpc/authorise.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
-import { Mesh } from './mesh.ts';
-
-const PATIENCE_MS = 20_000;
-
-/** A mesh that is spoken to as its lane would. */
-class TestMesh implements AsyncDisposable {
-  readonly mesh: Mesh;
-  readonly heard: FromMesh[] = [];
-
-  constructor(publish: readonly string[]) {
-    const lane = {
-      full: false,
-      ready: () => Promise.resolve(),
-      send: (message: FromMesh) => this.heard.push(message) > 0,
-    };
-    this.mesh = new Mesh({ publish, listen: { host: '127.0.0.1', port: 0 } }, lane);
-  }
-
-  async identify(cluster: TestCluster, nodeId: string): Promise<void> {
-    const own = await cluster.member(nodeId, Role.WORKER);
-    const { certificatePem: certificate, keyPem: key, rootPem: root } = own;
-    const clusterId = cluster.organization;
-    this.mesh.handle([{ t: 'identity', nodeId, clusterId, certificate, key, root }]);
-  }
-
-  routes(changes: Init<RouteChanges>): void {
-    const message = RouteChanges.encode(RouteChanges.create(changes));
-    this.mesh.handle([{ t: 'routes', message }]);
-  }
-
-  open(taskId: string, port: number, protocol = 0): void {
-    const ports = [
-      { target: 80, protocol, host: '127.0.0.1', port, published: 0, options: NO_PORT_OPTIONS },
-    ];
-    this.mesh.handle([{ t: 'open', tasks: [{ taskId, serviceId: 's', ports }] }]);
-  }
-
-  gone(taskId: string): void {
-    this.mesh.handle([{ t: 'gone', taskIds: [taskId] }]);
-  }
-
-  get ports(): readonly MeshPort[] {
-    const last = this.heard.findLast((message) => message.t === 'ports');
-    return last?.t === 'ports' ? last.ports : [];
-  }
-
-  /** Where other nodes reach it. */
-  address(): Promise<string> {
-    return until('the mesh listens', PATIENCE_MS, () => {
-      const told = this.heard.find((message) => message.t === 'listening');
-      return told?.t === 'listening' && `127.0.0.1:${told.port}`;
-    });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.mesh.close();
-  }
-}
-
-const service = (published: number, more: object = {}): Init<RouteChanges> => ({
-  complete: true,
-  services: [{ id: 's', name: 'web', ports: [{ published, target: 80, ...more }] }],
-});
-
-type Task = { readonly port: number; readonly server: Server };
-
-/** A task that answers, once its client has said all, with its name and what it heard. */
-async function taskCalled(name: string, port = 0, host = '127.0.0.1'): Promise<Task> {
-  const server = createServer({ allowHalfOpen: true }, (socket) => {
-    let heard = '';
-    socket.on('error', () => socket.destroy());
-    socket.on('data', (data) => (heard += data.toString('latin1')));
-    socket.on('end', () => socket.end(`${name}:${heard}`));
-  });
-  server.listen(port, host);
-  await once(server, 'listening');
-  const address = server.address();
-  return { server, port: typeof address === 'object' && address !== null ? address.port : 0 };
-}
-
-/** What comes back to a client that says something and ends. */
-function ask(port: number, text: string): Promise<string> {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
-    let answer = '';
-    socket.on('data', (data) => (answer += data.toString('latin1')));
-    socket.on('end', () => resolve(answer));
-    socket.on('error', reject);
-    socket.end(text);
-  });
-}
-
-const served = (mesh: TestMesh, port: number): Promise<true> =>
-  until(`port ${port} is served`, PATIENCE_MS, () =>
-    mesh.ports.some((p) => p.port === port && p.error === '') ? true : undefined,
-  );
+import {
+  ask,
+  PATIENCE_MS,
+  served,
+  service,
+  type Task,
+  taskCalled,
+  TestMesh,
+} from '../../../test/support/mesh.ts';
 
 describe('mesh', () => {
   let cluster: TestCluster;
@@ -131,6 +39,17 @@ describe('mesh', () => {
     mesh.routes(service(port, { address: '127.0.0.2' }));
     await served(mesh, port);
     await assert.rejects(ask(port, ''), { code: 'ECONNREFUSED' });
+  });
+
+  test('[MSH11] a port with two addresses is served on both, and on no other', async () => {
+    await using mesh = new TestMesh(['127.0.0.3']);
+    const port = await freePort();
+    mesh.open('a', (await start('a')).port);
+    mesh.routes(service(port, { address: '127.0.0.2', otherAddresses: ['127.0.0.1'] }));
+    await served(mesh, port);
+    assert.equal(await ask(port, 'x'), 'a:x');
+    assert.equal(await ask(port, 'x', '127.0.0.2'), 'a:x');
+    await assert.rejects(ask(port, '', '127.0.0.3'), { code: 'ECONNREFUSED' });
   });
 
   test('[MSH2] [MSH5] who refuses is passed over, and an answer comes after the client has ended', async () => {

@@ -1,37 +1,32 @@
 /** The mesh of one node: what it is told becomes ports that are served, and connections that find a task. */
-import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import type { Sender } from '../../shared/lanes/lane.ts';
-import type { FromMesh, MeshPort, MeshThreadData, ToMesh } from '../../shared/lanes/mesh.ts';
+import {
+  type FromMesh,
+  type MeshStop,
+  type MeshThreadData,
+  STOP_GRACE_MS,
+  type ToMesh,
+} from '../../shared/lanes/mesh.ts';
 import type { NamedTask } from '../../shared/lanes/names.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { NameBook } from './core/name-book.ts';
-import { type ServedPort, Ways } from './core/ways.ts';
+import { Ways } from './core/ways.ts';
 import { Dialler } from './dial.ts';
+import { HostRules } from './host-rules.ts';
 import { NameServer } from './names.ts';
 import { Nftables } from './nftables.ts';
 import { PeerServer, type ShownIdentity } from './peer-server.ts';
 import { type PeerIdentity, Peers } from './peers.ts';
-import { PublishedPort, type PortHost, sameService } from './published-port.ts';
+import { type HostLimits, hostLimits } from './port-limits.ts';
+import { PublishedPorts } from './published-ports.ts';
 import { Tunnels } from './tunnels.ts';
 
-export const MESH_LIMITS = {
-  connections: 20_000,
-  /** Of the descriptors that the process may have: each connection needs two, and others need some. */
-  descriptorShare: 0.4,
-  held: 5000,
-  /** How often counters are told. */
-  countPeriodMs: 5000,
-} as const;
+/** Time for TCP handshakes in progress to complete before the listeners close. */
+const HANDSHAKE_MS = 200;
 
 type Identity = Extract<ToMesh, { t: 'identity' }>;
-
-/** How many connections this process can have. */
-function connectionsMax(): number {
-  const limits = readFileSync('/proc/self/limits', 'utf8');
-  const files = Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Infinity);
-  return Math.min(MESH_LIMITS.connections, Math.floor(files * MESH_LIMITS.descriptorShare));
-}
 
 export class Mesh {
   readonly #data: MeshThreadData;
@@ -50,33 +45,32 @@ export class Mesh {
     },
   });
   #neighbours: readonly NamedTask[] = [];
-  readonly #ports = new Map<string, PublishedPort>();
-  readonly #served = new Map<string, ServedPort>();
-  readonly #host: PortHost;
-  readonly #counting = setInterval(() => this.#tellPorts(), MESH_LIMITS.countPeriodMs);
-  #open = 0;
+  readonly #ports: PublishedPorts;
+  readonly #rules: HostRules;
   #nodeId = '';
   #identity: PeerIdentity | undefined;
   #server: Promise<PeerServer | undefined> | undefined;
-  #told = '[]';
-  #telling = false;
+  #stopReason: MeshStop | undefined;
 
-  constructor(data: MeshThreadData, lane: Sender<FromMesh>) {
+  constructor(data: MeshThreadData, lane: Sender<FromMesh>, limits: HostLimits = hostLimits()) {
     this.#data = data;
     this.#lane = lane;
-    const max = connectionsMax();
-    this.#host = {
+    this.#ports = new PublishedPorts({
       publish: data.publish,
+      limits,
+      ways: this.#ways,
       dialler: this.#dialler,
-      take: (client) => {
-        if (this.#open >= max) return false;
-        this.#open += 1;
-        client.once('close', () => (this.#open -= 1));
-        return true;
-      },
-      hasRoomToHold: () => this.#dialler.held < MESH_LIMITS.held,
-      onChange: () => this.#portsChanged(),
-    };
+      lane,
+      onChange: () => this.#rules.portsChanged(),
+    });
+    const networks = (): ReadonlySet<string> => this.#names.networks();
+    this.#rules = new HostRules({
+      data,
+      nftables: this.#nftables,
+      ports: this.#ports,
+      networks,
+      lane,
+    });
   }
 
   handle(messages: readonly ToMesh[]): void {
@@ -84,14 +78,32 @@ export class Mesh {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#counting);
-    for (const port of this.#ports.values()) port.close();
+    if (this.#stopReason !== undefined) await this.#finishRequests();
+    await this.#rules.close(this.#stopReason);
+    this.#ports.close();
     this.#dialler.end();
     this.#nameServer.close();
     this.#tunnels.close();
     this.#peers.end();
     (await this.#server)?.close();
     await this.#nftables.close();
+  }
+
+  /** DNS and UDP ports keep working meanwhile (MSH17). */
+  async #finishRequests(): Promise<void> {
+    (await this.#server)?.stopAccepting();
+    if (this.#stopReason === 'restart' && (await this.#rules.beforeRestart()))
+      await sleep(HANDSHAKE_MS);
+    this.#ports.stopAccepting();
+    const requests = await this.#ports.host.traffic.finish(STOP_GRACE_MS);
+    if (requests === 0) return;
+    const text = `reset connections that were still busy after ${STOP_GRACE_MS / 1000} s`;
+    this.#lane.send({
+      t: 'said',
+      level: 'warn',
+      text,
+      fields: new Map([['connections', requests]]),
+    });
   }
 
   #take(message: ToMesh): void {
@@ -135,6 +147,9 @@ export class Mesh {
         for (const id of message.taskIds) this.#dialler.leave(id);
         void this.#drained(message);
         break;
+      case 'stopping':
+        this.#stopReason = message.reason;
+        break;
       case 'gone':
         for (const id of message.taskIds) this.#names.gone(id, performance.now());
         this.#nameServer.changed();
@@ -154,6 +169,7 @@ export class Mesh {
     this.#tunnels.join(bridge.networkId, bridge.tunnel);
     this.#othersChanged();
     const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
+    await this.#rules.bridge(bridge.networkId, problem === '' ? bridge.gateway : '');
     this.#lane.send({ t: 'bridged', request, problem });
   }
 
@@ -166,33 +182,14 @@ export class Mesh {
 
   /** Opens ports that are new, closes those that nobody publishes any more, and tries for who waits. */
   #changed(): void {
-    const wanted = new Map<string, ServedPort>();
-    if (this.#data.publish.length > 0) {
-      for (const port of this.#ways.ports()) wanted.set(`${port.published}/${port.protocol}`, port);
-    }
-    let isChanged = false;
-    for (const [key, port] of this.#ports) {
-      if (wanted.has(key)) continue;
-      port.close();
-      this.#ports.delete(key);
-      this.#served.delete(key);
-      isChanged = true;
-    }
-    for (const [key, served] of wanted) {
-      const old = this.#served.get(key);
-      if (old !== undefined && sameService(old, served)) continue;
-      this.#served.set(key, served);
-      const port = this.#ports.get(key);
-      if (port === undefined) this.#ports.set(key, new PublishedPort(served, this.#host));
-      else port.update(served);
-    }
-    if (isChanged) this.#portsChanged();
+    this.#ports.update();
     this.#dialler.retry();
   }
 
   #identify(message: Identity): void {
     const { nodeId, clusterId, certificate: cert, key, root: ca } = message;
     this.#nodeId = nodeId;
+    this.#rules.start(nodeId);
     this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
     this.#peers.renew();
     const shown = { clusterId, cert, key, ca };
@@ -208,6 +205,7 @@ export class Mesh {
         identity,
         isBarred: (nodeId) => this.#ways.routes.barred.has(nodeId),
         reach: (destination) => this.#dialler.here(destination),
+        host: this.#ports.host,
       });
       try {
         this.#lane.send({ t: 'listening', port: await server.listen(host, wanted) });
@@ -220,24 +218,5 @@ export class Mesh {
     }
     this.#lane.send({ t: 'listening', port: 0 });
     return undefined;
-  }
-
-  /** Whatever happens to ports in one turn is told at once. */
-  #portsChanged(): void {
-    if (this.#telling) return;
-    this.#telling = true;
-    setImmediate(() => {
-      this.#telling = false;
-      this.#tellPorts();
-    });
-  }
-
-  #tellPorts(): void {
-    const ports: MeshPort[] = [];
-    for (const { state } of this.#ports.values()) if (state !== undefined) ports.push(state);
-    const text = JSON.stringify(ports);
-    if (text === this.#told) return;
-    this.#told = text;
-    this.#lane.send({ t: 'ports', ports });
   }
 }

@@ -12,10 +12,13 @@ import {
 } from 'node:http2';
 import { TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
-import { couple } from './couple.ts';
+import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
+import { couple, cut } from './couple.ts';
 import type { Destination } from './core/ways.ts';
 import { PEER } from './peer-limits.ts';
 import { nodeOf } from './peers.ts';
+import type { PortHost } from './published-port.ts';
+import type { OnActivity } from './traffic.ts';
 
 /** The node's certificate with its key, and the root that all others' must stand on; PEM. */
 export type ShownIdentity = {
@@ -30,6 +33,7 @@ export type PeerServerOptions = {
   /** Whether the node was removed from the cluster. */
   readonly isBarred: (nodeId: string) => boolean;
   readonly reach: (destination: Destination) => Promise<Duplex | undefined>;
+  readonly host: Pick<PortHost, 'limits' | 'traffic'>;
 };
 
 export class PeerServer {
@@ -83,6 +87,12 @@ export class PeerServer {
     this.#server.setSecureContext({ ...secrets, minVersion: 'TLSv1.3' });
   }
 
+  /** Other nodes send new connections elsewhere from now on; open ones continue. */
+  stopAccepting(): void {
+    this.#server.close();
+    for (const session of this.#sessions.keys()) session.close();
+  }
+
   close(): void {
     this.#server.close();
     for (const session of this.#sessions.keys()) session.destroy();
@@ -105,15 +115,31 @@ export class PeerServer {
     }
     const [, serviceId = '', protocol, target] = path.split('/');
     const destination = { serviceId, protocol: Number(protocol), target: Number(target) };
-    const task = await this.#options.reach(destination);
-    if (task === undefined) {
+    const onActivity = this.#admit(stream, destination);
+    const task = onActivity && (await this.#options.reach(destination));
+    if (onActivity === undefined || task === undefined) {
       refuse(503);
     } else if (stream.destroyed) {
       task.destroy();
     } else {
       stream.respond({ ':status': 200 });
-      couple(stream, task, () => undefined);
+      onActivity(false);
+      couple(stream, task, (_bytes, isFromClient) => onActivity(isFromClient));
     }
+  }
+
+  /** Counts the stream against its port's limit until it closes. Undefined if there is no room for it. */
+  #admit(stream: Duplex, destination: Destination): OnActivity | undefined {
+    const { limits, traffic } = this.#options.host;
+    if (destination.protocol === PortConfigProtocol.UDP) {
+      const flow = limits.flow(destination, () => cut(stream));
+      if (flow !== undefined) stream.once('close', flow.release);
+      return flow?.touch;
+    }
+    const free = limits.connection(destination);
+    if (free === undefined) return undefined;
+    stream.once('close', free);
+    return traffic.add(stream);
   }
 }
 

@@ -2,7 +2,7 @@
  * Connections to tasks of other nodes: each is a stream of an HTTP/2 connection to that node, made with
  * the nodes' certificates (MSH7). A request names a service and a port of it, never an address.
  */
-import { connect } from 'node:http2';
+import { connect, type Http2Session, type Http2Stream } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import type { PeerCertificate, SecureContext } from 'node:tls';
 import type { Destination } from './core/ways.ts';
@@ -27,6 +27,12 @@ const one = (value: string | readonly string[] | undefined): string =>
 export const pathOf = ({ serviceId, protocol, target }: Destination): string =>
   `/${serviceId}/${protocol}/${target}`;
 
+const isPeerStream = (stream: Duplex): stream is Http2Stream => 'session' in stream;
+
+/** The connection to the node that carries this stream; undefined for a direct connection to a task. */
+export const sessionOf = (stream: Duplex): Http2Session | undefined =>
+  isPeerStream(stream) ? stream.session : undefined;
+
 export class Peers {
   readonly #identity: () => PeerIdentity | undefined;
   readonly #sessions = new Map<string, PeerSession>();
@@ -44,6 +50,11 @@ export class Peers {
   end(): void {
     for (const { http } of this.#sessions.values()) http.destroy();
     this.#sessions.clear();
+  }
+
+  isConnected(address: string): boolean {
+    const session = this.#sessions.get(address);
+    return session?.isOpen === true && !session.http.connecting;
   }
 
   /** A task of the peer takes a connection; undefined when none does. */

@@ -1,7 +1,7 @@
 /** Why a port cannot be had, in words for whoever published it (MSH6). */
 
 /** What the cluster itself listens on: managers, gossip, the mesh, and the engines' networks. */
-const RESERVED = new Set(['0/2377', '0/7946', '0/7947', '1/7946', '1/7947', '1/4789']);
+const RESERVED = new Set(['0/2377', '0/7946', '0/7947', '1/7946', '1/7947', '1/7948', '1/4789']);
 
 export function reservedProblem(protocol: number, port: number): string {
   return RESERVED.has(`${protocol}/${port}`) ? 'kept for the cluster itself: publish another' : '';
@@ -20,6 +20,9 @@ export function listenProblem(error: unknown, address: string): string {
       return error instanceof Error ? error.message : String(error);
   }
 }
+
+export const lacksAddress = (error: unknown): boolean =>
+  error instanceof Error && 'code' in error && error.code === 'EADDRNOTAVAIL';
 
 /** Whether the machine lacks a whole family of addresses, which is no fault of the port. */
 export function lacksFamily(error: unknown, address: string): boolean {

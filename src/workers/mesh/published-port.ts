@@ -1,14 +1,18 @@
 /**
  * One published port of this node: listens on its addresses, tries again where it cannot, and counts.
- * What it does with a client is its protocol's affair: tcp.ts, udp.ts.
+ * What it does with a client is its protocol's affair: tcp.ts, udp-listener.ts.
  */
-import type { Duplex } from 'node:stream';
+import { isIP } from 'node:net';
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
-import { NO_PORT_OPTIONS, portOptionsText } from '../../shared/model/port-options.ts';
+import { addressesOf, protocolWord } from '../../shared/model/port-options.ts';
+import type { Endpoint } from './core/restart-rules.ts';
 import type { ServedPort } from './core/ways.ts';
+import type { LocalAddresses } from './local-addresses.ts';
+import type { PortLimits } from './port-limits.ts';
 import { lacksFamily, listenProblem, reservedProblem } from './port-problems.ts';
 import { listenTcp } from './tcp.ts';
-import { listenUdp } from './udp.ts';
+import type { Traffic } from './traffic.ts';
+import { listenUdp } from './udp-listener.ts';
 import type { Dialler } from './dial.ts';
 
 const RETRY_MS = 2000;
@@ -17,9 +21,9 @@ const RETRY_MS = 2000;
 export type PortHost = {
   readonly publish: readonly string[];
   readonly dialler: Dialler;
-  /** Counts a connection until it closes; false where the node has no room for it. */
-  readonly take: (client: Duplex) => boolean;
-  readonly hasRoomToHold: () => boolean;
+  readonly limits: PortLimits;
+  readonly traffic: Traffic;
+  readonly addresses: LocalAddresses;
   /** The port can be had now, or cannot. */
   readonly onChange: () => void;
 };
@@ -33,13 +37,18 @@ export type PortUse = {
 };
 
 /** Something that listens. */
-export type Listening = { close(): void };
+export type Listening = {
+  close(): void;
+  /** What does not work although it listens. */
+  readonly problem?: string;
+};
 
 export class PublishedPort {
   readonly #host: PortHost;
   readonly #counters = { connections: 0, bytes: 0, refused: 0 };
   #served: ServedPort;
   #listening: Listening[] = [];
+  #endpoints: readonly Endpoint[] = [];
   #error: string | undefined;
   #timer: NodeJS.Timeout | undefined;
   /** Counts releases: a listener that opens after one is for an address that no longer applies. */
@@ -55,12 +64,23 @@ export class PublishedPort {
   get state(): MeshPort | undefined {
     if (this.#error === undefined) return undefined;
     const { published, protocol } = this.#served;
-    return { port: published, protocol, error: this.#error, ...this.#counters };
+    const partial = this.#listening.find(({ problem = '' }) => problem !== '')?.problem;
+    const warning = partial ?? this.#host.limits.warning(this.#served);
+    return { port: published, protocol, error: this.#error, warning, ...this.#counters };
+  }
+
+  get served(): ServedPort {
+    return this.#served;
+  }
+
+  /** Where it listens, or listened before `close`. */
+  get endpoints(): readonly Endpoint[] {
+    return this.#endpoints;
   }
 
   /** The port leads elsewhere, or is to be served another way. */
   update(served: ServedPort): void {
-    const isMoved = served.address !== this.#served.address;
+    const isMoved = addressesOf(served).join() !== addressesOf(this.#served).join();
     this.#served = served;
     if (!isMoved) return;
     this.#release();
@@ -79,16 +99,17 @@ export class PublishedPort {
   }
 
   async #open(): Promise<void> {
-    const { published, protocol, address } = this.#served;
+    const { published, protocol } = this.#served;
     const generation = this.#generation;
     const reserved = reservedProblem(protocol, published);
-    const addresses = address === '' ? this.#host.publish : [address];
+    const named = addressesOf(this.#served);
+    const addresses = named.length === 0 ? this.#host.publish : named;
     const problem = reserved === '' ? await this.#listen(addresses, generation) : reserved;
     if (generation !== this.#generation) return;
     if (problem !== '' && reserved === '') {
       this.#timer = setTimeout(() => void this.#open(), RETRY_MS);
     }
-    if (problem === this.#error) return;
+    if (problem !== '' && problem === this.#error) return;
     this.#error = problem;
     this.#host.onChange();
   }
@@ -99,30 +120,42 @@ export class PublishedPort {
     const use = { served: () => this.#served, host: this.#host, counters: this.#counters };
     const listen = [listenTcp, listenUdp][protocol];
     if (listen === undefined) return 'Skein’s nodes serve TCP and UDP alone';
+    const { limits } = this.#host;
     const listening: Listening[] = [];
+    const bound: string[] = [];
     let problem = '';
     for (const address of addresses) {
+      const reserved: Listening[] = [];
       try {
-        listening.push(await listen({ host: address, port: published }, use));
+        reserved.push({ close: limits.listener(this.#served) });
+        if (bound.length === 0) reserved.push({ close: limits.portNumber(this.#served) });
+        listening.push(await listen({ host: address, port: published }, use), ...reserved);
+        bound.push(address);
       } catch (error) {
+        for (const one of reserved) one.close();
         if (lacksFamily(error, address)) continue;
         problem = listenProblem(error, address);
         break;
       }
     }
-    if (listening.length === 0 && problem === '') {
+    if (bound.length === 0 && problem === '') {
       // Without IPv6 all addresses are those of IPv4.
       if (addresses.includes('::')) return this.#listen(['0.0.0.0'], generation);
       problem = 'the machine has none of the addresses';
     }
     if (problem !== '' || generation !== this.#generation) for (const one of listening) one.close();
     else this.#listening = listening;
+    if (generation === this.#generation) {
+      const word = protocolWord(protocol) === 'udp' ? 'udp' : 'tcp';
+      // A label's address may be a host name that happens to consist of hexadecimal digits.
+      this.#endpoints = (problem === '' ? bound.filter((address) => isIP(address) !== 0) : []).map(
+        (address) => ({
+          protocol: word,
+          address,
+          port: published,
+        }),
+      );
+    }
     return problem;
   }
 }
-
-/** Whether two ports are served alike, so that nothing need be told. */
-export const sameService = (a: ServedPort, b: ServedPort): boolean =>
-  a.serviceId === b.serviceId &&
-  a.target === b.target &&
-  portOptionsText({ ...NO_PORT_OPTIONS, ...a }) === portOptionsText({ ...NO_PORT_OPTIONS, ...b });

@@ -1,7 +1,9 @@
 /** Clients that come by TCP: each gets a connection of its own to a task (MSH1 to MSH5, MSH8). */
 import { createServer, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { proxyHeader } from './core/proxy-header.ts';
 import { couple } from './couple.ts';
+import { sessionOf } from './peers.ts';
 import type { Listening, PortUse } from './published-port.ts';
 
 const KEEPALIVE_MS = 60_000;
@@ -29,25 +31,74 @@ export async function listenTcp(
   return server;
 }
 
-async function serve(client: Socket, { served, host, counters }: PortUse): Promise<void> {
+async function serve(client: Socket, use: PortUse): Promise<void> {
+  const { served, host, counters } = use;
   client.on('error', () => client.destroy());
   counters.connections += 1;
-  const port = served();
-  const task = host.take(client)
-    ? await host.dialler.anywhere(port, () => !client.destroyed && host.hasRoomToHold())
-    : undefined;
-  if (task === undefined || client.destroyed) {
-    if (!client.destroyed) counters.refused += 1;
-    task?.destroy();
-    client.resetAndDestroy();
+  const free = host.limits.connection(served());
+  if (free === undefined) {
+    refuse(client, use);
     return;
+  }
+  client.once('close', free);
+  const onActivity = host.traffic.add(client);
+  let task: Duplex | undefined;
+  do {
+    task = await connect(client, use);
+    if (task === undefined) {
+      refuse(client, use);
+      return;
+    }
+    onActivity(false);
+  } while (await isLostUnused(client, task));
+  couple(client, task, (bytes, isFromClient) => {
+    counters.bytes += bytes;
+    onActivity(isFromClient);
+  });
+}
+
+const isClosed = ({ closed, destroyed }: Pick<Duplex, 'closed' | 'destroyed'>): boolean =>
+  closed || destroyed;
+
+function refuse(client: Socket, { counters }: PortUse): void {
+  if (client.destroyed) return;
+  counters.refused += 1;
+  client.resetAndDestroy();
+}
+
+/** Resolves with a connection to a task, or with undefined if there is none in time or the client has gone. */
+async function connect(client: Socket, { served, host }: PortUse): Promise<Duplex | undefined> {
+  const port = served();
+  let free: (() => void) | undefined;
+  const mayWait = (): boolean =>
+    !client.destroyed && (free ??= host.limits.waiting(port)) !== undefined;
+  const task = await host.dialler.anywhere(port, mayWait);
+  free?.();
+  if (task === undefined || client.destroyed) {
+    task?.destroy();
+    return undefined;
   }
   if (port.proxyProtocol) {
     const { remoteAddress, remotePort = 0, localAddress, localPort = 0 } = client;
     const from = { address: remoteAddress ?? '0.0.0.0', port: remotePort };
     task.write(proxyHeader(from, { address: localAddress ?? '0.0.0.0', port: localPort }));
   }
-  couple(client, task, (bytes) => {
-    counters.bytes += bytes;
-  });
+  return task;
+}
+
+/**
+ * For a connection through another node, waits until either side uses it. Resolves with true if that node stopped
+ * first: nothing was exchanged, so the client can be connected again without noticing (MSH18).
+ */
+async function isLostUnused(client: Socket, task: Duplex): Promise<boolean> {
+  const session = sessionOf(task);
+  if (session === undefined) return false;
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const sides = [client, task];
+  for (const side of sides) side.on('readable', resolve).on('close', resolve);
+  await promise;
+  for (const side of sides) side.off('readable', resolve).off('close', resolve);
+  const isLost = isClosed(session) && isClosed(task) && task.readableLength === 0;
+  if (isLost) task.destroy();
+  return isLost && !client.destroyed;
 }

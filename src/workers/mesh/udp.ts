@@ -1,39 +1,26 @@
 /** Clients that come by UDP: each gets a way of its own to a task, and another when that task ends (MSH10). */
-import { createSocket, type Socket } from 'node:dgram';
+import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';
+import type { Flow } from './core/flows.ts';
 import { framed, Unframer } from './datagrams.ts';
 import type { Listening, PortUse } from './published-port.ts';
 
 /** After this much silence a client that comes again is a new one. */
 const IDLE_MS = 60_000;
-const CLIENTS_MAX = 10_000;
 /** Datagrams of a client that are kept until a task takes them. */
 const WAITING_MAX = 64;
-
-export async function listenUdp(
-  where: { readonly host: string; readonly port: number },
-  use: PortUse,
-): Promise<Listening> {
-  const type = where.host.includes(':') ? 'udp6' : 'udp4';
-  const server = createSocket({ type, ipv6Only: where.host === '::1' });
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  server.once('error', reject);
-  server.bind({ address: where.host, port: where.port, exclusive: true }, resolve);
-  await promise;
-  server.off('error', reject);
-  server.on('error', () => undefined);
-  return new UdpPort(server, use);
-}
 
 type Client = {
   readonly address: string;
   readonly port: number;
   readonly waiting: Buffer[];
+  readonly flow: Flow;
   task: Duplex | undefined;
   heardMs: number;
 };
 
-class UdpPort implements Listening {
+/** Takes over a bound socket. */
+export class UdpPort implements Listening {
   readonly #server: Socket;
   readonly #use: PortUse;
   readonly #clients = new Map<string, Client>();
@@ -61,15 +48,18 @@ class UdpPort implements Listening {
       return;
     }
     client.heardMs = performance.now();
+    client.flow.touch();
     counters.bytes += data.length;
     if (client.task === undefined) client.waiting.push(data);
     else client.task.write(framed(data));
   }
 
   #open(from: string, address: string, port: number): Client | undefined {
-    if (this.#clients.size >= CLIENTS_MAX) return undefined;
+    const { host, served } = this.#use;
+    const flow = host.limits.flow(served(), () => this.#forget(from, client));
+    if (flow === undefined) return undefined;
     const heardMs = performance.now();
-    const client: Client = { address, port, waiting: [], task: undefined, heardMs };
+    const client: Client = { address, port, waiting: [], flow, task: undefined, heardMs };
     this.#clients.set(from, client);
     this.#use.counters.connections += 1;
     void this.#connect(from, client);
@@ -90,6 +80,7 @@ class UdpPort implements Listening {
     task.once('close', () => this.#forget(from, client));
     task.on('data', (chunk: Buffer) => {
       client.heardMs = performance.now();
+      client.flow.touch();
       counters.bytes += chunk.length;
       for (const datagram of unframer.take(chunk)) {
         if (isThere()) this.#server.send(datagram, client.port, client.address, () => undefined);
@@ -102,6 +93,7 @@ class UdpPort implements Listening {
   #forget(from: string, client: Client): void {
     if (this.#clients.get(from) !== client) return;
     this.#clients.delete(from);
+    client.flow.release();
     client.task?.destroy();
   }
 

@@ -28,6 +28,9 @@ import {
   writeRecord,
 } from './state.ts';
 
+/** Nothing restarts these nodes, so their ports should refuse connections as soon as they stop. */
+const NODE_ENVIRONMENT = { SKEIN_HOLD_ON_RESTART: '0' };
+
 const START_TIMEOUT_MS = 60_000;
 const CALL_TIMEOUT_MS = 2000;
 const LOOK_PERIOD_MS = 200;
@@ -200,7 +203,12 @@ export class LocalCluster {
       'publish-addr': publishAddresses(this.#host),
       'listen-mesh': `${this.#host}:0`,
     });
-    return launch(entry, { name: 'manager', words, logFile: this.logFileOf('manager') });
+    return launch(entry, {
+      name: 'manager',
+      words,
+      environment: NODE_ENVIRONMENT,
+      logFile: this.logFileOf('manager'),
+    });
   }
 
   #launchWorker(worker: WorkerWish, executor: string, token: string): ProcessRecord {
@@ -226,7 +234,7 @@ export class LocalCluster {
       'listen-mesh': `${this.#host}:0`,
     });
     // Not among the words, which every user of the machine can read.
-    const environment = { SKEIN_JOIN_TOKEN: token };
+    const environment = { ...NODE_ENVIRONMENT, SKEIN_JOIN_TOKEN: token };
     const words = [...flags, ...labels];
     return launch(entry, { name, words, environment, logFile: this.logFileOf(name) });
   }

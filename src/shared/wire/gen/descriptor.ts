@@ -1575,6 +1575,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['proxy_protocol', 'proxyProtocol', 5, 'bool', 'optional'],
     ['local_first', 'localFirst', 6, 'bool', 'optional'],
     ['hold_seconds', 'holdSeconds', 7, 'uint32', 'optional'],
+    ['other_addresses', 'otherAddresses', 8, 'string', 'repeated'],
   ],
   'skein.v1.RouteTasks': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -1587,6 +1588,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['connections', 'connections', 4, 'uint64', 'optional'],
     ['bytes', 'bytes', 5, 'uint64', 'optional'],
     ['refused', 'refused', 6, 'uint64', 'optional'],
+    ['warning', 'warning', 7, 'string', 'optional'],
   ],
   'skein.v1.ReportPortsRequest': [['ports', 'ports', 1, 'skein.v1.PortState', 'repeated']],
   'skein.v1.ReportPortsResponse': [],

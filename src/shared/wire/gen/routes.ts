@@ -279,9 +279,10 @@ export type RoutePort = {
   readonly proxyProtocol: boolean;
   readonly localFirst: boolean;
   readonly holdSeconds: number;
+  readonly otherAddresses: readonly string[];
 };
 
-const KNOWN_RoutePort: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_RoutePort: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const RoutePort: Codec<RoutePort> = {
   name: 'skein.v1.RoutePort',
   create(init: Init<RoutePort> = {}): RoutePort {
@@ -293,11 +294,16 @@ export const RoutePort: Codec<RoutePort> = {
       proxyProtocol: init.proxyProtocol ?? false,
       localFirst: init.localFirst ?? false,
       holdSeconds: init.holdSeconds ?? 0,
+      otherAddresses: [...(init.otherAddresses ?? [])],
     };
   },
   encode: (message) => encodeWith(RoutePort.write, message),
   decode: (bytes) => decodeWith('skein.v1.RoutePort', RoutePort.read, bytes),
   write(w: Writer, m: RoutePort): void {
+    for (let i = m.otherAddresses.length - 1; i >= 0; i -= 1) {
+      w.string(m.otherAddresses[i]!);
+      w.varint(66);
+    }
     if (m.holdSeconds !== 0) {
       w.varint(m.holdSeconds);
       w.varint(56);
@@ -335,6 +341,7 @@ export const RoutePort: Codec<RoutePort> = {
     let _proxyProtocol: boolean = false;
     let _localFirst: boolean = false;
     let _holdSeconds: number = 0;
+    const _otherAddresses: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -359,6 +366,9 @@ export const RoutePort: Codec<RoutePort> = {
         case 56:
           _holdSeconds = r.uint32();
           break;
+        case 66:
+          _otherAddresses.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_RoutePort);
       }
@@ -371,6 +381,7 @@ export const RoutePort: Codec<RoutePort> = {
       proxyProtocol: _proxyProtocol,
       localFirst: _localFirst,
       holdSeconds: _holdSeconds,
+      otherAddresses: _otherAddresses,
     };
   },
 };
@@ -431,9 +442,10 @@ export type PortState = {
   readonly connections: number;
   readonly bytes: number;
   readonly refused: number;
+  readonly warning: string;
 };
 
-const KNOWN_PortState: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_PortState: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const PortState: Codec<PortState> = {
   name: 'skein.v1.PortState',
   create(init: Init<PortState> = {}): PortState {
@@ -444,11 +456,16 @@ export const PortState: Codec<PortState> = {
       connections: init.connections ?? 0,
       bytes: init.bytes ?? 0,
       refused: init.refused ?? 0,
+      warning: init.warning ?? '',
     };
   },
   encode: (message) => encodeWith(PortState.write, message),
   decode: (bytes) => decodeWith('skein.v1.PortState', PortState.read, bytes),
   write(w: Writer, m: PortState): void {
+    if (m.warning !== '') {
+      w.string(m.warning);
+      w.varint(58);
+    }
     if (m.refused !== 0) {
       w.varint(m.refused);
       w.varint(48);
@@ -481,6 +498,7 @@ export const PortState: Codec<PortState> = {
     let _connections: number = 0;
     let _bytes: number = 0;
     let _refused: number = 0;
+    let _warning: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -502,6 +520,9 @@ export const PortState: Codec<PortState> = {
         case 48:
           _refused = r.varint();
           break;
+        case 58:
+          _warning = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_PortState);
       }
@@ -513,6 +534,7 @@ export const PortState: Codec<PortState> = {
       connections: _connections,
       bytes: _bytes,
       refused: _refused,
+      warning: _warning,
     };
   },
 };

@@ -61,3 +61,11 @@ test('[MSH11] a mistake in a label does not widen the port', () => {
     assert.deepEqual(served(nodeWith('tasks', label)), ['9090 address=127.0.0.1'], label);
   }
 });
+
+test('[MSH11] a label can name several addresses, and a wildcard among them never widens the port', () => {
+  const config = { publishedPort: 9090, protocol: 0 } as const;
+  const textOf = (label: string): string =>
+    portOptionsText(portOptionsOf({ 'com.skein.port.9090/tcp': label }, config));
+  assert.equal(textOf('address=127.0.0.1 address=::1'), 'address=127.0.0.1 address=::1');
+  assert.equal(textOf('address=0.0.0.0 address=::1 address=::1'), 'address=::1');
+});

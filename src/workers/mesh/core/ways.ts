@@ -3,6 +3,7 @@
  * nodes as the leader counts them (SPEC.md, rules MSH1 and MSH4). Pure.
  */
 import type { OpenTask, PortSource } from '../../../shared/lanes/mesh.ts';
+import { addressesOf } from '../../../shared/model/port-options.ts';
 import { RouteTable } from '../../../shared/model/route-table.ts';
 import type { RoutePort } from '../../../shared/wire/gen/routes.ts';
 
@@ -71,7 +72,7 @@ export class Ways {
     );
     if (this.source === 'routes') {
       // A service's address can change without new tasks, so a task's labels may be too wide. Loopback never is.
-      return isTold ? routed : this.#ownPorts([]).filter(({ address }) => isLoopback(address));
+      return isTold ? routed : this.#ownPorts([]).flatMap(loopbackOnly);
     }
     const own = this.#ownPorts(routed);
     if (this.source === 'tasks') return own;
@@ -98,9 +99,12 @@ export class Ways {
       if (newest === undefined) return [];
       const route = routes.get(key);
       const isRouted = route?.serviceId === newest.serviceId;
-      const address = narrowest(isRouted ? [...ports, route] : ports);
+      const all = isRouted ? [...ports, route] : ports;
+      const address = narrowest(all);
       const port = isRouted && this.source === 'both' ? route : newest;
-      return address === undefined ? [] : [{ ...port, target: newest.target, address }];
+      if (address === undefined) return [];
+      const otherAddresses = sharedAddresses(all).filter((other) => other !== address);
+      return [{ ...port, target: newest.target, address, otherAddresses }];
     });
   }
 
@@ -114,6 +118,13 @@ export class Ways {
         ? []
         : [{ to: 'task', key: taskId, host: port.host, port: port.port }];
     });
+  }
+
+  /** Whether the leader counts tasks of the service on this node, and no controller has reported one yet. */
+  lacksOwnTasks(serviceId: string): boolean {
+    if (this.source === 'tasks' || this.#byService.has(serviceId)) return false;
+    const tasks = this.routes.services.get(serviceId)?.tasks ?? [];
+    return tasks.some(({ nodeId }) => nodeId === this.#nodeId());
   }
 
   /** All of the cluster that take new connections of this port. */
@@ -135,6 +146,18 @@ export class Ways {
 const keyOf = ({ published, protocol }: ServedPort): string => `${published}/${protocol}`;
 
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
+
+function loopbackOnly(port: ServedPort): ServedPort | [] {
+  const addresses = addressesOf(port).filter(isLoopback);
+  const address = addresses.pop();
+  return address === undefined ? [] : { ...port, address, otherAddresses: addresses };
+}
+
+/** The addresses that every port names, leaving out the ports that name none. */
+function sharedAddresses(ports: readonly ServedPort[]): readonly string[] {
+  const [first = [], ...rest] = ports.map(addressesOf).filter(({ length }) => length > 0);
+  return first.filter((address) => rest.every((other) => other.includes(address)));
+}
 
 /** Empty for all addresses; undefined when the ports name different ones, and none of them is loopback. */
 function narrowest(ports: readonly ServedPort[]): string | undefined {

@@ -4,7 +4,7 @@
  */
 import type Docker from 'dockerode';
 import { taskName } from '../../../../shared/model/names.ts';
-import { portOptionsOf } from '../../../../shared/model/port-options.ts';
+import { addressesOf, portOptionsOf } from '../../../../shared/model/port-options.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -192,9 +192,10 @@ function portBindings(task: Task, ports: readonly PortConfig[]): Record<string, 
   const bindings: Record<string, Binding[]> = {};
   for (const port of ports) {
     const list = (bindings[portKey(port)] ??= []);
-    const { address } = portOptionsOf(task.serviceAnnotations.labels, port);
+    const addresses = addressesOf(portOptionsOf(task.serviceAnnotations.labels, port));
     const HostPort = port.publishedPort === 0 ? '' : String(port.publishedPort);
-    list.push({ ...(address !== '' && { HostIp: address }), HostPort });
+    if (addresses.length === 0) list.push({ HostPort });
+    else list.push(...addresses.map((HostIp) => ({ HostIp, HostPort })));
   }
   return bindings;
 }

@@ -1,0 +1,61 @@
+/** The host's addresses that need a UDP socket of their own, so that replies come from them (MSH15). */
+import { networkInterfaces } from 'node:os';
+import { NETWORK_BRIDGE } from './core/guard-rules.ts';
+
+const PERIOD_MS = 1000;
+/** The kernel chooses the right source for these by itself. */
+const IMPLIED = /^(127\.0\.0\.1$|::1$|fe80:)/;
+
+type Listener = (addresses: readonly string[]) => void;
+
+function read(): readonly string[] {
+  // A container on one of Docker's networks is answered from its gateway, which is the address that it asks.
+  const addresses = Object.entries(networkInterfaces())
+    .filter(([name]) => !NETWORK_BRIDGE.test(name))
+    .flatMap(([, entries = []]) => entries.map(({ address }) => address));
+  return [...new Set(addresses)].filter((address) => !IMPLIED.test(address));
+}
+
+/** Polls while it has listeners: Node has no event for address changes. */
+export class LocalAddresses {
+  readonly #listeners = new Set<Listener>();
+  readonly #onError: (error: unknown) => void;
+  #addresses: readonly string[] = [];
+  #hasFailed = false;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(onError: (error: unknown) => void) {
+    this.#onError = onError;
+  }
+
+  /** Up to date while there is a listener. */
+  get current(): readonly string[] {
+    return this.#addresses;
+  }
+
+  /** Calls the listener every second, until the returned function is called. */
+  watch(listener: Listener): () => void {
+    if (this.#timer === undefined) this.#read();
+    this.#listeners.add(listener);
+    this.#timer ??= setInterval(() => {
+      this.#read();
+      for (const each of this.#listeners) each(this.#addresses);
+    }, PERIOD_MS);
+    return () => {
+      this.#listeners.delete(listener);
+      if (this.#listeners.size > 0) return;
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    };
+  }
+
+  #read(): void {
+    try {
+      this.#addresses = read();
+      this.#hasFailed = false;
+    } catch (error) {
+      if (!this.#hasFailed) this.#onError(error);
+      this.#hasFailed = true;
+    }
+  }
+}

@@ -1,0 +1,112 @@
+/** Applies the limits of core/shares.ts to this process, and reports ports that reach them (MSH12 to MSH14). */
+import { readFileSync } from 'node:fs';
+import { type Flow, Flows } from './core/flows.ts';
+import { type Capacity, capacityFor, Shares } from './core/shares.ts';
+import type { Destination, ServedPort } from './core/ways.ts';
+
+/** A port's warning stays for this long after it last reached a limit. */
+const WARNING_MS = 60_000;
+/** How much of the ephemeral port range may be published, TCP and UDP together. */
+const EPHEMERAL_SHARE = 0.75;
+
+export type HostLimits = Capacity & {
+  /** The ports that the kernel uses for outgoing connections. */
+  readonly ephemeral: { readonly first: number; readonly last: number };
+};
+
+export function hostLimits(): HostLimits {
+  const limits = readFileSync('/proc/self/limits', 'utf8');
+  const descriptors = Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Infinity);
+  const range = readFileSync('/proc/sys/net/ipv4/ip_local_port_range', 'utf8');
+  const [first = 0, last = 0] = range.trim().split(/\s+/).map(Number);
+  return { ...capacityFor(descriptors), ephemeral: { first, last } };
+}
+
+/** Connections that arrive from other nodes name only this much, and count against the same share. */
+const keyOf = ({ serviceId, protocol, target }: Destination): string =>
+  `${serviceId}/${protocol}/${target}`;
+
+export class PortLimits {
+  readonly #listeners: Shares;
+  readonly #ephemeral: Shares;
+  readonly #ephemeralRange: HostLimits['ephemeral'];
+  readonly #connections: Shares;
+  readonly #waiting: Shares;
+  readonly #flows: Flows;
+  readonly #warnings = new Map<string, { readonly text: string; readonly untilMs: number }>();
+  readonly #onWarning: (destination: Destination, text: string) => void;
+
+  /** `onWarning` is called when a port reaches a limit, and not again while its warning stays. */
+  constructor(limits: HostLimits, onWarning: (destination: Destination, text: string) => void) {
+    this.#listeners = new Shares(limits.listeners);
+    this.#ephemeralRange = limits.ephemeral;
+    const ephemeralPorts = limits.ephemeral.last - limits.ephemeral.first + 1;
+    this.#ephemeral = new Shares(Math.floor(ephemeralPorts * EPHEMERAL_SHARE));
+    this.#connections = new Shares(limits.connections);
+    this.#waiting = new Shares(limits.waiting);
+    this.#flows = new Flows(limits.flows);
+    this.#onWarning = onWarning;
+  }
+
+  /** Reserves a listening socket and returns the function that frees it. Throws at the limit. */
+  listener({ serviceId }: ServedPort): () => void {
+    const free = this.#listeners.take(serviceId);
+    if (free !== undefined) return free;
+    throw new Error('too many ports for the open file limit: raise ulimit -n');
+  }
+
+  /** The same for a port number: a node that publishes the whole ephemeral range could not reach its manager. */
+  portNumber({ serviceId, published }: ServedPort): () => void {
+    const { first, last } = this.#ephemeralRange;
+    if (published < first || published > last) return () => undefined;
+    const free = this.#ephemeral.take(serviceId);
+    if (free !== undefined) return free;
+    throw new Error(`too many ports in the ephemeral range ${first}-${last}`);
+  }
+
+  /** Reserves a TCP connection and returns the function that frees it; undefined at the limit. */
+  connection(destination: Destination): (() => void) | undefined {
+    return this.#take(this.#connections, destination, 'open');
+  }
+
+  /** The same for a connection that has to wait for a task. */
+  waiting(destination: Destination): (() => void) | undefined {
+    return this.#take(this.#waiting, destination, 'waiting');
+  }
+
+  /** Admits a UDP client. `evict` is called if it has to give way to a newer one. */
+  flow(destination: Destination, evict: () => void): Flow | undefined {
+    return this.#flows.admit(keyOf(destination), evict, (count) => {
+      this.#warn(
+        destination,
+        `limit of ${count} UDP clients reached, the longest idle are dropped`,
+      );
+    });
+  }
+
+  /** The limit that the port has reached within the last minute; empty if none. */
+  warning(destination: Destination): string {
+    if (this.#warnings.size === 0) return '';
+    const warning = this.#warnings.get(keyOf(destination));
+    return warning !== undefined && warning.untilMs > performance.now() ? warning.text : '';
+  }
+
+  #take(shares: Shares, destination: Destination, kind: string): (() => void) | undefined {
+    const key = keyOf(destination);
+    const free = shares.take(key);
+    if (free !== undefined) return free;
+    const text = `limit of ${shares.count(key)} ${kind} connections reached, new ones are refused`;
+    this.#warn(destination, text);
+    return undefined;
+  }
+
+  #warn(destination: Destination, text: string): void {
+    const nowMs = performance.now();
+    const isNew = this.warning(destination) === '';
+    this.#warnings.set(keyOf(destination), { text, untilMs: nowMs + WARNING_MS });
+    if (!isNew) return;
+    for (const [key, { untilMs }] of this.#warnings)
+      if (untilMs <= nowMs) this.#warnings.delete(key);
+    this.#onWarning(destination, text);
+  }
+}

@@ -1,0 +1,133 @@
+/** All published ports of this node: opens and closes them as the routes change, and reports their state. */
+import { whyOf } from '../../shared/kit/why.ts';
+import type { Sender } from '../../shared/lanes/lane.ts';
+import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
+import { protocolWord } from '../../shared/model/port-options.ts';
+import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
+import type { Endpoint } from './core/restart-rules.ts';
+import type { Destination, ServedPort, Ways } from './core/ways.ts';
+import type { Dialler } from './dial.ts';
+import { LocalAddresses } from './local-addresses.ts';
+import { type HostLimits, PortLimits } from './port-limits.ts';
+import { type PortHost, PublishedPort } from './published-port.ts';
+import { Traffic } from './traffic.ts';
+
+/** How often counters are reported. */
+const REPORT_PERIOD_MS = 5000;
+
+export type PublishedPortsOptions = {
+  readonly publish: readonly string[];
+  readonly limits: HostLimits;
+  readonly ways: Ways;
+  readonly dialler: Dialler;
+  readonly lane: Sender<FromMesh>;
+  /** Called when a port was opened or closed, or has failed. */
+  readonly onChange: () => void;
+};
+
+export class PublishedPorts {
+  readonly host: PortHost;
+  readonly #options: PublishedPortsOptions;
+  readonly #ports = new Map<string, PublishedPort>();
+  readonly #timer = setInterval(() => this.#report(), REPORT_PERIOD_MS);
+  #reported = '[]';
+  #isReportDue = false;
+  #isStopping = false;
+
+  constructor(options: PublishedPortsOptions) {
+    const { publish, dialler, limits } = options;
+    this.#options = options;
+    this.host = {
+      publish,
+      dialler,
+      limits: new PortLimits(limits, (destination, text) => this.#onLimit(destination, text)),
+      traffic: new Traffic(),
+      addresses: new LocalAddresses((error) => {
+        const text = "cannot list the host's addresses; UDP replies may have the wrong source";
+        this.#warn(text, { reason: whyOf(error) });
+      }),
+      onChange: () => this.#changed(),
+    };
+  }
+
+  get endpoints(): readonly Endpoint[] {
+    return [...this.#ports.values()].flatMap(({ endpoints }) => endpoints);
+  }
+
+  /** Whether the node knows its ports, and has tried to open each. */
+  get isSettled(): boolean {
+    const { routes, source } = this.#options.ways;
+    const isKnown = routes.isTold || source !== 'routes';
+    return isKnown && this.#ports.values().every(({ state }) => state !== undefined);
+  }
+
+  /** Opens new ports, and closes those that are no longer published. */
+  update(): void {
+    if (this.#isStopping || this.host.publish.length === 0) return;
+    const wanted = new Map(this.#options.ways.ports().map((port) => [keyOf(port), port]));
+    for (const [key, port] of this.#ports) {
+      if (wanted.has(key)) continue;
+      port.close();
+      this.#ports.delete(key);
+      this.#changed();
+    }
+    const added: ServedPort[] = [];
+    for (const [key, served] of wanted) {
+      const port = this.#ports.get(key);
+      if (port === undefined) added.push(served);
+      else port.update(served);
+    }
+    // If there are too few listeners for all, the services with the most ports go short.
+    const services = [...Map.groupBy(added, ({ serviceId }) => serviceId).values()];
+    for (const served of services.toSorted((a, b) => a.length - b.length).flat()) {
+      this.#ports.set(keyOf(served), new PublishedPort(served, this.host));
+    }
+  }
+
+  /** Accepts no more connections. UDP ports keep working until `close`. */
+  stopAccepting(): void {
+    this.#isStopping = true;
+    for (const port of this.#ports.values()) {
+      if (port.served.protocol === PortConfigProtocol.TCP) port.close();
+    }
+  }
+
+  close(): void {
+    this.#isStopping = true;
+    clearInterval(this.#timer);
+    for (const port of this.#ports.values()) port.close();
+  }
+
+  #onLimit({ serviceId, protocol, target }: Destination, text: string): void {
+    const service = this.#options.ways.routes.services.get(serviceId)?.name ?? serviceId;
+    this.#warn(text, { service, targetPort: `${target}/${protocolWord(protocol)}` });
+    this.#changed();
+  }
+
+  #warn(text: string, fields: Readonly<Record<string, unknown>>): void {
+    const entries = new Map(Object.entries(fields));
+    this.#options.lane.send({ t: 'said', level: 'warn', text, fields: entries });
+  }
+
+  /** All changes of one event-loop iteration are reported together. */
+  #changed(): void {
+    if (this.#isReportDue) return;
+    this.#isReportDue = true;
+    setImmediate(() => {
+      this.#isReportDue = false;
+      if (this.#isStopping) return;
+      this.#report();
+      this.#options.onChange();
+    });
+  }
+
+  #report(): void {
+    const ports = [...this.#ports.values()].flatMap(({ state }): MeshPort | [] => state ?? []);
+    const text = JSON.stringify(ports);
+    if (text === this.#reported) return;
+    this.#reported = text;
+    this.#options.lane.send({ t: 'ports', ports });
+  }
+}
+
+const keyOf = ({ published, protocol }: ServedPort): string => `${published}/${protocol}`;

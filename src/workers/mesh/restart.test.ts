@@ -1,0 +1,179 @@
+/** What happens to connections when a node stops, on loopback. The kernel's part is in test/e2e/published-nodes.test.ts. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { test, type TestContext } from 'node:test';
+import { testCluster } from '../../main/ca/testing/identities.ts';
+import { freePort } from '../../../test/support/cluster.ts';
+import { until } from '../../../test/support/until.ts';
+import { type Endpoint, restartTable } from './core/restart-rules.ts';
+import { Nftables } from './nftables.ts';
+import { RestartHold } from './restart-hold.ts';
+import {
+  ask,
+  PATIENCE_MS,
+  served,
+  service,
+  type Task,
+  taskCalled,
+  TestMesh,
+} from '../../../test/support/mesh.ts';
+
+async function startTask(t: TestContext, name: string): Promise<Task> {
+  const task = await taskCalled(name);
+  t.after(() => task.server.close());
+  return task;
+}
+
+/** Resolves when the task has the connection, and the first part of the request if there is one. */
+async function connectTo(port: number, task: Task, request = ''): Promise<Socket> {
+  const accepted = new Promise((resolve) => {
+    task.server.once('connection', (socket) =>
+      request === '' ? resolve(socket) : socket.once('data', resolve),
+    );
+  });
+  const client = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
+  if (request !== '') client.write(request);
+  await accepted;
+  return client;
+}
+
+function stop({ mesh }: TestMesh): Promise<void> {
+  mesh.handle([{ t: 'stopping', reason: 'restart' }]);
+  return mesh.close();
+}
+
+/** `entry` publishes the port, and the only task is on `far`. */
+async function twoNodes(t: TestContext, entry: TestMesh, far: TestMesh): Promise<[number, Task]> {
+  const cluster = await testCluster();
+  await entry.identify(cluster, 'entry');
+  await far.identify(cluster, 'far');
+  const [published, task] = [await freePort(), await startTask(t, 'far')];
+  entry.routes({
+    complete: true,
+    nodes: [{ id: 'far', peer: await far.address() }],
+    services: [
+      { id: 's', ports: [{ published, target: 80 }], tasks: [{ nodeId: 'far', count: 1 }] },
+    ],
+  });
+  far.open('far', task.port);
+  await served(entry, published);
+  return [published, task];
+}
+
+test('[MSH17] a node that stops closes its listeners, finishes a request, and closes an idle connection', async (t) => {
+  await using mesh = new TestMesh(['127.0.0.1']);
+  const [port, task] = [await freePort(), await startTask(t, 'one')];
+  mesh.routes(service(port));
+  mesh.open('one', task.port);
+  await served(mesh, port);
+  const idle = await connectTo(port, task);
+  const busy = await connectTo(port, task, 'first ');
+  const stopped = stop(mesh);
+  const isRefused = (): Promise<boolean> =>
+    ask(port, '').then(
+      () => false,
+      (error: NodeJS.ErrnoException) => error.code === 'ECONNREFUSED',
+    );
+  await until('the port is closed', PATIENCE_MS, isRefused);
+  assert.equal(await text(busy.end('last')), 'one:first last');
+  await stopped;
+  assert.equal(await text(idle), '');
+});
+
+test('[MSH17] a request that another node proxies through it finishes too, and new ones go elsewhere', async (t) => {
+  await using entry = new TestMesh(['127.0.0.1']);
+  await using far = new TestMesh([]);
+  const [port, task] = await twoNodes(t, entry, far);
+  const busy = await connectTo(port, task, 'first ');
+  const stopped = stop(far);
+  entry.open('here', (await startTask(t, 'here')).port);
+  const twice = async (): Promise<string> => (await ask(port, '')) + (await ask(port, ''));
+  await until(
+    'only the other task answers',
+    PATIENCE_MS,
+    async () => (await twice()) === 'here:here:',
+  );
+  assert.equal(await text(busy.end('last')), 'far:first last');
+  await stopped;
+});
+
+for (const how of ['stops', 'fails']) {
+  test(`[MSH18] an unused connection moves to another task when its task's node ${how}`, async (t) => {
+    await using entry = new TestMesh(['127.0.0.1']);
+    await using far = new TestMesh([]);
+    const [port, task] = await twoNodes(t, entry, far);
+    const unused = await connectTo(port, task);
+    await (how === 'stops' ? stop(far) : far.mesh.close());
+    const next = await startTask(t, 'next');
+    entry.open('next', next.port);
+    await once(next.server, 'connection', { signal: AbortSignal.timeout(PATIENCE_MS) });
+    assert.equal(await text(unused.end('hello')), 'next:hello');
+  });
+}
+
+test('[MSH18] a connection that has carried data is reset, and never replayed', async (t) => {
+  await using entry = new TestMesh(['127.0.0.1']);
+  await using far = new TestMesh([]);
+  const [port, task] = await twoNodes(t, entry, far);
+  const used = await connectTo(port, task, 'first ');
+  entry.open('next', (await startTask(t, 'next')).port);
+  await Promise.all([assert.rejects(text(used), { code: 'ECONNRESET' }), far.mesh.close()]);
+});
+
+const WEB: Endpoint = { protocol: 'tcp', address: '::', port: 8080 };
+
+test('[MSH16] the rules name exactly the addresses and ports that the node listens on', () => {
+  const endpoints: Endpoint[] = [
+    ...[8082, 8080, 8081, 443].map((port) => ({ ...WEB, port })),
+    { ...WEB, address: '0.0.0.0', port: 81 },
+    { ...WEB, address: 'fe80::1%a"b' },
+    { protocol: 'udp', address: '10.0.1.1', port: 53 },
+  ];
+  assert.deepEqual(restartTable(endpoints, false).match(/\S.*(?= jump hold)/g), [
+    'tcp dport { 443, 8080-8082 }',
+    'meta nfproto ipv4 tcp dport { 81 }',
+    'ip6 daddr fe80::1 tcp dport { 8080 }',
+    'ip daddr 10.0.1.1 udp dport { 53 }',
+  ]);
+  assert.throws(
+    () => restartTable([{ ...WEB, address: '1.1.1.1 accept' }], false),
+    /invalid address/,
+  );
+});
+
+test("[MSH16] the previous process's rules stay until the node listens again; then they are renewed, or removed", async (t) => {
+  t.mock.timers.enable({ apis: ['setInterval'] });
+  const batches: string[] = [];
+  const nftables = new Nftables(async ([command], input = '') => {
+    if (command === '-f') batches.push(input);
+    return 'table inet skein_restart_n1\n';
+  });
+  let isComplete = false;
+  const hold = new RestartHold({
+    nftables,
+    nodeId: 'n1',
+    endpoints: () => [WEB],
+    isComplete: () => isComplete,
+    onProblem: assert.fail,
+  });
+  const written = async (): Promise<readonly string[]> => {
+    await new Promise(setImmediate);
+    return batches.splice(0);
+  };
+  hold.update();
+  assert.deepEqual(await written(), []);
+  isComplete = true;
+  hold.update();
+  assert.match((await written()).join(), /tcp dport \{ 8080 \}/);
+  hold.update();
+  assert.deepEqual(await written(), []);
+  t.mock.timers.tick(10_000);
+  assert.match((await written()).join(), /flush set .* lease.*ipv4 timeout 30s/s);
+  await hold.remove();
+  t.mock.timers.tick(10_000);
+  assert.deepEqual(await written(), [
+    'add table inet skein_restart_n1\ndelete table inet skein_restart_n1\n',
+  ]);
+});

@@ -1,0 +1,110 @@
+/** A mesh without its thread, and the tasks and clients of its tests. */
+import { once } from 'node:events';
+import { connect, createServer, type Server } from 'node:net';
+import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
+import { Role } from '../../src/main/rpc/authorise.ts';
+import type { FromMesh, MeshPort } from '../../src/shared/lanes/mesh.ts';
+import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
+import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
+import type { Init } from '../../src/shared/wire/runtime.ts';
+import { until } from './until.ts';
+import { Mesh } from '../../src/workers/mesh/mesh.ts';
+import { type HostLimits, hostLimits } from '../../src/workers/mesh/port-limits.ts';
+
+export const PATIENCE_MS = 20_000;
+
+/** A mesh that is spoken to as its lane would. */
+export class TestMesh implements AsyncDisposable {
+  readonly mesh: Mesh;
+  readonly heard: FromMesh[] = [];
+
+  constructor(publish: readonly string[], limits: Partial<HostLimits> = {}) {
+    const lane = {
+      full: false,
+      ready: () => Promise.resolve(),
+      send: (message: FromMesh) => this.heard.push(message) > 0,
+    };
+    this.mesh = new Mesh({ publish, listen: { host: '127.0.0.1', port: 0 } }, lane, {
+      ...hostLimits(),
+      ...limits,
+    });
+  }
+
+  async identify(cluster: TestCluster, nodeId: string): Promise<void> {
+    const own = await cluster.member(nodeId, Role.WORKER);
+    const { certificatePem: certificate, keyPem: key, rootPem: root } = own;
+    const clusterId = cluster.organization;
+    this.mesh.handle([{ t: 'identity', nodeId, clusterId, certificate, key, root }]);
+  }
+
+  routes(changes: Init<RouteChanges>): void {
+    const message = RouteChanges.encode(RouteChanges.create(changes));
+    this.mesh.handle([{ t: 'routes', message }]);
+  }
+
+  open(taskId: string, port: number, protocol = 0): void {
+    const ports = [
+      { target: 80, protocol, host: '127.0.0.1', port, published: 0, options: NO_PORT_OPTIONS },
+    ];
+    this.mesh.handle([{ t: 'open', tasks: [{ taskId, serviceId: 's', ports }] }]);
+  }
+
+  gone(taskId: string): void {
+    this.mesh.handle([{ t: 'gone', taskIds: [taskId] }]);
+  }
+
+  get ports(): readonly MeshPort[] {
+    const last = this.heard.findLast((message) => message.t === 'ports');
+    return last?.t === 'ports' ? last.ports : [];
+  }
+
+  /** Where other nodes reach it. */
+  address(): Promise<string> {
+    return until('the mesh listens', PATIENCE_MS, () => {
+      const told = this.heard.find((message) => message.t === 'listening');
+      return told?.t === 'listening' && `127.0.0.1:${told.port}`;
+    });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.mesh.close();
+  }
+}
+
+export const service = (published: number, more: object = {}): Init<RouteChanges> => ({
+  complete: true,
+  services: [{ id: 's', name: 'web', ports: [{ published, target: 80, ...more }] }],
+});
+
+export type Task = { readonly port: number; readonly server: Server };
+
+/** A task that answers, once its client has said all, with its name and what it heard. */
+export async function taskCalled(name: string, port = 0, host = '127.0.0.1'): Promise<Task> {
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    let heard = '';
+    socket.on('error', () => socket.destroy());
+    socket.on('data', (data) => (heard += data.toString('latin1')));
+    socket.on('end', () => socket.end(`${name}:${heard}`));
+  });
+  server.listen(port, host);
+  await once(server, 'listening');
+  const address = server.address();
+  return { server, port: typeof address === 'object' && address !== null ? address.port : 0 };
+}
+
+/** What comes back to a client that says something and ends. */
+export function ask(port: number, text: string, host = '127.0.0.1'): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ port, host, allowHalfOpen: true });
+    let answer = '';
+    socket.on('data', (data) => (answer += data.toString('latin1')));
+    socket.on('end', () => resolve(answer));
+    socket.on('error', reject);
+    socket.end(text);
+  });
+}
+
+export const served = (mesh: TestMesh, port: number): Promise<true> =>
+  until(`port ${port} is served`, PATIENCE_MS, () =>
+    mesh.ports.some((p) => p.port === port && p.error === '') ? true : undefined,
+  );
