@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HOST_PLUGIN } from '../../shared/lanes/placement.ts';
 import { Network, NetworkAttachment, Node, Service, Task } from '../../shared/wire/gen/objects.ts';
-import { Neighbours, type NeighbourTask, RouteChanges } from '../../shared/wire/gen/routes.ts';
+import {
+  NeighbourPlace,
+  Neighbours,
+  type NeighbourTask,
+  RouteChanges,
+} from '../../shared/wire/gen/routes.ts';
 import { Annotations, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { RouteTable } from '../../shared/model/route-table.ts';
@@ -141,7 +146,16 @@ test('workers of one engine hear of each other’s tasks, and of no others', asy
   store.watch(({ changes }) => void heard.push(book.commit(changes)));
   const told = (nodeId: string): readonly NeighbourTask[] =>
     Neighbours.decode(store.view((view) => book.tasksFor(nodeId, view))).tasks;
-  const places = [{ networkId: 'inner', addresses: ['10.0.1.1'], names: ['web', 'tasks.web'] }];
+  const places = [
+    NeighbourPlace.create({
+      networkId: 'inner',
+      addresses: ['10.0.1.1'],
+      names: ['web', 'tasks.web'],
+      serviceId: 'web',
+      taskNames: ['web.n1.1'],
+      usesHostDns: true,
+    }),
+  ];
   assert.deepEqual(told('n2'), [{ id: '1', healthy: true, places }]);
   assert.deepEqual(
     told('n1').map(({ id, healthy }) => [id, healthy]),

@@ -4,7 +4,16 @@
 export type NamedPlace = {
   readonly networkId: string;
   readonly addresses: readonly string[];
+  /** The service's name and aliases, each also with the prefix `tasks.`. */
   readonly names: readonly string[];
+  /** This and the following fields are empty in a place that an older leader sent. */
+  readonly serviceId: string;
+  readonly networkName: string;
+  readonly isInternal: boolean;
+  /** The names of this task alone: container name (always first), hostname and short container ID. */
+  readonly taskNames: readonly string[];
+  /** Whether the task may resolve outside names through the host's resolver. */
+  readonly usesHostDns: boolean;
 };
 
 /** A task on bridges of this machine's engine. */
@@ -20,6 +29,8 @@ export type Bridge = {
   readonly networkId: string;
   /** This machine's address there, at which containers ask for names; empty where they ask elsewhere. */
   readonly gateway: string;
+  /** The gateway's subnet in CIDR notation. DNS clients outside it are refused. */
+  readonly subnet: string;
   /** The interface by which packets get to other machines; empty where none do. */
   readonly tunnel: string;
 };

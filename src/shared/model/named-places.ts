@@ -1,6 +1,21 @@
 /** Under which names, and at which addresses, a task is found in the networks of the cluster. */
 import type { NamedPlace } from '../lanes/names.ts';
-import type { NetworkAttachment, Task } from '../wire/gen/objects.ts';
+import { TemplateError } from '../template/error.ts';
+import type { NetworkAttachment, Node, Task } from '../wire/gen/objects.ts';
+import { taskName } from './names.ts';
+import { expandTemplate, templateContext } from './templates.ts';
+
+/** `tasks.NAME` always resolves to task addresses, never to a virtual IP. */
+export const TASKS_PREFIX = 'tasks.';
+
+/**
+ * Every name also resolves under this domain. It is the first search domain of containers with an `ndots`
+ * option, for which Docker Engine forwards no name without a dot.
+ */
+export const SEARCH_DOMAIN = 'skein.internal';
+
+const MAX_NAME_LENGTH = 253;
+const SHORT_ID_LENGTH = 12;
 
 /** Marks networks that are an engine's own. */
 const PREDEFINED_LABEL = 'com.docker.swarm.predefined';
@@ -9,24 +24,63 @@ export function isPredefined({ network }: NetworkAttachment): boolean {
   return network?.spec.annotations.labels[PREDEFINED_LABEL] === 'true';
 }
 
-/** Service name, `tasks.NAME`, and the aliases of this network. */
+/** The service's name and its aliases on this network, each also with the prefix `tasks.`. */
 export function namesIn(
   { serviceAnnotations: { name } }: Pick<Task, 'serviceAnnotations'>,
   { aliases }: NetworkAttachment,
 ): readonly string[] {
-  return [...new Set([...aliases, ...(name === '' ? [] : [name, `tasks.${name}`])])];
+  const names = [...new Set([...aliases, name])].filter((one) => one !== '');
+  return names.flatMap((one) => [one, TASKS_PREFIX + one]);
 }
 
 export const addressesIn = ({ addresses }: NetworkAttachment): readonly string[] =>
   addresses.map((address) => address.split('/')[0] ?? '');
 
-export function namedPlaces(task: Pick<Task, 'serviceAnnotations' | 'networks'>): NamedPlace[] {
+/** What identifies a task's container. A field is empty if it is not set or not known yet. */
+export type ContainerIdentity = { readonly hostname: string; readonly containerId: string };
+
+export const reportedContainerId = ({ status: { runtimeStatus } }: Task): string =>
+  runtimeStatus?.case === 'container' ? runtimeStatus.value.containerId : '';
+
+/** The identity of a task's container as a manager knows it. */
+export function reportedIdentity(task: Task, node: Node | undefined): ContainerIdentity {
+  const containerId = reportedContainerId(task);
+  const { runtime } = task.spec;
+  const template = runtime?.case === 'container' ? runtime.value.hostname : '';
+  if (!template.includes('{{')) return { hostname: template, containerId };
+  const { hostname = '', platform } = node?.description ?? {};
+  try {
+    const context = templateContext(task, { hostname, platform });
+    return { hostname: expandTemplate(template, context), containerId };
+  } catch (error) {
+    // The worker rejects the task with the same error.
+    if (error instanceof TemplateError) return { hostname: '', containerId };
+    throw error;
+  }
+}
+
+export function namedPlaces(task: Task, identity: ContainerIdentity): NamedPlace[] {
   const usable = task.networks.filter(({ network }) => network?.spec.ingress === false);
   // The engine's own networks cannot be combined with others.
   if (usable.some(isPredefined)) return [];
+  const { hostname, containerId } = identity;
+  const otherNames = [hostname, containerId.slice(0, SHORT_ID_LENGTH)].filter(
+    (name) => name !== '' && name.length <= MAX_NAME_LENGTH,
+  );
+  const { runtime } = task.spec;
+  const ownServers = runtime?.case === 'container' ? runtime.value.dnsConfig?.nameservers : [];
+  const usesHostDns = (ownServers ?? []).length === 0 && !usable.every(isInternal);
   return usable.map((attachment) => ({
     networkId: attachment.network?.id ?? '',
     addresses: addressesIn(attachment),
     names: namesIn(task, attachment),
+    serviceId: task.serviceId,
+    networkName: attachment.network?.spec.annotations.name ?? '',
+    isInternal: isInternal(attachment),
+    taskNames: [taskName(task), ...otherNames],
+    usesHostDns,
   }));
 }
+
+export const isInternal = ({ network }: NetworkAttachment): boolean =>
+  network?.spec.internal === true;

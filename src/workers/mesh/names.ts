@@ -1,51 +1,56 @@
 /**
- * Answers containers that ask for each other by name, on port 53 of the bridges that stand for the
- * cluster's networks on this machine's engine (SPEC.md, rules NAM1 to NAM5).
+ * The worker's DNS server. It listens on port 53 of the gateway of each cluster network's bridge, where
+ * Docker Engine sends the queries that it cannot answer itself (SPEC.md, NAM rules).
  */
 import { createSocket } from 'node:dgram';
 import { createServer, type Socket } from 'node:net';
-import {
-  type Answer,
-  AUTHORITATIVE_ANSWER,
-  decode,
-  encode,
-  type Packet,
-  type Question,
-  TRUNCATED_RESPONSE,
-} from 'dns-packet';
 import type { Bridge } from '../../shared/lanes/names.ts';
-import type { NameBook } from './core/name-book.ts';
+import { contains, parseAddress, parseSubnet } from '../../shared/model/addresses.ts';
+import { SEARCH_DOMAIN } from '../../shared/model/named-places.ts';
+import type { DnsClient, NameBook } from './core/name-book.ts';
 import { framed, Unframer } from './datagrams.ts';
+import { DnsForwarder, type Transport } from './dns-forwarder.ts';
+import {
+  decodeQuery,
+  type DnsRecord,
+  encodeReply,
+  type Query,
+  Rcode,
+  reverseAddress,
+} from './dns-messages.ts';
 import { listenProblem } from './port-problems.ts';
 
 const PORT = 53;
-/** Engines wait four seconds for an answer before they ask elsewhere. */
+/** How long a query waits for a healthy task. Docker Engine tries its next server after four seconds. */
 const HOLD_MS = 3500;
-/** What fits into a datagram without further agreement. */
-const DATAGRAM_BYTES = 512;
+/** Queries that may wait at one time. */
+const MAX_HELD = 10_000;
+/** TCP connections for each network. */
 const MAX_CLIENTS = 256;
+const SEARCH_SUFFIX = `.${SEARCH_DOMAIN}`;
 
-const REFUSED = 5;
-
-type Asked = { readonly networkId: string; readonly from: string };
-/** Where a network's containers ask. */
-type Gate = Pick<Bridge, 'networkId' | 'gateway'>;
+/** Where a network's containers send their queries. */
+type Gate = Pick<Bridge, 'networkId' | 'gateway' | 'subnet'>;
+type Origin = { readonly gate: Gate; readonly from: string; readonly transport: Transport };
 type Served = { close(): void };
 
 export class NameServer {
   readonly #book: NameBook;
+  readonly #forwarder: DnsForwarder;
   /** By network: what listens at its gateway, or why nothing does. */
   readonly #served = new Map<string, Promise<Served | string>>();
   #waiting = new Set<() => void>();
   #turn = 0;
 
-  constructor(book: NameBook) {
+  constructor(book: NameBook, forwarder = new DnsForwarder()) {
+    this.#forwarder = forwarder;
     this.#book = book;
   }
 
   /** Resolves with why the bridge's containers are not answered; with an empty text when they are. */
-  async serve({ networkId, gateway }: Gate): Promise<string> {
-    const serving = this.#served.get(networkId) ?? this.#listen({ networkId, gateway });
+  async serve(gate: Gate): Promise<string> {
+    const { networkId } = gate;
+    const serving = this.#served.get(networkId) ?? this.#listen(gate);
     this.#served.set(networkId, serving);
     const result = await serving;
     if (typeof result !== 'string') return '';
@@ -73,22 +78,23 @@ export class NameServer {
     for (const go of this.#waiting) go();
   }
 
-  async #listen({ networkId, gateway }: Gate): Promise<Served | string> {
+  async #listen(gate: Gate): Promise<Served | string> {
     try {
-      const datagrams = await this.#listenUdp(networkId, gateway);
+      const datagrams = await this.#listenUdp(gate);
       try {
-        const streams = await this.#listenTcp(networkId, gateway);
+        const streams = await this.#listenTcp(gate);
         return { close: () => [datagrams, streams].forEach((one) => one.close()) };
       } catch (error) {
         datagrams.close();
         throw error;
       }
     } catch (error) {
-      return listenProblem(error, gateway);
+      return listenProblem(error, gate.gateway);
     }
   }
 
-  async #listenUdp(networkId: string, address: string): Promise<Served> {
+  async #listenUdp(gate: Gate): Promise<Served> {
+    const address = gate.gateway;
     // Workers of one engine share its bridges, and know the same names.
     const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4', reusePort: true });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
@@ -97,72 +103,106 @@ export class NameServer {
     await promise;
     socket.off('error', reject);
     socket.on('error', () => undefined);
+    let isOpen = true;
     socket.on('message', (query, { address: from, port }) => {
-      const send = (answer: Packet): void =>
-        socket.send(fitting(answer), port, from, () => undefined);
-      void this.#answer(query, { networkId, from }, send);
+      void this.#answer(query, { gate, from, transport: 'udp' }, (reply) => {
+        // A lost reply is retried by the client. Port 0 cannot be sent to.
+        if (isOpen && port !== 0) socket.send(reply, port, from, () => undefined);
+      });
     });
-    return socket;
+    return {
+      close: () => {
+        isOpen = false;
+        socket.close();
+      },
+    };
   }
 
   /** For answers that are too long for a datagram. */
-  async #listenTcp(networkId: string, host: string): Promise<Served> {
-    const server = createServer((client) => this.#converse(client, networkId));
+  async #listenTcp(gate: Gate): Promise<Served> {
+    const server = createServer((client) => this.#converse(client, gate));
     server.maxConnections = MAX_CLIENTS;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     server.once('error', reject);
-    server.listen({ host, port: PORT, reusePort: true }, resolve);
+    server.listen({ host: gate.gateway, port: PORT, reusePort: true }, resolve);
     await promise;
     server.off('error', reject);
     server.on('error', () => undefined);
     return server;
   }
 
-  #converse(client: Socket, networkId: string): void {
+  #converse(client: Socket, gate: Gate): void {
+    const origin: Origin = { gate, from: client.remoteAddress ?? '', transport: 'tcp' };
+    // Clients of other networks must not use up this network's connections.
+    if (!isOnNetwork(origin)) return void client.destroy();
     const unframer = new Unframer();
     client.on('error', () => client.destroy());
+    client.on('drain', () => client.resume());
     client.setTimeout(2 * HOLD_MS, () => client.destroy());
     client.on('data', (data: Buffer) => {
       for (const query of unframer.take(data)) {
-        const asked = { networkId, from: client.remoteAddress ?? '' };
-        const send = (answer: Packet): void => {
-          if (!client.destroyed) client.write(framed(encode(answer)));
-        };
-        void this.#answer(query, asked, send);
+        void this.#answer(query, origin, (reply) => {
+          if (!client.destroyed && !client.write(framed(reply))) client.pause();
+        });
       }
     });
   }
 
-  /** What is no question gets no answer. */
-  async #answer(data: Buffer, asked: Asked, send: (answer: Packet) => void): Promise<void> {
-    const query = decoded(data);
-    const [question] = query?.questions ?? [];
-    if (query === undefined || question === undefined || query.type !== 'query') return;
-    send(await this.#find({ ...query, questions: [question] }, question, asked));
+  /** Anything but a query is dropped. */
+  async #answer(data: Buffer, origin: Origin, send: (reply: Buffer) => void): Promise<void> {
+    const query = decodeQuery(data, origin.transport);
+    if (query === undefined) return;
+    if (!isOnNetwork(origin)) return send(encodeReply(query, Rcode.REFUSED));
+    const client = { networkId: origin.gate.networkId, from: origin.from };
+    const reply = await this.#resolve(query, client);
+    if (reply !== undefined) return send(reply);
+    // After REFUSED the engine tries the container's own DNS servers, if it has any.
+    if (!this.#book.usesHostDns(client)) return send(encodeReply(query, Rcode.REFUSED));
+    const forwarded = await this.#forwarder.forward(data, origin.from, origin.transport);
+    send(forwarded ?? encodeReply(query, Rcode.SERVFAIL));
   }
 
-  async #find(query: Packet, { name, type }: Question, asked: Asked): Promise<Packet> {
-    const untilMs = performance.now() + HOLD_MS;
-    const about: Packet = { id: query.id, type: 'response', questions: query.questions };
+  /** Answers from the name table. Resolves with undefined if the query is for outside servers. */
+  async #resolve(query: Query, client: DnsClient): Promise<Buffer | undefined> {
+    const { type } = query;
+    const isSearched = query.name.toLowerCase().endsWith(SEARCH_SUFFIX);
+    const name = isSearched ? query.name.slice(0, -SEARCH_SUFFIX.length) : query.name;
+    if (type === 'PTR' && !isSearched) {
+      const data = this.#book.nameOf(client, reverseAddress(name) ?? '');
+      return data === undefined ? undefined : encodeReply(query, Rcode.NOERROR, [{ type, data }]);
+    }
+    // As in Docker, the TXT or SOA records of an alias such as example.com come from outside.
+    if (!isSearched && type !== 'A' && type !== 'AAAA' && type !== 'MX') return undefined;
+    const found = await this.#addresses(client, name, type === 'A' ? HOLD_MS : 0);
+    if (found === undefined) return isSearched ? encodeReply(query, Rcode.NXDOMAIN) : undefined;
+    // The engine then tries its next server, which is usually this one again.
+    if (found.length === 0 && type === 'A') return encodeReply(query, Rcode.REFUSED);
+    const records = type === 'A' || type === 'AAAA' ? this.#records(type, found) : [];
+    return encodeReply(query, Rcode.NOERROR, records);
+  }
+
+  /** Looks a name up, and waits up to `waitMs` if it has no healthy task. */
+  async #addresses(
+    client: DnsClient,
+    name: string,
+    waitMs: number,
+  ): Promise<readonly string[] | undefined> {
+    const untilMs = performance.now() + waitMs;
     for (;;) {
-      const found = this.#book.find({ ...asked, name }, performance.now());
-      const isLate = found?.length === 0 && type === 'A' && performance.now() >= untilMs;
-      // The engine then asks the next on its list: this server again, or the machine's own.
-      if (found === undefined || isLate) return { ...about, flags: REFUSED };
-      if (found.length > 0 || type !== 'A') {
-        const answers = type === 'A' || type === 'AAAA' ? this.#records(name, type, found) : [];
-        return { ...about, flags: AUTHORITATIVE_ANSWER, answers };
-      }
+      const nowMs = performance.now();
+      const found = this.#book.find(client, name, nowMs);
+      const mayWait = nowMs < untilMs && this.#waiting.size < MAX_HELD && this.#served.size > 0;
+      if (found?.length !== 0 || !mayWait) return found;
       await this.#change(untilMs);
     }
   }
 
-  /** Each time another comes first: most who ask take that one. */
-  #records(name: string, type: 'A' | 'AAAA', found: readonly string[]): Answer[] {
+  /** The order rotates, because most clients use the first address. */
+  #records(type: 'A' | 'AAAA', found: readonly string[]): DnsRecord[] {
     const records = found
       .filter((address) => address.includes(':') === (type === 'AAAA'))
-      .map((data) => ({ name, type, ttl: 0, data }));
-    if (records.length > 0) this.#turn += 1;
+      .map((data) => ({ type, data }));
+    if (records.length > 1) this.#turn += 1;
     const first = this.#turn % Math.max(1, records.length);
     return [...records.slice(first), ...records.slice(0, first)];
   }
@@ -185,24 +225,8 @@ const close = (served: Served | string): void => {
   if (typeof served !== 'string') served.close();
 };
 
-function decoded(data: Buffer): Packet | undefined {
-  try {
-    return decode(data);
-  } catch {
-    return undefined;
-  }
-}
-
-/** As much as fits into a datagram; who is told that there is more asks again by TCP. */
-function fitting(answer: Packet): Buffer {
-  const whole = encode(answer);
-  if (whole.length <= DATAGRAM_BYTES) return whole;
-  const { answers = [], flags = 0 } = answer;
-  const bytesEach = (whole.length - encode({ ...answer, answers: [] }).length) / answers.length;
-  const tooMany = Math.ceil((whole.length - DATAGRAM_BYTES) / bytesEach);
-  return encode({
-    ...answer,
-    flags: flags | TRUNCATED_RESPONSE,
-    answers: answers.slice(0, answers.length - tooMany),
-  });
+function isOnNetwork({ gate, from }: Origin): boolean {
+  const subnet = parseSubnet(gate.subnet);
+  const address = parseAddress(from);
+  return subnet !== undefined && address !== undefined && contains(subnet, address);
 }

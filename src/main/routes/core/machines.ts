@@ -5,7 +5,7 @@
  */
 import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
 import { tunnelAddress, wireGuardKey } from '../../../shared/model/engines.ts';
-import { namedPlaces } from '../../../shared/model/named-places.ts';
+import { namedPlaces, reportedIdentity } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
 import { isUnresponsive } from '../../../shared/model/node-status.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -24,6 +24,8 @@ type Seat = {
   readonly key: string | undefined;
   /** It or its engine does not respond: its tasks may be kept, but DNS does not return them. */
   readonly isUnresponsive: boolean;
+  /** For templates in the hostnames of its tasks. */
+  readonly node: Node;
 };
 
 /** The tasks of one machine on one network. */
@@ -156,14 +158,12 @@ export class MachineBook {
       for (const network of known) this.#change(network, seat, (tasks) => tasks.delete(id));
       return;
     }
-    for (const network of known) {
-      const old = this.#site(network, seat).tasks.get(id);
-      if (old === undefined || old.healthy === healthy) continue;
-      this.#change(network, seat, (tasks) => tasks.set(id, { ...old, healthy }));
-    }
-    if (known.length > 0) return;
+    const isCurrent = (network: string): boolean =>
+      this.#site(network, seat).tasks.get(id)?.healthy === healthy;
+    if (known.length > 0 && known.every(isCurrent)) return;
+    // Read again when its health changes: by then it has a container ID, which is one of its names.
     const task = row.toTask();
-    this.#keys.add(seat, id, encryptedNetworks(task));
+    if (known.length === 0) this.#keys.add(seat, id, encryptedNetworks(task));
     for (const place of placesBetween(task, seat)) {
       const told = { id, healthy, places: [place] };
       this.#change(place.networkId, seat, (tasks) => tasks.set(id, told));
@@ -210,6 +210,7 @@ function seatOf(node: Node): Seat | undefined {
         address,
         key: wireGuardKey(node),
         isUnresponsive: isUnresponsive(node),
+        node,
       };
 }
 
@@ -219,7 +220,8 @@ const encryptedNetworks = ({ networks }: Task): readonly string[] =>
   );
 
 /** Where others find the task, on networks that may cross from its machine to another. */
-function placesBetween(task: Task, { key }: Seat): NeighbourTask['places'] {
+function placesBetween(task: Task, { key, node }: Seat): NeighbourTask['places'] {
   const local = key === undefined ? encryptedNetworks(task) : [];
-  return namedPlaces(task).filter(({ networkId }) => !local.includes(networkId));
+  const places = namedPlaces(task, reportedIdentity(task, node));
+  return places.filter(({ networkId }) => !local.includes(networkId));
 }

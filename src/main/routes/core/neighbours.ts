@@ -3,7 +3,7 @@
  * there: each is told of the others' tasks. A node that has its engine for itself costs nothing. Pure.
  */
 import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
-import { namedPlaces } from '../../../shared/model/named-places.ts';
+import { namedPlaces, reportedIdentity } from '../../../shared/model/named-places.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { type NeighbourTask, Neighbours } from '../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -35,7 +35,8 @@ export class NeighbourBook {
   /** What a node is to hear, encoded. */
   tasksFor(nodeId: string, view: View): Uint8Array {
     const rows = this.#beside(nodeId).flatMap((id) => view.tasks.byNode(id));
-    return Neighbours.encode(Neighbours.create({ tasks: rows.filter(isThere).map(told) }));
+    const tasks = rows.filter(isThere).map((row) => told(row, view.nodes.get(row.nodeId)));
+    return Neighbours.encode(Neighbours.create({ tasks }));
   }
 
   /** Other nodes with the engine of this one. */
@@ -67,8 +68,9 @@ export class NeighbourBook {
 const isThere = ({ attached, state }: TaskRow): boolean =>
   attached && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
 
-function told(row: TaskRow): NeighbourTask {
+function told(row: TaskRow, node: Node | undefined): NeighbourTask {
   const { id, state, desiredState } = row;
   const healthy = state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
-  return { id, healthy, places: namedPlaces(row.toTask()) };
+  const task = row.toTask();
+  return { id, healthy, places: namedPlaces(task, reportedIdentity(task, node)) };
 }

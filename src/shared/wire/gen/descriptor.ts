@@ -1609,6 +1609,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['network_id', 'networkId', 1, 'string', 'optional'],
     ['addresses', 'addresses', 2, 'string', 'repeated'],
     ['names', 'names', 3, 'string', 'repeated'],
+    ['service_id', 'serviceId', 4, 'string', 'optional'],
+    ['network_name', 'networkName', 5, 'string', 'optional'],
+    ['is_internal', 'isInternal', 6, 'bool', 'optional'],
+    ['task_names', 'taskNames', 7, 'string', 'repeated'],
+    ['uses_host_dns', 'usesHostDns', 8, 'bool', 'optional'],
   ],
   'skein.v1.WatchNetworksRequest': [],
   'skein.v1.NetworkChanges': [

@@ -861,9 +861,14 @@ export type NeighbourPlace = {
   readonly networkId: string;
   readonly addresses: readonly string[];
   readonly names: readonly string[];
+  readonly serviceId: string;
+  readonly networkName: string;
+  readonly isInternal: boolean;
+  readonly taskNames: readonly string[];
+  readonly usesHostDns: boolean;
 };
 
-const KNOWN_NeighbourPlace: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_NeighbourPlace: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const NeighbourPlace: Codec<NeighbourPlace> = {
   name: 'skein.v1.NeighbourPlace',
   create(init: Init<NeighbourPlace> = {}): NeighbourPlace {
@@ -871,11 +876,36 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
       networkId: init.networkId ?? '',
       addresses: [...(init.addresses ?? [])],
       names: [...(init.names ?? [])],
+      serviceId: init.serviceId ?? '',
+      networkName: init.networkName ?? '',
+      isInternal: init.isInternal ?? false,
+      taskNames: [...(init.taskNames ?? [])],
+      usesHostDns: init.usesHostDns ?? false,
     };
   },
   encode: (message) => encodeWith(NeighbourPlace.write, message),
   decode: (bytes) => decodeWith('skein.v1.NeighbourPlace', NeighbourPlace.read, bytes),
   write(w: Writer, m: NeighbourPlace): void {
+    if (m.usesHostDns !== false) {
+      w.bool(m.usesHostDns);
+      w.varint(64);
+    }
+    for (let i = m.taskNames.length - 1; i >= 0; i -= 1) {
+      w.string(m.taskNames[i]!);
+      w.varint(58);
+    }
+    if (m.isInternal !== false) {
+      w.bool(m.isInternal);
+      w.varint(48);
+    }
+    if (m.networkName !== '') {
+      w.string(m.networkName);
+      w.varint(42);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(34);
+    }
     for (let i = m.names.length - 1; i >= 0; i -= 1) {
       w.string(m.names[i]!);
       w.varint(26);
@@ -893,6 +923,11 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
     let _networkId: string = '';
     const _addresses: string[] = [];
     const _names: string[] = [];
+    let _serviceId: string = '';
+    let _networkName: string = '';
+    let _isInternal: boolean = false;
+    const _taskNames: string[] = [];
+    let _usesHostDns: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -905,6 +940,21 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
         case 26:
           _names.push(r.string());
           break;
+        case 34:
+          _serviceId = r.string();
+          break;
+        case 42:
+          _networkName = r.string();
+          break;
+        case 48:
+          _isInternal = r.bool();
+          break;
+        case 58:
+          _taskNames.push(r.string());
+          break;
+        case 64:
+          _usesHostDns = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_NeighbourPlace);
       }
@@ -913,6 +963,11 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
       networkId: _networkId,
       addresses: _addresses,
       names: _names,
+      serviceId: _serviceId,
+      networkName: _networkName,
+      isInternal: _isInternal,
+      taskNames: _taskNames,
+      usesHostDns: _usesHostDns,
     };
   },
 };

@@ -1,110 +1,248 @@
-/**
- * Which containers of this machine's engine a name leads to, as one of them asks (SPEC.md, rules NAM1 to
- * NAM3). Pure.
- */
-import type { NamedTask } from '../../../shared/lanes/names.ts';
+/** The DNS name table of this node: what a name means to a given container (SPEC.md, NAM rules). Pure. */
+import type { NamedPlace, NamedTask } from '../../../shared/lanes/names.ts';
+import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
 
-/** How long a name is known after its last task: the next one may only be on its way. */
+/** How long a service name stays known after its last task: the replacement may be on its way. */
 export const REMEMBER_MS = 10_000;
 
-export type NameQuestion = {
-  /** The network at whose gateway the question came. */
+/** A container that sends a query. */
+export type DnsClient = {
+  /** The network at whose gateway the query arrived. */
   readonly networkId: string;
-  /** The address that asks. */
+  /** The source address. */
   readonly from: string;
-  readonly name: string;
 };
 
-/** What is known of all tasks at one moment. */
-type Index = {
-  /** By `network/name`: addresses of healthy tasks, none where all are still to come. */
-  readonly addresses: ReadonlyMap<string, readonly string[]>;
-  /** By `network/address`: the networks of the task that has it. */
-  readonly networks: ReadonlyMap<string, readonly string[]>;
-};
+/** Returns a service's virtual IP on a network, but only while this node serves it. */
+export type VirtualIps = (networkId: string, serviceId: string) => string | undefined;
 
-export class NameBook {
-  readonly #own = new Map<string, NamedTask>();
-  readonly #draining = new Set<string>();
-  /** Of other nodes that have the same engine. */
-  #others: readonly NamedTask[] = [];
-  /** By `network/name`: until when the name of tasks that are gone is known. */
-  readonly #remembered = new Map<string, number>();
-  #index: Index | undefined;
+/** One task on one network. */
+type Endpoint = { readonly place: NamedPlace; task: NamedTask };
 
-  tell(task: NamedTask): void {
-    this.#own.set(task.taskId, task);
-    this.#index = undefined;
+type ClientNetwork = Pick<NamedPlace, 'networkId' | 'networkName' | 'isInternal'>;
+
+/** What one network knows of a name. */
+type Match = { readonly serviceIds: readonly string[]; readonly addresses: readonly string[] };
+
+/** Endpoints by network and key. Keys are case-insensitive. */
+class Index {
+  readonly #entries = new Map<string, Set<Endpoint>>();
+  readonly #keysOf: (place: NamedPlace) => readonly string[];
+
+  constructor(keysOf: (place: NamedPlace) => readonly string[]) {
+    this.#keysOf = keysOf;
   }
 
-  /** The task is about to end: no name leads to it any more. */
+  get(networkId: string, key: string): readonly Endpoint[] {
+    return [...(this.#entries.get(keyOf(networkId, key)) ?? [])];
+  }
+
+  add(endpoint: Endpoint): void {
+    for (const key of this.#keys(endpoint)) {
+      this.#entries.getOrInsertComputed(key, () => new Set()).add(endpoint);
+    }
+  }
+
+  delete(endpoint: Endpoint): void {
+    for (const key of this.#keys(endpoint)) {
+      const endpoints = this.#entries.get(key);
+      endpoints?.delete(endpoint);
+      if (endpoints?.size === 0) this.#entries.delete(key);
+    }
+  }
+
+  #keys({ place }: Endpoint): readonly string[] {
+    return this.#keysOf(place).map((key) => keyOf(place.networkId, key));
+  }
+}
+
+export class NameBook {
+  /** This node's tasks, by ID. */
+  readonly #own = new Map<string, readonly Endpoint[]>();
+  /** Other nodes' tasks. A place that has not changed is the same object, and is not indexed again. */
+  #others = new Map<NamedPlace, Endpoint>();
+  readonly #draining = new Set<string>();
+  readonly #byService = new Index(serviceNames);
+  readonly #byTask = new Index(({ taskNames }) => taskNames);
+  readonly #byAddress = new Index(({ addresses }) => addresses);
+  /** Service names of tasks that are gone, by `network/name`, in order of expiry. */
+  readonly #remembered = new Map<string, { serviceId: string; untilMs: number }>();
+  #virtualIps: VirtualIps = () => undefined;
+
+  setVirtualIps(virtualIps: VirtualIps): void {
+    this.#virtualIps = virtualIps;
+  }
+
+  /** Adds or replaces a task of this node. */
+  tell(task: NamedTask): void {
+    for (const endpoint of this.#own.get(task.taskId) ?? []) this.#delete(endpoint);
+    const endpoints = task.places.map((place) => this.#add(task, place));
+    this.#own.set(task.taskId, endpoints);
+  }
+
+  /** The task is about to stop: names no longer resolve to it. */
   drain(taskId: string): void {
-    if (!this.#own.has(taskId)) return;
-    this.#draining.add(taskId);
-    this.#index = undefined;
+    if (this.#own.has(taskId)) this.#draining.add(taskId);
   }
 
   gone(taskId: string, nowMs: number): void {
-    const task = this.#own.get(taskId);
-    if (task === undefined) return;
+    this.#retire(this.#own.get(taskId) ?? [], nowMs);
     this.#own.delete(taskId);
     this.#draining.delete(taskId);
-    this.#remember([task], nowMs);
-    this.#index = undefined;
   }
 
-  /** All tasks of other nodes with the same engine. */
+  /** Replaces all tasks of other nodes. */
   tellOthers(tasks: readonly NamedTask[], nowMs: number): void {
-    this.#remember(this.#others, nowMs);
-    this.#others = tasks;
-    this.#index = undefined;
+    const before = this.#others;
+    this.#others = new Map();
+    for (const task of tasks) {
+      for (const place of task.places) {
+        const endpoint = before.get(place) ?? this.#add(task, place);
+        endpoint.task = task;
+        before.delete(place);
+        this.#others.set(place, endpoint);
+      }
+    }
+    this.#retire(before.values(), nowMs);
   }
 
   /** The networks on which this node has tasks. */
   networks(): ReadonlySet<string> {
-    const places = [...this.#own.values()].flatMap((task) => task.places);
-    return new Set(places.map(({ networkId }) => networkId));
+    return new Set([...this.#own.values()].flat().map(({ place }) => place.networkId));
   }
 
-  /** Addresses of healthy tasks; none while they are still to come, undefined for a foreign name. */
-  find({ networkId, from, name }: NameQuestion, nowMs: number): readonly string[] | undefined {
-    this.#index ??= this.#made();
-    const { addresses, networks } = this.#index;
-    const mayHearOf = networks.get(`${networkId}/${from}`) ?? [networkId];
-    const keys = mayHearOf.map((id) => keyOf(id, name));
-    const found = keys.flatMap((key) => addresses.get(key) ?? []);
-    if (found.length > 0) return [...new Set(found)];
-    const isKnown = keys.some(
-      (key) => addresses.has(key) || (this.#remembered.get(key) ?? 0) > nowMs,
+  /** Whether the client may resolve outside names through the host's resolver. */
+  usesHostDns(client: DnsClient): boolean {
+    return this.#endpointOf(client)?.place.usesHostDns === true;
+  }
+
+  /** The addresses of a name: empty while it has no healthy task, undefined for an unknown name. */
+  find(client: DnsClient, name: string, nowMs: number): readonly string[] | undefined {
+    const networks = this.#networksOf(client);
+    const lower = name.toLowerCase();
+    const plain = networks.flatMap(({ networkId }) => this.#match(networkId, lower, nowMs) ?? []);
+    const qualified = networks.flatMap(({ networkId, networkName }) => {
+      const suffix = `.${networkName.toLowerCase()}`;
+      if (!lower.endsWith(suffix)) return [];
+      return this.#match(networkId, lower.slice(0, -suffix.length), nowMs) ?? [];
+    });
+    const matches = plain.length > 0 ? plain : qualified;
+    const [first] = matches;
+    if (first === undefined) return undefined;
+    // A later network may supply the same service, but never another service with the same name.
+    const usable = matches.find(
+      ({ serviceIds, addresses }) =>
+        addresses.length > 0 && serviceIds.every((id) => first.serviceIds.includes(id)),
     );
-    return isKnown ? [] : undefined;
+    return [...new Set(usable?.addresses)];
   }
 
-  #remember(tasks: readonly NamedTask[], nowMs: number): void {
-    for (const [key, untilMs] of this.#remembered) {
-      if (untilMs <= nowMs) this.#remembered.delete(key);
+  /** The name of the task with this address, as `CONTAINER.NETWORK`. */
+  nameOf(client: DnsClient, address: string): string | undefined {
+    for (const { networkId } of this.#networksOf(client)) {
+      const place = this.#endpointOf({ networkId, from: address })?.place;
+      const name = place?.taskNames[0];
+      if (place !== undefined && name !== undefined) return `${name}.${place.networkName}`;
     }
-    for (const { networkId, names } of tasks.flatMap(({ places }) => places)) {
-      for (const name of names) this.#remembered.set(keyOf(networkId, name), nowMs + REMEMBER_MS);
-    }
+    return undefined;
   }
 
-  #made(): Index {
-    const addresses = new Map<string, string[]>();
-    const networks = new Map<string, string[]>();
-    for (const task of [...this.#own.values(), ...this.#others]) {
-      const leads = task.isHealthy && !this.#draining.has(task.taskId);
-      const ids = task.places.map(({ networkId }) => networkId);
-      for (const place of task.places) {
-        for (const address of place.addresses) networks.set(`${place.networkId}/${address}`, ids);
-        for (const name of place.names) {
-          const key = keyOf(place.networkId, name);
-          addresses.set(key, [...(addresses.get(key) ?? []), ...(leads ? place.addresses : [])]);
-        }
+  #match(networkId: string, name: string, nowMs: number): Match | undefined {
+    const service = this.#service(networkId, name, nowMs, this.#virtualIps);
+    if (service !== undefined) return service;
+    if (name.startsWith(TASKS_PREFIX)) {
+      const tasks = this.#service(networkId, name.slice(TASKS_PREFIX.length), nowMs);
+      if (tasks !== undefined) return tasks;
+    }
+    const endpoints = this.#byTask.get(networkId, name);
+    if (endpoints.length === 0) return undefined;
+    // Peers of a clustered program need each other's hostnames in order to become healthy.
+    const healthy = endpoints.filter((endpoint) => this.#isHealthy(endpoint));
+    return {
+      serviceIds: endpoints.map(({ place }) => place.serviceId),
+      addresses: (healthy.length > 0 ? healthy : endpoints).flatMap(({ place }) => place.addresses),
+    };
+  }
+
+  #service(
+    networkId: string,
+    name: string,
+    nowMs: number,
+    virtualIps?: VirtualIps,
+  ): Match | undefined {
+    const endpoints = this.#byService.get(networkId, name);
+    const services = Map.groupBy(endpoints, ({ place }) => place.serviceId);
+    if (services.size === 0) {
+      const remembered = this.#remembered.get(keyOf(networkId, name));
+      if (remembered === undefined || remembered.untilMs <= nowMs) return undefined;
+      services.set(remembered.serviceId, []);
+    }
+    const healthy = endpoints.filter((endpoint) => this.#isHealthy(endpoint));
+    // Of several services with one alias, those without a healthy task are left out.
+    const answering =
+      healthy.length > 0 ? Map.groupBy(healthy, ({ place }) => place.serviceId) : services;
+    const addresses = [...answering].flatMap(([serviceId, tasks]) => {
+      const virtualIp = virtualIps?.(networkId, serviceId);
+      if (virtualIp !== undefined) return [virtualIp];
+      return healthy.length > 0 ? tasks.flatMap(({ place }) => place.addresses) : [];
+    });
+    return { serviceIds: [...services.keys()], addresses };
+  }
+
+  #isHealthy({ task }: Endpoint): boolean {
+    return task.isHealthy && !this.#draining.has(task.taskId);
+  }
+
+  /** An address is briefly listed twice when it is reused; the newer entry is the current one. */
+  #endpointOf({ networkId, from }: DnsClient): Endpoint | undefined {
+    return this.#byAddress.get(networkId, from).at(-1);
+  }
+
+  /** In Docker's order of precedence: by name, with internal networks last. */
+  #networksOf(client: DnsClient): readonly ClientNetwork[] {
+    const places = this.#endpointOf(client)?.task.places;
+    if (places === undefined) {
+      return [{ networkId: client.networkId, networkName: '', isInternal: false }];
+    }
+    return places.toSorted(
+      (a, b) =>
+        Number(a.isInternal) - Number(b.isInternal) ||
+        Number(a.networkName > b.networkName) - Number(a.networkName < b.networkName),
+    );
+  }
+
+  #add(task: NamedTask, place: NamedPlace): Endpoint {
+    const endpoint = { task, place };
+    for (const index of [this.#byService, this.#byTask, this.#byAddress]) index.add(endpoint);
+    return endpoint;
+  }
+
+  #delete(endpoint: Endpoint): void {
+    for (const index of [this.#byService, this.#byTask, this.#byAddress]) index.delete(endpoint);
+  }
+
+  /** Deletes the endpoints, and remembers their service names for a while. */
+  #retire(endpoints: Iterable<Endpoint>, nowMs: number): void {
+    for (const [key, { untilMs }] of this.#remembered) {
+      if (untilMs > nowMs) break;
+      this.#remembered.delete(key);
+    }
+    for (const endpoint of endpoints) {
+      this.#delete(endpoint);
+      const { networkId, serviceId } = endpoint.place;
+      for (const name of serviceNames(endpoint.place)) {
+        const key = keyOf(networkId, name);
+        this.#remembered.delete(key);
+        this.#remembered.set(key, { serviceId, untilMs: nowMs + REMEMBER_MS });
       }
     }
-    return { addresses, networks };
   }
 }
 
 const keyOf = (networkId: string, name: string): string => `${networkId}/${name.toLowerCase()}`;
+
+/** Without the `tasks.` forms, which lookups derive: an older leader sends none for aliases. */
+const serviceNames = ({ names }: NamedPlace): readonly string[] =>
+  names.filter(
+    (name) => !name.startsWith(TASKS_PREFIX) || !names.includes(name.slice(TASKS_PREFIX.length)),
+  );

@@ -5,12 +5,14 @@
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
+import { reportedContainerId } from '../../../../shared/model/named-places.ts';
 import { taskName } from '../../../../shared/model/names.ts';
 import type { PayloadSources } from '../../../../shared/model/templates.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { ContainerStatus, PortStatus } from '../../../../shared/wire/gen/types.ts';
+import { readHostDns } from '../../../host-dns.ts';
 import type { Cancellation } from '../cancellation.ts';
 import {
   CancelledError,
@@ -25,10 +27,11 @@ import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import type { EngineClient } from './client.ts';
 import { confirmingEnd } from './confirm-end.ts';
+import { type Doors, withDns } from './dns-settings.ts';
 import type { EngineEvents } from './events.ts';
 import { imageReference, type EngineImages } from './images.ts';
 import { containerLogs } from './logs.ts';
-import { asking, type Doors, type EngineNetworks } from './networks.ts';
+import type { EngineNetworks } from './networks.ts';
 import { containerSettings, GRACE_MS, portsOf, TASK_ID_LABEL } from './settings.ts';
 import { containerPorts, ingressBindings } from './reach.ts';
 import { tar } from './tar.ts';
@@ -54,6 +57,8 @@ export class DockerController implements Controller {
   readonly #sources: PayloadSources;
   readonly #name: string;
   #task: Task;
+  /** Empty until the container has started. */
+  #containerId: string;
   /** The task's status may still show a temporary error. */
   #showsError: boolean;
   #inspecting: Promise<Inspected | undefined> | undefined;
@@ -65,6 +70,7 @@ export class DockerController implements Controller {
     this.#spec = sources.spec;
     this.#sources = sources;
     this.#name = taskName(task);
+    this.#containerId = reportedContainerId(task);
     this.#showsError = task.status.err !== '';
   }
 
@@ -98,6 +104,7 @@ export class DockerController implements Controller {
 
   async #start(cancellation: Cancellation): Promise<void> {
     const found = await this.#existing(cancellation);
+    this.#containerId = found.Id;
     if (found.State.StartedAt === NEVER) {
       // A restart of the machine empties the memory file system, and a neighbour may have taken the
       // last task off a bridge.
@@ -132,7 +139,8 @@ export class DockerController implements Controller {
   }
 
   async #wait(cancellation: Cancellation): Promise<void> {
-    await this.#parts.networks.show(this.#task, cancellation);
+    const identity = { hostname: this.#spec.hostname, containerId: this.#containerId };
+    await this.#parts.networks.show(this.#task, identity, cancellation);
     if (this.#showsError && (await this.#existing(cancellation)).State.Running) {
       // The container has survived an outage of the engine. An empty text clears the task's error.
       throw new TemporaryError('');
@@ -243,7 +251,7 @@ export class DockerController implements Controller {
     const bindings = await ingressBindings(docker, this.#task, cancellation);
     const settings = (withFiles: boolean): Docker.ContainerCreateOptions => {
       const asked = containerSettings(this.#task, this.#spec, withFiles ? mounts : [], api);
-      const made = asking(this.#task, doors, asked);
+      const made = withDns(asked, { task: this.#task, doors, host: readHostDns() });
       const exposed = Object.keys(bindings).map((key) => [key, {}]);
       return {
         ...made,

@@ -18,7 +18,6 @@ import { endOf, executorContract, logged, run, type Program } from '../contract.
 import { CancelledError, TemporaryError } from '../errors.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { dockerExecutor } from './executor.ts';
-import { machineResolvers } from './resolvers.ts';
 import { defaultEngineVersion } from './testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
 
@@ -444,32 +443,28 @@ describe('docker', { skip: skip ?? false }, () => {
   });
 
   for (const who of ['this worker', 'another']) {
-    test(
-      `[DOC13] a container asks the mesh though ${who} takes the last task off its bridge meanwhile`,
-      { skip: machineResolvers().length === 0 && 'containers reach no name server here' },
-      async (t) => {
-        let meanwhile: (() => Promise<void>) | undefined;
-        const serve = async (): Promise<boolean> => {
-          await meanwhile?.();
-          meanwhile = undefined;
-          return (await bridges()).length > 0;
-        };
-        const own = open(NODE.nodeId, { tell: () => undefined, serve });
-        const other = open('node2', { tell: () => undefined, serve });
-        t.after(() => Promise.all([own.close(), other.close()]));
-        const leaving = taskOf({ command: ['true'] }, attached('10.77.1.10'));
-        const last = (who === 'another' ? other : own).controller(leaving, NONE);
-        await last.prepare(go());
+    test(`[DOC13] a container asks the mesh though ${who} takes the last task off its bridge meanwhile`, async (t) => {
+      let meanwhile: (() => Promise<void>) | undefined;
+      const serve = async (): Promise<boolean> => {
+        await meanwhile?.();
+        meanwhile = undefined;
+        return (await bridges()).length > 0;
+      };
+      const own = open(NODE.nodeId, { tell: () => undefined, serve });
+      const other = open('node2', { tell: () => undefined, serve });
+      t.after(() => Promise.all([own.close(), other.close()]));
+      const leaving = taskOf({ command: ['true'] }, attached('10.77.1.10'));
+      const last = (who === 'another' ? other : own).controller(leaving, NONE);
+      await last.prepare(go());
 
-        meanwhile = () => last.remove();
-        const next = own.controller(taskOf({ command: ['true'] }, attached('10.77.1.11')), NONE);
-        await using _ = { [Symbol.asyncDispose]: () => next.remove() };
-        await run(next);
-        const { HostConfig, NetworkSettings } = await inspect(next);
-        assert.equal(HostConfig.Dns?.[0], '10.77.1.1');
-        assert.doesNotMatch(JSON.stringify(NetworkSettings.Networks), /alias1/);
-      },
-    );
+      meanwhile = () => last.remove();
+      const next = own.controller(taskOf({ command: ['true'] }, attached('10.77.1.11')), NONE);
+      await using _ = { [Symbol.asyncDispose]: () => next.remove() };
+      await run(next);
+      const { HostConfig, NetworkSettings } = await inspect(next);
+      assert.equal(HostConfig.Dns?.[0], '10.77.1.1');
+      assert.doesNotMatch(JSON.stringify(NetworkSettings.Networks), /alias1/);
+    });
   }
 
   test('[NAM6] a restarted worker serves the networks of a container that is still starting', async (t) => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { missingCommands, run } from '../../../../../test/support/run.ts';
+import { nftRuleText } from './firewall-nftables.ts';
 
 function whyNoFirewall(): string | false {
   if (process.getuid?.() !== 0) return 'a firewall needs root';
@@ -53,5 +54,47 @@ test(
       chains('ACCEPT'),
       Array.from({ length: 3 }, () => ['-P INPUT ACCEPT']),
     );
+  },
+);
+
+const RULESET = `
+table inet own {
+  chain input { type filter hook input priority 0; policy drop; iif lo accept; }
+  chain last { type filter hook input priority 10; tcp dport 22 accept; reject; }
+  chain counting { type filter hook input priority 20; counter; }
+  chain output { type filter hook output priority 0; policy drop; }
+}
+table ip skein_ports_n1 { chain input { type filter hook input priority 0; udp dport 53 drop; }; }`;
+
+test(
+  '[DOC7] DNS is opened once in each native nftables input chain that can drop it',
+  { skip: whyNoFirewall() || (missingCommands('nft').length > 0 && 'this machine lacks nft') },
+  () => {
+    const script = `
+      const { execFileSync } = await import('node:child_process');
+      const { letIn, shutOut } = await import('${new URL('firewall.ts', import.meta.url).href}');
+      const list = () => execFileSync('nft', ['-s', 'list', 'ruleset'], { encoding: 'utf8' });
+      execFileSync('nft', [${JSON.stringify(RULESET)}]);
+      const seen = [list()];
+      for (const step of [letIn, letIn, shutOut]) {
+        seen.push((await step(${JSON.stringify(door)})) || list());
+      }
+      console.log(JSON.stringify(seen));
+    `;
+    const [before, open = '', again, shut]: string[] = JSON.parse(
+      run('unshare', '--net', process.execPath, '--input-type=module', '-e', script),
+    );
+    const opened = open.matchAll(/chain (\w+) \{\n.*\n\s*(.*) comment "skein/g);
+    const rule = nftRuleText(door);
+    assert.deepEqual(
+      Array.from(opened, ([, chain, first]) => [chain, first]),
+      [
+        ['input', rule],
+        ['last', rule],
+      ],
+      open,
+    );
+    assert.equal(again, open);
+    assert.equal(shut, before);
   },
 );

@@ -1,15 +1,12 @@
 /**
- * Containers ask for names at their bridge's gateway, which is this machine: a firewall that lets nothing in
- * would leave each question without an answer for seconds. So the way there is opened, for a bridge's own
- * containers alone, as libvirt and others do for their bridges; and closed again with the bridge.
+ * Opens port 53 of a bridge's gateway to that bridge's containers where the host's firewall would drop
+ * their DNS queries, as libvirt does for its bridges. The rules are removed with the bridge.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
+import { closeNftables, type Door, nftRuleText, openNftables } from './firewall-nftables.ts';
 
 const run = promisify(execFile);
-
-/** The containers' addresses, and where they ask. */
-export type Door = { readonly subnet: string; readonly gateway: string };
 
 const rules = ({ subnet, gateway }: Door): string[][] =>
   ['udp', 'tcp'].map((protocol) => {
@@ -25,18 +22,30 @@ async function iptables(...words: readonly string[]): Promise<string | undefined
   }
 }
 
-/** Whether containers can come in, as far as can be seen. */
-export async function letIn(door: Door): Promise<boolean> {
+/** Resolves with why the firewall may still drop the queries, or with an empty string. */
+export async function letIn(door: Door): Promise<string> {
   const chain = await iptables('-S', 'INPUT');
-  const isOpen = chain === undefined || !/^-P INPUT DROP|-j (DROP|REJECT)/m.test(chain);
-  if (isOpen) return true;
-  for (const rule of rules(door)) {
-    if ((await iptables('-C', ...rule)) !== undefined) continue;
-    if ((await iptables('-I', ...rule)) === undefined) return false;
+  if (chain !== undefined && /^-P INPUT DROP|-j (DROP|REJECT)/m.test(chain)) {
+    for (const rule of rules(door)) {
+      if ((await iptables('-C', ...rule)) !== undefined) continue;
+      if ((await iptables('-I', ...rule)) !== undefined) continue;
+      return `iptables refused a rule; allow TCP and UDP port 53 from ${door.subnet} to ${door.gateway}`;
+    }
   }
-  return true;
+  const version = chain === undefined ? undefined : await iptables('-V');
+  try {
+    await openNftables(door, version?.includes('nf_tables') === true);
+    return '';
+  } catch (error) {
+    return `${messageOf(error)}; add this rule to the input chain: ${nftRuleText(door)}`;
+  }
 }
 
-export async function shutOut(door: Door): Promise<void> {
+/** Resolves with why a rule may be left, or with an empty string. */
+export async function shutOut(door: Door): Promise<string> {
   for (const rule of rules(door)) await iptables('-D', ...rule);
+  return closeNftables(door).then(() => '', messageOf);
 }
+
+const messageOf = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error);

@@ -47,8 +47,9 @@ test(
     await networks.connect(TASK, new Map(), { containerId: container.id, api }, new Cancellation());
     await container.start();
     const { State, NetworkSettings } = await container.inspect();
-    await networks.show(TASK, new Cancellation());
-    await networks.show(TASK, new Cancellation());
+    const identity = { hostname: '', containerId: container.id };
+    await networks.show(TASK, identity, new Cancellation());
+    await networks.show(TASK, identity, new Cancellation());
     const links = execFileSync('nsenter', [
       `--net=${NetworkSettings.SandboxKey}`,
       'ip',

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
+import { withDns } from './dns-settings.ts';
 import { bridgeName, bridgesByCall } from './network-settings.ts';
-import { asking } from './networks.ts';
 import { containerSettings } from './settings.ts';
 
 const TASK = Task.create({
@@ -15,9 +15,11 @@ const TASK = Task.create({
 });
 
 function created(api: number, meshBridges: readonly string[] = []) {
-  const door = { subnet: '10.0.2.0/24', gateway: '10.0.2.1' };
+  const door = { subnet: '10.0.2.0/24', gateway: '10.0.2.1', needsAliases: false };
   const doors = new Map(meshBridges.map((name) => [name, door]));
-  const settings = asking(TASK, doors, containerSettings(TASK, ContainerSpec.create(), [], api));
+  const host = { servers: [], directServers: [], search: [], options: [] };
+  const plain = containerSettings(TASK, ContainerSpec.create(), [], api);
+  const settings = withDns(plain, { task: TASK, doors, host });
   return settings.NetworkingConfig?.EndpointsConfig ?? {};
 }
 

@@ -1,18 +1,20 @@
 /**
- * The bridges on this engine that stand for networks of the cluster, their tunnels to other machines, and how
- * containers find each other there: by the mesh, which tells them of healthy tasks alone, or where it cannot answer by the engine's
- * aliases. That is decided once for a bridge, before its first container, and stands in its labels.
+ * The bridges on this engine that implement the cluster's networks, with their tunnels to other hosts.
+ * Service names on a bridge are resolved by the worker or, where it cannot answer, by the engine's aliases.
+ * That is decided before the bridge's first container, and stored in its labels.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
-import { namedPlaces } from '../../../../shared/model/named-places.ts';
+import { type ContainerIdentity, namedPlaces } from '../../../../shared/model/named-places.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Names } from '../../names.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { TemporaryError } from '../errors.ts';
 import type { ExecutorLog } from '../executor.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
-import { type Door, letIn, shutOut } from './firewall.ts';
+import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';
+import { letIn, shutOut } from './firewall.ts';
+import type { Door } from './firewall-nftables.ts';
 import { HostNetworks } from './host-networks.ts';
 import { repairMacAddresses } from './mac-repair.ts';
 import {
@@ -24,13 +26,9 @@ import {
   networkSettings,
 } from './network-settings.ts';
 import { bridgeInterface, hasBridgesHere } from './reach.ts';
-import { machineResolvers } from './resolvers.ts';
 import { canTunnel, closeTunnel, openTunnel, sizeOptions } from './tunnel.ts';
 
 type Inspected = Pick<Docker.NetworkInspectInfo, 'Id' | 'IPAM' | 'Labels' | 'Options'>;
-
-/** By bridge: where its containers ask for names, if the mesh answers there. */
-export type Doors = ReadonlyMap<string, Door>;
 
 type Removal = 'removed' | 'in use' | 'gone';
 
@@ -47,40 +45,16 @@ export type NetworkParts = {
 
 const isForMesh = ({ Labels }: Inspected): boolean => Labels?.[NAMES_LABEL] === 'mesh';
 
-/** The same settings for a container that asks the mesh for names, where that answers. */
-export function asking(
-  task: Task,
-  doors: Doors,
-  settings: Docker.ContainerCreateOptions,
-): Docker.ContainerCreateOptions {
-  const { bridges } = networkSettings(task);
-  const [door] = bridges.flatMap((one) => doors.get(bridgeName(one)) ?? []);
-  if (door === undefined) return settings;
-  const { HostConfig = {}, NetworkingConfig } = settings;
-  const asked = HostConfig.Dns ?? [];
-  const others = asked.length > 0 ? asked : machineResolvers();
-  // An engine asks three servers at most: where one would be left over, a name gets twice the time.
-  const ours = others.length > 1 ? [door.gateway] : [door.gateway, door.gateway];
-  const Dns = [...ours, ...others];
-  const endpoints = Object.entries(NetworkingConfig?.EndpointsConfig ?? {}).map(
-    ([name, endpoint]) =>
-      [name, doors.has(name) ? { ...endpoint, Aliases: [] } : endpoint] as const,
-  );
-  return {
-    ...settings,
-    HostConfig: { ...HostConfig, Dns },
-    NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) },
-  };
-}
-
 export class EngineNetworks {
   readonly host: HostNetworks;
   readonly #parts: NetworkParts;
   /** Bridges that are being made: two tasks must not make one twice. */
-  readonly #making = new Map<string, Promise<Door | undefined>>();
+  readonly #making = new Map<string, Promise<DnsBridge | undefined>>();
   /** Bridges that are being removed: the next is made when the tunnel of the last is closed. */
   readonly #removing = new Map<string, Promise<unknown>>();
-  readonly #doors = new Map<string, Door>();
+  readonly #doors = new Map<string, DnsBridge>();
+  /** Bridges with the engine's aliases on which the worker has failed to answer. It does not try again. */
+  readonly #engineOnly = new Set<string>();
 
   #canTunnel: Promise<boolean> | undefined;
 
@@ -100,8 +74,8 @@ export class EngineNetworks {
    * the doors that are returned: they hold also for a bridge that goes meanwhile, and is made again.
    */
   async ensure(task: Task, cancellation: Cancellation): Promise<Doors> {
-    const doors = new Map<string, Door>();
-    this.#tell(task, false);
+    const doors = new Map<string, DnsBridge>();
+    this.#tell(task, { hostname: '', containerId: '' }, false);
     for (const attachment of networkSettings(task).bridges) {
       const name = bridgeName(attachment);
       const making = this.#making.get(name) ?? this.#make(attachment, cancellation);
@@ -117,8 +91,8 @@ export class EngineNetworks {
   }
 
   /** Names lead to the task, which is healthy; also to one that an earlier thread started. */
-  async show(task: Task, cancellation: Cancellation): Promise<void> {
-    this.#tell(task, true);
+  async show(task: Task, identity: ContainerIdentity, cancellation: Cancellation): Promise<void> {
+    this.#tell(task, identity, true);
     for (const attachment of networkSettings(task).bridges) {
       const name = bridgeName(attachment);
       if (this.#doors.has(name)) continue;
@@ -142,7 +116,7 @@ export class EngineNetworks {
       const endpoint = endpointSettings(task, attachment);
       const options = {
         Container: containerId,
-        EndpointConfig: doors.has(name) ? { ...endpoint, Aliases: [] } : endpoint,
+        EndpointConfig: withoutAliases(endpoint, doors.get(name)),
       };
       await ignoring(
         [403],
@@ -168,8 +142,8 @@ export class EngineNetworks {
     }
   }
 
-  #tell(task: Task, isHealthy: boolean): void {
-    const places = namedPlaces(task);
+  #tell(task: Task, identity: ContainerIdentity, isHealthy: boolean): void {
+    const places = namedPlaces(task, identity);
     if (places.length > 0) this.#parts.names.tell({ taskId: task.id, places, isHealthy });
   }
 
@@ -192,7 +166,8 @@ export class EngineNetworks {
     const door = this.#doors.get(name);
     this.#doors.delete(name);
     await closeTunnel(attachment.network?.id ?? '');
-    if (door !== undefined) await shutOut(door);
+    this.#engineOnly.delete(name);
+    if (door !== undefined) await this.#shutOut(door);
     return 'removed';
   }
 
@@ -200,7 +175,7 @@ export class EngineNetworks {
   async #make(
     attachment: NetworkAttachment,
     cancellation: Cancellation,
-  ): Promise<Door | undefined> {
+  ): Promise<DnsBridge | undefined> {
     const { docker, log } = this.#parts;
     const name = bridgeName(attachment);
     const network = docker.getNetwork(name);
@@ -208,8 +183,7 @@ export class EngineNetworks {
       callOptional(async () => network.inspect(), cancellation);
     // Who removes it hears of a failure.
     await Promise.allSettled([this.#removing.get(name) ?? Promise.resolve()]);
-    // Containers of an internal network are not let out to ask.
-    let hasNames = attachment.network?.spec.internal !== true && machineResolvers().length > 0;
+    let hasNames = true;
     for (let tries = 0; tries < MAKING_TRIES; tries += 1) {
       const old = await look();
       if (old === undefined) await this.#create(attachment, hasNames, cancellation);
@@ -222,9 +196,8 @@ export class EngineNetworks {
         if (removal === 'removed') hasNames = false;
         if (removal !== 'in use' || (await look())?.Id !== found.Id) continue;
       }
-      const names = door === undefined ? 'all containers' : 'healthy containers alone';
-      const text = 'made a bridge of this engine for a network of the cluster';
-      if (old === undefined) log.info({ network: name, names }, text);
+      const dns = door === undefined ? 'engine' : 'worker';
+      if (old === undefined) log.info({ network: name, dns }, 'created a bridge for a network');
       return door;
     }
     throw new TemporaryError(`the bridge ${name} is removed as soon as it is made`);
@@ -260,7 +233,7 @@ export class EngineNetworks {
   }
 
   /** Opens the bridge's way to other machines. Returns where the mesh answers its containers, if it does. */
-  async #serve(attachment: NetworkAttachment, found: Inspected): Promise<Door | undefined> {
+  async #serve(attachment: NetworkAttachment, found: Inspected): Promise<DnsBridge | undefined> {
     const { IPAM } = found;
     const name = bridgeName(attachment);
     const doors = (IPAM?.Config ?? []).map(({ Subnet = '', Gateway = '' }) => ({
@@ -268,16 +241,33 @@ export class EngineNetworks {
       gateway: Gateway.split('/')[0] ?? '',
     }));
     const door = doors.find(({ gateway }) => gateway.includes('.'));
-    const isAsked = door !== undefined && isForMesh(found) && (await letIn(door));
+    const needsAliases = !isForMesh(found);
+    const mayAnswer = door !== undefined && !(needsAliases && this.#engineOnly.has(name));
+    const isAsked = mayAnswer && (await this.#letIn(door));
     const bridge = {
       networkId: attachment.network?.id ?? '',
       gateway: isAsked ? door.gateway : '',
+      subnet: door?.subnet ?? '',
       tunnel: await this.#tunnel(attachment, bridgeInterface(found)),
     };
     const isServed = (await this.#parts.names.serve(bridge)) && isAsked;
-    if (isServed) this.#doors.set(name, door);
+    if (isServed) this.#doors.set(name, { ...door, needsAliases });
     else this.#doors.delete(name);
-    return isServed ? door : undefined;
+    if (!isServed && needsAliases) this.#engineOnly.add(name);
+    return this.#doors.get(name);
+  }
+
+  async #letIn(door: Door): Promise<boolean> {
+    const problem = await letIn(door);
+    const text = "cannot open DNS in the firewall; using Docker's DNS, which knows only this host";
+    if (problem !== '') this.#parts.log.warn({ gateway: door.gateway, problem }, text);
+    return problem === '';
+  }
+
+  async #shutOut(door: Door): Promise<void> {
+    const problem = await shutOut(door);
+    const text = 'cannot remove the firewall rule for DNS';
+    if (problem !== '') this.#parts.log.warn({ gateway: door.gateway, problem }, text);
   }
 
   async #tunnel({ network }: NetworkAttachment, bridge: string): Promise<string> {
