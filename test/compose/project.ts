@@ -83,26 +83,42 @@ class Generator {
     };
   }
 
-  /** Every directory has files of the same names, so a path that is resolved wrongly gives other values. */
   #supportFiles(folder: string): void {
     const dice = this.#dice;
     const save = (name: string, text: string): void => this.#save(join(folder, name), text);
-    for (const name of ['a.env', 'b.env'])
-      save(name, variableFile(dice, [...NAMES, 'a.b-c'], [...NAMES, 'COMPOSE_PROJECT_NAME']));
-    for (const name of ['a.labels', 'b.labels'])
-      save(name, variableFile(dice, ['team', 'tier'], ['team', 'tier']));
     const all = [...NAMES, ...INCLUDED_NAMES];
     save('include.env', variableFile(dice, INCLUDED_NAMES, all));
     if (folder !== '.' && dice.chance(0.7)) save('.env', variableFile(dice, INCLUDED_NAMES, all));
-    this.#files.set(join(folder, 'raw.env'), Buffer.from(rawVariableFile(dice)));
     this.#files.set(join(folder, 'payload.txt'), Buffer.from(`payload of ${folder}`));
   }
 
-  #scope(variables: readonly string[], service: string, overrides: boolean): Scope {
+  #scope(variables: readonly string[], service: string, overrides: boolean, isTop = false): Scope {
     const others = SERVICES.slice(0, Math.max(0, SERVICES.indexOf(service))).filter((name) =>
       this.#dependable.has(name),
     );
-    return { dice: this.#dice, variables, others, overrides };
+    const file: Scope['file'] = (kind) => this.#variableFile(kind, isTop);
+    return { dice: this.#dice, variables, others, overrides, file };
+  }
+
+  /**
+   * Every directory gets a file of the name, so a path that is resolved wrongly gives other values. Only the files
+   * of the command line name one twice: elsewhere, whether Compose reads it again depends on how the path is spelled.
+   */
+  #variableFile(kind: Parameters<Scope['file']>[0], isTop: boolean): string {
+    const dice = this.#dice;
+    this.#count += 1;
+    const name = `${isTop && dice.chance(0.5) ? 'common' : this.#count}.${kind}`;
+    for (const path of FOLDERS.map((folder) => join(folder, name))) {
+      if (kind === 'raw') this.#files.set(path, Buffer.from(rawVariableFile(dice)));
+      else if (kind === 'labels')
+        this.#save(path, variableFile(dice, ['team', 'tier'], ['team', 'tier']));
+      else
+        this.#save(
+          path,
+          variableFile(dice, [...NAMES, 'a.b-c'], [...NAMES, 'COMPOSE_PROJECT_NAME']),
+        );
+    }
+    return name;
   }
 
   #newPath(folder: string): string {
@@ -138,7 +154,7 @@ class Generator {
         image: dice.pick(['app', 'app:1.2', 'registry.example/app:${NEVER:-1}', 'app:v${A:+2}']),
         ...base,
         ...profiles,
-        ...serviceKeys(this.#scope(variables, name, overrides)),
+        ...serviceKeys(this.#scope(variables, name, overrides, depth === 0)),
       };
       this.#defined.add(name);
       if (isNew && !('profiles' in profiles)) this.#dependable.add(name);
@@ -213,10 +229,10 @@ class Generator {
       name,
       {
         ...dice.keys(0.15, {
-          image: () => 'other:2',
+          image: () => dice.pick(['other:2', null]),
           extends: () => this.#base(folder, variables, [], 1),
         }),
-        ...serviceKeys(this.#scope(variables, name, true)),
+        ...serviceKeys(this.#scope(variables, name, true, variables === NAMES)),
       },
     ]);
     return {

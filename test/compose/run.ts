@@ -6,7 +6,13 @@ import { compared, type Verdict } from './compare.ts';
 import { generatedProject } from './project.ts';
 
 /** Refusals of only one side that `docs/compose.md` lists. Every other one is a failure. */
-const DOCUMENTED: Partial<Record<Verdict['kind'], readonly RegExp[]>> = {};
+const DOCUMENTED: Partial<Record<Verdict['kind'], readonly RegExp[]>> = {
+  // Only the message is compared here. That a value in use is refused has its own test.
+  'only Compose refuses': [
+    /^error while interpolating .*required variable/,
+    /^invalid interpolation format/,
+  ],
+};
 
 export type Outcome = Verdict & { readonly seed: number; readonly isFailure: boolean };
 

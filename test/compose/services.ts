@@ -1,12 +1,14 @@
 /** Generates services and top-level objects in every form that Compose has for their keys. */
 import { Document, isNode, type Node } from 'yaml';
 import type { Dice, Mapping } from './dice.ts';
-import { template, word } from './variables.ts';
+import { INCLUDED_NAMES, template, word } from './variables.ts';
 
-export const NETWORKS = ['front', 'back', 'default'];
-export const VOLUMES = ['data', 'cache'];
-export const SECRETS = ['key', 'token'];
-export const CONFIGS = ['site', 'rules'];
+const NETWORKS = ['front', 'back', 'default'];
+const VOLUMES = ['data', 'cache'];
+const SECRETS = ['key', 'token'];
+const CONFIGS = ['site', 'rules'];
+/** An external object of each kind. */
+const OUTSIDE = 'outside';
 export const PROFILES = ['debug', 'mail', 'live'];
 
 /** What a file can refer to. */
@@ -17,6 +19,8 @@ export type Scope = {
   readonly others: readonly string[];
   /** Whether the file is merged over something, and so may have nulls and tags. */
   readonly overrides: boolean;
+  /** The path of a file of variables of this kind. */
+  readonly file: (kind: 'env' | 'raw' | 'labels') => string;
 };
 
 type Makers = Readonly<Record<string, () => unknown>>;
@@ -69,7 +73,10 @@ function pairs(scope: Scope, names: readonly string[]): unknown {
   const chosen = dice.some(names);
   if (dice.chance(0.5)) {
     // No `!reset` for one name: Compose ignores it if an earlier file has written the pairs as a list.
-    return Object.fromEntries(chosen.map((name) => [name, value()]));
+    // Nor null for a variable of an included `.env`, which Compose looks up only for a name in a list.
+    return Object.fromEntries(
+      chosen.map((name) => [name, value() ?? (INCLUDED_NAMES.includes(name) ? '' : null)]),
+    );
   }
   return chosen.map((name) => (dice.chance(0.2) ? name : `${name}=${text(scope)}`));
 }
@@ -137,12 +144,12 @@ function mount(scope: Scope, target: string): unknown {
     '.hidden',
     '/srv/${COMPOSE_PROJECT_NAME}',
   ]);
-  const volume = dice.pick(VOLUMES);
+  const volume = dice.pick([...VOLUMES, OUTSIDE]);
   const readOnly = dice.keys(0.4, { read_only: () => flag(scope) });
   const written = dice.chance(0.1) ? `${target}/` : target;
   return dice.oneOf<unknown>(
     () => written,
-    () => `${path}:${written}${dice.pick(['', ':ro', ':rw', ':ro,rshared', ':cached'])}`,
+    () => `${path}:${written}${dice.pick(['', ':ro', ':rw', ':ro,rshared', ':ro,rw', ':cached'])}`,
     () => `${volume}:${written}${dice.pick(['', ':ro', ':nocopy', ':ro,nocopy'])}`,
     () => ({ type: 'bind', source: dice.pick([path, 'plain/dir']), target, ...readOnly }),
     () => ({ type: 'bind', source: path, target, bind: { propagation: 'rslave' } }),
@@ -153,7 +160,14 @@ function mount(scope: Scope, target: string): unknown {
       ...readOnly,
       volume: dice.keys(0.5, { nocopy: () => true, subpath: () => 'sub' }),
     }),
-    () => ({ type: 'tmpfs', target, tmpfs: dice.keys(0.5, { size: () => bytes(scope) }) }),
+    () => ({
+      type: 'tmpfs',
+      target,
+      tmpfs: dice.keys(0.5, {
+        size: () => bytes(scope),
+        mode: () => dice.pick([0o1777, 0o700, 0o770]),
+      }),
+    }),
   );
 }
 
@@ -231,9 +245,11 @@ function relations(scope: Scope): Makers {
   });
   return {
     networks: () =>
-      named(NETWORKS, () => dice.pick([null, {}, { aliases: dice.some(['www', 'api']) }])),
-    secrets: () => references(scope, SECRETS),
-    configs: () => references(scope, CONFIGS),
+      named([...NETWORKS, OUTSIDE], () =>
+        dice.pick([null, {}, { aliases: dice.some(['www', 'api']) }]),
+      ),
+    secrets: () => references(scope, [...SECRETS, OUTSIDE]),
+    configs: () => references(scope, [...CONFIGS, OUTSIDE]),
     ports: () => dice.times(1, 3, () => port(scope)),
     volumes: () => dice.some(['/a', '/b', '/c/d']).map((target) => mount(scope, target)),
     ...(others.length > 0 && { depends_on: () => named(others, need) }),
@@ -322,18 +338,18 @@ function nestedSettings(scope: Scope): Makers {
 /** The keys of a service, apart from `image`, `extends` and `profiles`. */
 export function serviceKeys(scope: Scope): Mapping {
   const { dice } = scope;
-  const envFile = (path: string): unknown =>
-    dice.pick([
-      path,
-      path,
-      { path },
-      { path: 'raw.env', format: 'raw' },
-      { path: 'absent.env', required: false },
-    ]);
+  const envFile = (): unknown =>
+    dice.oneOf<unknown>(
+      () => scope.file('env'),
+      () => `./${scope.file('env')}`,
+      () => ({ path: scope.file('env') }),
+      () => ({ path: scope.file('raw'), format: 'raw' }),
+      () => ({ path: 'absent.env', required: false }),
+    );
   return {
     ...part(scope, 0.4, {
       environment: () => pairs(scope, scope.variables),
-      env_file: () => (dice.chance(0.3) ? 'a.env' : dice.some(['a.env', './b.env']).map(envFile)),
+      env_file: () => (dice.chance(0.3) ? scope.file('env') : dice.times(1, 3, envFile)),
       command: () => command(scope),
       labels: () => labels(scope),
       deploy: () => deploy(scope),
@@ -342,7 +358,7 @@ export function serviceKeys(scope: Scope): Mapping {
     ...part(scope, dice.pick([0.05, 0.3]), {
       ...settings(scope),
       ...nestedSettings(scope),
-      label_file: () => dice.some(['a.labels', 'b.labels']),
+      label_file: () => dice.times(1, 2, () => scope.file('labels')),
       'x-note': () => ({ any: word(dice) }),
     }),
   };
@@ -356,6 +372,13 @@ export function objects(scope: Scope, isComplete: boolean): Mapping {
     name: () => dice.pick([`own-${name}`, `\${COMPOSE_PROJECT_NAME}-${name}`]),
   });
   const options = (): Mapping => dice.keys(0.6, { o: () => text(scope), mtu: () => 1400 });
+  const range = (prefix: string): Mapping => ({
+    subnet: `${prefix}.0.0/16`,
+    ...dice.keys(0.4, {
+      gateway: () => `${prefix}.0.${dice.between(1, 2)}`,
+      ip_range: () => `${prefix}.0.0/24`,
+    }),
+  });
   const network = (name: string): unknown =>
     part(scope, 0.3, {
       ...common(name),
@@ -363,14 +386,7 @@ export function objects(scope: Scope, isComplete: boolean): Mapping {
       driver_opts: options,
       internal: () => flag(scope),
       attachable: () => flag(scope),
-      ipam: () => ({
-        config: [
-          {
-            subnet: `10.${name.length}.0.0/16`,
-            ...dice.keys(0.4, { gateway: () => `10.${name.length}.0.${dice.between(1, 2)}` }),
-          },
-        ],
-      }),
+      ipam: () => ({ config: [range(`10.${name.length}${dice.between(0, 1)}`)] }),
     });
   const volume = (name: string): unknown =>
     part(scope, 0.3, { ...common(name), driver: () => 'local', driver_opts: options });
@@ -388,11 +404,17 @@ export function objects(scope: Scope, isComplete: boolean): Mapping {
       labels: () => ({ [dice.pick(['a', 'b'])]: text(scope) }),
     }),
   });
-  const section = (names: readonly string[], make: (name: string) => unknown): Mapping =>
-    dice.keys(
+  const external = (): Mapping => ({
+    external: typed(scope, true, 'yes'),
+    ...dice.keys(0.5, { name: () => '${NEVER:-shared}' }),
+  });
+  const section = (names: readonly string[], make: (name: string) => unknown): Mapping => ({
+    ...dice.keys(
       isComplete ? 1 : 0.3,
       Object.fromEntries(names.map((name) => [name, () => make(name)])),
-    );
+    ),
+    ...(isComplete && { [OUTSIDE]: external() }),
+  });
   const orNull = (make: (name: string) => unknown) => (name: string) =>
     dice.chance(0.3) ? null : make(name);
   return dice.keys(isComplete ? 1 : 0.4, {

@@ -103,12 +103,13 @@ for (const [what, text, files, at, limit] of REFUSED) {
   });
 }
 
+const includingTwice = (at: number): string =>
+  `include: [{ path: f${at + 1}.yaml, env_file: a${at}.env }, { path: f${at + 1}.yaml, env_file: [a${at}.env${', none'.repeat(50)}] }]`;
+
 test('includes that double with new variables at each level end at the limit of file reads', () => {
-  const both = (at: number): string =>
-    `include: [{ path: f${at + 1}.yaml, env_file: a${at}.env }, { path: f${at + 1}.yaml, env_file: [a${at}.env${', none'.repeat(50)}] }]`;
   const variables = Array.from({ length: 30 }, (_, at) => [`a${at}.env`, `V${at}=1`]);
   const files = {
-    ...numbered(30, both),
+    ...numbered(30, includingTwice),
     'f30.yaml': 'services: {}',
     none: '',
     ...Object.fromEntries(variables),
@@ -183,12 +184,13 @@ for (const [what, project] of Object.entries(GROWING)) {
   });
 }
 
+const workOfDoubling = (depth: number): number => {
+  const files = numbered(depth + 1, (at) =>
+    at === depth ? service('') : `include: [f${at + 1}.yaml, f${at + 1}.yaml]`,
+  );
+  return workOf('include: [f0.yaml]', files).work;
+};
+
 test('a file that is included twice at each level is loaded once', () => {
-  const workAt = (depth: number): number => {
-    const files = numbered(depth + 1, (at) =>
-      at === depth ? service('') : `include: [f${at + 1}.yaml, f${at + 1}.yaml]`,
-    );
-    return workOf('include: [f0.yaml]', files).work;
-  };
-  assert.ok(workAt(50) < 11 * workAt(5));
+  assert.ok(workOfDoubling(50) < 11 * workOfDoubling(5));
 });

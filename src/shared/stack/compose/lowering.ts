@@ -9,6 +9,7 @@ import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
 import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
+import { octal } from './file-mode.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
 import { portsOf } from './ports.ts';
 import { longLabels, Objects, PREDEFINED } from './objects.ts';
@@ -356,18 +357,6 @@ class Lowering {
       ['source', { place, value: source }],
     ]);
   }
-}
-
-/**
- * `0440`, as people write it, and `288`, as programs print the same number. Without a zero in front it is the first
- * where it reads as rights that somebody would give: the owner's are the most.
- */
-function octal(mode: Tree): Tree {
-  const text = wordOf(mode) ?? '';
-  const [owner, group, others] = [text.charAt(0), text.charAt(1), text.charAt(2)];
-  const isMeant = /^[4-7][04-7]{2}$/.test(text) && owner >= group && group >= others;
-  if (isMeant || !/^[1-9]\d*$/.test(text)) return mode;
-  return textAt(mode.place, `0${Number(text).toString(8)}`);
 }
 
 /** `false`, nothing and the like ask for what is so anyway. */

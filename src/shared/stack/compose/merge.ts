@@ -61,12 +61,12 @@ const pathOfFile = (item: Tree): string => textOf(item, 'path') ?? wordOf(item) 
 const IDENTITY: ReadonlyMap<string, (item: Tree) => string> = new Map([
   ['services.*.volumes', targetOfMount],
   ['services.*.devices', targetOfMount],
+  ['services.*.tmpfs', (item) => wordOf(item)?.split(':', 1)[0] ?? ''],
   ['services.*.ports', portKey],
   ['services.*.secrets', fileKey('/run/secrets')],
   ['services.*.configs', fileKey('/')],
   ['services.*.label_file', pathOfFile],
   ['services.*.env_file', pathOfFile],
-  [ADDRESS_RANGES, (item) => textOf(item, 'subnet') ?? ''],
 ]);
 
 /** The same for trees with the same content, wherever they are defined. */
@@ -93,14 +93,22 @@ export function merged(base: Tree, over: Tree, path = ''): Tree {
     return entriesAt(base.place, all);
   }
   if (base.kind !== 'list' || over.kind !== 'list') return over;
+  if (path === ADDRESS_RANGES) return listAt(over.place, mergedRanges(base.items, over.items));
   const identity = IDENTITY.get(path) ?? contentOf;
   const items = new Map<unknown, Tree>();
   for (const item of [...base.items, ...over.items]) {
-    const name = item.kind === 'wrong' ? item : identity(item);
-    const before = path === ADDRESS_RANGES ? items.get(name) : undefined;
-    items.set(name, before === undefined ? item : merged(before, item, `${path}.*`));
+    items.set(item.kind === 'wrong' ? item : identity(item), item);
   }
   return listAt(over.place, [...items.values()]);
+}
+
+/** The later file's ranges replace the earlier ones. Each keeps the settings of a range with its subnet. */
+function mergedRanges(base: readonly Tree[], over: readonly Tree[]): readonly Tree[] {
+  const bySubnet = new Map(base.map((range) => [textOf(range, 'subnet'), range]));
+  return over.map((range) => {
+    const before = bySubnet.get(textOf(range, 'subnet'));
+    return before === undefined ? range : merged(before, range, `${ADDRESS_RANGES}.*`);
+  });
 }
 
 export const mergedService = (base: Tree, over: Tree): Tree => merged(base, over, 'services.*');

@@ -1,5 +1,6 @@
 /** A service's mounts, short and long, as keys of the cluster file. */
 import type { Entry, Problem, Tree } from '../source/tree.ts';
+import { octal } from './file-mode.ts';
 import { entriesAt, entriesOf, problemAt, textOf, textsAt, withEntries } from './trees.ts';
 
 type Around = {
@@ -11,7 +12,7 @@ type Around = {
 
 const PROPAGATION = /^r?(?:private|shared|slave)$/;
 /** They ask for nothing that a mount on Linux does not do by itself. */
-const IDLE = /^(?:rw|cached|delegated|consistent|copy)$/;
+const IDLE = /^(?:cached|delegated|consistent|copy)$/;
 
 /** Keys below `bind`, `volume` and `tmpfs`, as the cluster file has them beside the others. */
 const INNER: Readonly<Record<string, Readonly<Record<string, string>>>> = {
@@ -53,6 +54,7 @@ function fromShort(text: string, item: Tree, { said }: Around): Tree {
   keys['type'] = /^[./~]/.test(source ?? '') ? 'bind' : 'volume';
   for (const option of options.split(',').filter((each) => each !== '')) {
     if (option === 'ro') keys['read_only'] = 'true';
+    else if (option === 'rw') delete keys['read_only'];
     else if (option === 'nocopy') keys['nocopy'] = 'true';
     else if (PROPAGATION.test(option)) keys['propagation'] = option;
     else if (/^z$/i.test(option)) {
@@ -74,7 +76,8 @@ function fromLong(item: Tree, { said }: Around): Tree {
     }
     for (const [name, value] of entriesOf(entry.value)) {
       const meant = Object.hasOwn(inner, name) ? inner[name] : undefined;
-      if (meant !== undefined) parts.push([meant, value]);
+      if (meant === 'mode') parts.push([meant, { ...value, value: octal(value.value) }]);
+      else if (meant !== undefined) parts.push([meant, value]);
       else {
         const text = `"${key}.${name}" has no effect here; ${INSTEAD[key] ?? ''}`;
         said.push(problemAt(value.place, text));

@@ -80,6 +80,26 @@ test('a published range, an empty published port and the booleans of YAML 1.1', 
   );
 });
 
+test('an override replaces a subnet and a tmpfs; a mode may be decimal, and the last of ro and rw counts', () => {
+  const mounts =
+    '["/a:/a:ro,rw", { type: tmpfs, target: /b, tmpfs: { mode: 1023 } }, { type: tmpfs, target: /c, tmpfs: { mode: 1777 } }]';
+  const stack = readCompose(
+    [
+      `services: { a: { image: a, tmpfs: "/d:mode=700", volumes: ${mounts} } }\nnetworks: { default: { ipam: { config: [{ subnet: 10.1.0.0/16 }] } } }`,
+      'services: { a: { tmpfs: "/d:mode=770" } }\nnetworks: { default: { ipam: { config: [{ subnet: 10.2.0.0/16 }] } } }',
+    ],
+    withFiles({}),
+  );
+  assert.deepEqual(
+    stack.networks[0]?.ipam?.configs.map(({ subnet }) => subnet),
+    ['10.2.0.0/16'],
+  );
+  assert.deepEqual(
+    containerOf(one(stack)).mounts.map((mount) => mount.tmpfsOptions?.mode ?? mount.readonly),
+    [false, 0o1777, 0o1777, 0o770],
+  );
+});
+
 test('short-form binds are listed for skein up, and their specs do not ask for the directory', () => {
   const around = withFiles({
     'db/c.yaml':
