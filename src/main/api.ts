@@ -1,5 +1,5 @@
 /**
- * What programs import as `skein`: a manager's control API, typed.
+ * What programs import as `skein`: typed clients of a manager, and the client library (docs/library.md).
  *
  * ```ts
  * import { connect } from 'skein';
@@ -8,20 +8,44 @@
  * const { services } = await cluster.control.ListServices({});
  * ```
  */
+import type { Cluster } from '../shared/client/cluster.ts';
 import { Channel } from './rpc/client.ts';
-import type { ServiceClient } from '../shared/rpc/service.ts';
+import { clusterOver } from './rpc/cluster.ts';
 
+export { Changes } from '../shared/client/changes.ts';
+export type { Clock, Cluster } from '../shared/client/cluster.ts';
+export { type Applied, apply, removeKeptNetworks } from '../shared/client/deploy/apply.ts';
+export { plan, planDeploy, type PlanOptions } from '../shared/client/deploy/plan.ts';
+export { removeStack } from '../shared/client/deploy/remove.ts';
+export { type ClusterState, readState } from '../shared/client/deploy/state.ts';
+export type {
+  Change,
+  DesiredStack,
+  Plan,
+  Refusal,
+  RefusalCode,
+  Step,
+} from '../shared/client/deploy/steps.ts';
+export { diagnoseServices } from '../shared/client/diagnose.ts';
+export type { Diagnosis, DiagnosisCode } from '../shared/client/diagnosis.ts';
+export { ClientError, type ClientErrorCode } from '../shared/client/errors.ts';
+export { listTasks, serviceRows } from '../shared/client/lists.ts';
+export { LogReader } from '../shared/client/logs.ts';
+export {
+  findConfig,
+  findNetwork,
+  findNode,
+  findSecret,
+  findService,
+  findTask,
+} from '../shared/client/lookup.ts';
+export { followRollout, type RolloutEvent, type RolloutOptions } from '../shared/client/rollout.ts';
+export { stackServices } from '../shared/client/stacks.ts';
 export { Code, RpcError } from '../shared/rpc/errors.ts';
+export { readStack, type StackFiles } from '../shared/stack/in-memory.ts';
+export { ConfigError } from '../shared/stack/problems.ts';
 
-export type Client = Disposable & {
-  /** Services, tasks, nodes, networks, secrets and configs, as in SwarmKit's control API. */
-  readonly control: ServiceClient<'Control'>;
-  readonly logs: ServiceClient<'Logs'>;
-  /** The managers: who leads, backups, keys. */
-  readonly operations: ServiceClient<'Operations'>;
-  /** Named volumes: where their data is, and their modes. */
-  readonly volumes: ServiceClient<'Volumes'>;
-};
+export type Client = Cluster & Disposable;
 
 /**
  * A client of the manager whose control socket this is. It connects at the first call, and again after the
@@ -29,11 +53,5 @@ export type Client = Disposable & {
  */
 export function connect(socketPath: string): Client {
   const channel = new Channel({ to: 'socket', path: socketPath });
-  return {
-    control: channel.service('Control'),
-    logs: channel.service('Logs'),
-    operations: channel.service('Operations'),
-    volumes: channel.service('Volumes'),
-    [Symbol.dispose]: () => channel.close(),
-  };
+  return { ...clusterOver(channel), [Symbol.dispose]: () => channel.close() };
 }
