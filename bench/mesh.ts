@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Bench, Goal, Session } from './kit/bench.ts';
 import { connections, exchange, megabytes, open, roundTrips } from './mesh/clients.ts';
+import { virtualIps } from './mesh/virtual-ip.ts';
 import { type Way, Ways } from './mesh/ways.ts';
 
 const MANY = 100;
@@ -71,7 +72,7 @@ async function memory(session: Session, ways: readonly Way[], count: number): Pr
   }
 }
 
-async function run(session: Session): Promise<void> {
+async function publishedPorts(session: Session): Promise<void> {
   using ways = new Ways();
   await ways.start();
   const count = (tiny: number, short: number, full: number): number =>
@@ -96,7 +97,14 @@ async function run(session: Session): Promise<void> {
   for (const work of works) tell(session, work.things, await samplesOf(ways.all, rounds, work));
 }
 
+/** `ports` or `vip` after the benchmark's name runs only that part. */
+async function run(session: Session): Promise<void> {
+  if (!session.args.includes('vip')) await publishedPorts(session);
+  if (!session.args.includes('ports')) await virtualIps(session);
+}
+
 export const bench: Bench = {
-  about: 'connections, round trips and bytes through published ports, beside the same without them',
+  about:
+    'connections, round trips and bytes through published ports and virtual IPs, against direct ones',
   run,
 };

@@ -6,10 +6,10 @@ import type { Way } from './ways.ts';
 const CLIENTS = 16;
 const CHUNK = Buffer.alloc(1 << 16);
 
-type Port = Pick<Way, 'port'>;
+type Port = Pick<Way, 'port'> & { readonly host?: string };
 
-export async function open({ port }: Port): Promise<Socket> {
-  const socket = connect({ port, host: '127.0.0.1', noDelay: true });
+export async function open({ port, host = '127.0.0.1' }: Port): Promise<Socket> {
+  const socket = connect({ port, host, noDelay: true });
   await once(socket, 'connect');
   return socket;
 }

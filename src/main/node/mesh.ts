@@ -23,9 +23,10 @@ import { wireGuardKeys } from './wireguard-keys.ts';
 
 /** How long the end of a task may wait for the thread's word. */
 const DRAIN_ANSWER_MS = 1000;
-const BRIDGE_ANSWER_MS = 5000;
 /** Time for the thread to stop, beyond the grace period of requests. */
 const STOP_MS = 5000;
+/** Includes the wait for the network's virtual IPs. */
+const BRIDGE_ANSWER_MS = 15_000;
 
 export type MeshThreadOptions = MeshThreadData & {
   readonly identity: () => NodeIdentity;
@@ -54,6 +55,8 @@ export class MeshThread {
   readonly #bridges = new Map<string, Bridge>();
   readonly #draining = new Map<number, () => void>();
   readonly #bridging = new Map<number, (problem: string) => void>();
+  readonly #applying = new Map<number, () => void>();
+  readonly #canServeVirtualIps = Promise.withResolvers<boolean>();
   readonly #listening = Promise.withResolvers<void>();
   #request = 0;
   #port = 0;
@@ -82,6 +85,7 @@ export class MeshThread {
   /** With a reason, requests in progress get time to finish. */
   async stop(reason?: MeshStop): Promise<void> {
     this.#listening.resolve();
+    this.#canServeVirtualIps.resolve(false);
     if (reason !== undefined) this.#send({ t: 'stopping', reason });
     await this.#engine.stop(STOP_GRACE_MS + STOP_MS);
   }
@@ -95,6 +99,30 @@ export class MeshThread {
   async port(): Promise<number> {
     await this.#listening.promise;
     return this.#port;
+  }
+
+  canServeVirtualIps(): Promise<boolean> {
+    return this.#canServeVirtualIps.promise;
+  }
+
+  /** The networks of one of this node's tasks. */
+  networksOf(taskId: string): readonly string[] {
+    const task = this.#named.get(taskId);
+    return task === undefined ? [] : networksOf(task);
+  }
+
+  /** Resolves with whether the kernel had the virtual IPs of all earlier messages in time. */
+  async applied(timeoutMs: number): Promise<boolean> {
+    this.#request += 1;
+    const request = this.#request;
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const timer = setTimeout(() => resolve(false), timeoutMs).unref();
+    this.#applying.set(request, () => resolve(true));
+    this.#send({ t: 'apply', request });
+    const isApplied = await promise;
+    clearTimeout(timer);
+    this.#applying.delete(request);
+    return isApplied;
   }
 
   /** This node has another certificate. */
@@ -226,6 +254,12 @@ export class MeshThread {
         break;
       case 'drained':
         this.#draining.get(message.request)?.();
+        break;
+      case 'applied':
+        this.#applying.get(message.request)?.();
+        break;
+      case 'virtualIps':
+        this.#canServeVirtualIps.resolve(message.canServe);
         break;
       case 'bridged':
         this.#bridging.get(message.request)?.(message.problem);

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
-import { MESH_PLUGIN } from '../../shared/model/engines.ts';
 import { namedPlaces } from '../../shared/model/named-places.ts';
+import { MESH_PLUGIN, TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../shared/model/engines.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
 import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
@@ -15,6 +15,7 @@ import type { SecurityContext } from '../ca/security-context.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Log } from '../log.ts';
 import { MeshThread } from './mesh.ts';
+import { NetworkStream } from './network-stream.ts';
 import { wireGuardKeyPlugins } from './wireguard-keys.ts';
 import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
@@ -61,6 +62,7 @@ export class NodeMesh {
   stopReason: MeshStop | undefined;
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
+  readonly #networks: NetworkStream;
   readonly #unwatch: () => void;
   /** Tasks that are about to end, until their controllers have been told. */
   readonly #ending = new Map<string, Promise<void>>();
@@ -83,6 +85,7 @@ export class NodeMesh {
         this.#news.set();
       },
     });
+    this.#networks = new NetworkStream(this.#thread, log);
     this.#unwatch = security.watch(() => this.#thread.renew());
   }
 
@@ -128,8 +131,8 @@ export class NodeMesh {
 
   /** Whether containers that ask at this bridge are answered. */
   async bridge(bridge: Bridge): Promise<boolean> {
-    const problem = await this.#thread.bridge(bridge);
     this.#isBridged.resolve();
+    const problem = await this.#thread.bridge(bridge);
     const { gateway } = bridge;
     if (problem === '' || gateway === '') return problem === '';
     const text =
@@ -167,6 +170,11 @@ export class NodeMesh {
     if (port === 0 || engine === undefined) return description;
     const plugins = [...engine.plugins, { type: MESH_PLUGIN, name: String(port) }];
     plugins.push(...wireGuardKeyPlugins(plugins, this.#options.security.identity));
+    // Only a node that can have tunnels has the engine's bridges in its own network namespace.
+    const hasBridges = plugins.some(({ type }) => type === TUNNEL_PLUGIN);
+    if (hasBridges && (await this.#thread.canServeVirtualIps())) {
+      plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
+    }
     return { ...description, engine: { ...engine, plugins } };
   }
 
@@ -216,6 +224,7 @@ export class NodeMesh {
 
   async #drain(taskId: string, drainMs: number): Promise<void> {
     await this.#thread.drain([taskId], 0);
+    await this.#networks.sync(taskId);
     await sleep(drainMs);
     await this.#thread.drain([taskId], ANSWER_MS);
   }
@@ -238,9 +247,7 @@ export class NodeMesh {
       }),
       this.#listen(both, async () => {
         await Promise.race([this.#isBridged.promise, aborted(both)]);
-        for await (const changes of routes.WatchNetworks({}, { signal: both })) {
-          this.#thread.networks(changes);
-        }
+        await this.#networks.follow({ routes, signal: both });
       }),
     ];
     await this.#listen(signal, async () => {

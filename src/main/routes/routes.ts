@@ -4,18 +4,21 @@
  * node says it again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { PortState } from '../../shared/wire/gen/routes.ts';
+import { isUnresponsive } from '../../shared/model/node-status.ts';
+import { NetworkChanges, type PortState } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { Mark } from '../kit/mark.ts';
 import type { Caller } from '../rpc/authorise.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Encoded } from '../../shared/rpc/service.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
-import type { Neighbours, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
+import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Store } from '../store/transaction.ts';
 import { RouteBook } from './core/book.ts';
 import { type Known, MachineBook } from './core/machines.ts';
 import { NeighbourBook } from './core/neighbours.ts';
+import { VirtualIpBook } from './core/virtual-ip-book.ts';
+import { NetworkSync, type SyncedStream } from './network-sync.ts';
 
 /** How long changes gather at least, and for each node that is told: at most a twentieth of a core. */
 const GATHER_MS = { least: 100, aNode: 1 } as const;
@@ -36,9 +39,11 @@ export class Routes {
   readonly #streams = new Set<Mark>();
   readonly #neighbourStreams = new Set<Mark>();
   readonly #networkStreams = new Set<Mark>();
+  readonly #sync = new NetworkSync();
   #book: RouteBook | undefined;
   #neighbours: NeighbourBook | undefined;
   #machines: MachineBook | undefined;
+  #virtualIps: VirtualIpBook | undefined;
   #unwatch: (() => void) | undefined;
 
   constructor(store: Store) {
@@ -46,7 +51,13 @@ export class Routes {
     this.implementation = implement('Routes', {
       Watch: (_request, _caller, sink) => this.#watch(sink),
       WatchNeighbours: (_request, { nodeId }, sink) => this.#watchNeighbours(nodeId, sink),
-      WatchNetworks: (_request, { nodeId }, sink) => this.#watchNetworks(nodeId, sink),
+      WatchNetworks: ({ virtualIps }, { nodeId }, sink) =>
+        this.#watchNetworks(nodeId, virtualIps, sink),
+      SyncNetworks: ({ networkIds }) => this.#syncNetworks(networkIds),
+      ConfirmNetworks: ({ token }, { nodeId }) => {
+        this.#sync.confirm(nodeId, token);
+        return {};
+      },
       Report: ({ ports }, caller) => this.#report(caller, ports),
       ListPorts: () => this.#list(),
     });
@@ -57,11 +68,13 @@ export class Routes {
     this.#book = this.#store.view((view) => new RouteBook(view));
     this.#neighbours = this.#store.view((view) => new NeighbourBook(view));
     this.#machines = this.#store.view((view) => new MachineBook(view));
+    this.#virtualIps = this.#store.view((view) => new VirtualIpBook(view));
     this.#unwatch = this.#store.watch(({ changes }) =>
       this.#store.view((view) => {
         tell(this.#streams, this.#book?.commit(changes, view));
         tell(this.#neighbourStreams, this.#neighbours?.commit(changes));
         tell(this.#networkStreams, this.#machines?.commit(changes, view));
+        tell(this.#networkStreams, this.#virtualIps?.commit(changes, view));
       }),
     );
   }
@@ -71,6 +84,7 @@ export class Routes {
     this.#book = undefined;
     this.#neighbours = undefined;
     this.#machines = undefined;
+    this.#virtualIps = undefined;
     this.#reported.clear();
     const streams = [this.#streams, this.#neighbourStreams, this.#networkStreams];
     for (const marks of streams) for (const mark of marks) mark.fail(notHere());
@@ -112,21 +126,50 @@ export class Routes {
     }
   }
 
-  async #watchNetworks(nodeId: string, sink: Sink<NetworkChanges>): Promise<void> {
+  async #watchNetworks(
+    nodeId: string,
+    wantsVirtualIps: boolean,
+    sink: Sink<NetworkChanges>,
+  ): Promise<void> {
     const mark = new Mark();
+    let served: Known | undefined;
+    const stream: SyncedStream = {
+      nodeId,
+      hasNetwork: (id) => served?.has(id) === true,
+      wake: () => mark.set(),
+    };
+    this.#sync.add(stream);
     this.#networkStreams.add(mark);
     try {
       for (let known: Known | undefined; ;) {
         if (this.#machines === undefined) throw notHere();
-        const news = this.#machines.newsFor(nodeId, known);
+        const virtual = wantsVirtualIps ? this.#virtualIps?.changesFor(nodeId, served) : undefined;
+        const confirm = this.#sync.takeToken(stream);
+        const news = this.#machines.newsFor(nodeId, known, confirm > 0 || virtual?.hasChanged);
+        served = virtual?.known;
         known = news?.known ?? known;
-        if (news !== undefined) await sink.write(new Encoded(news.message));
+        if (news !== undefined) {
+          // Protobuf merges messages that follow each other.
+          const virtualIps = virtual && { ...virtual.changes, confirm };
+          const rest = NetworkChanges.encode({ ...NetworkChanges.create({}), virtualIps });
+          await sink.write(new Encoded(Buffer.concat([news.message, rest])));
+        }
         await mark.next(sink.signal);
         await sleep(gatherMs(this.#networkStreams), undefined, { signal: sink.signal });
       }
     } finally {
       this.#networkStreams.delete(mark);
+      this.#sync.remove(stream);
     }
+  }
+
+  async #syncNetworks(networkIds: readonly string[]): Promise<{ lateNodes: readonly string[] }> {
+    if (this.#book === undefined) throw notHere();
+    const isResponsive = (nodeId: string): boolean => {
+      const node = this.#store.view((view) => view.nodes.get(nodeId));
+      return node !== undefined && !isUnresponsive(node);
+    };
+    return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
   }
 
   #report({ nodeId }: Caller, ports: readonly PortState[]): Record<string, never> {

@@ -65,6 +65,8 @@ const REPEATABLE: ReadonlySet<string> = new Set([
   SERVICES.Dispatcher.UpdateTaskStatus.path,
   SERVICES.Dispatcher.UpdateVolumeStatus.path,
   SERVICES.Routes.Report.path,
+  SERVICES.Routes.SyncNetworks.path,
+  SERVICES.Routes.ConfirmNetworks.path,
   SERVICES.NodeVolumes.Report.path,
   SERVICES.NodeVolumes.CompleteOrder.path,
 ]);

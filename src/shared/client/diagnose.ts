@@ -4,6 +4,7 @@ import { TaskState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import { diagnoseNetworks } from './diagnose-networks.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
+import { diagnoseVirtualIps } from './diagnose-virtual-ips.ts';
 import type { Diagnosis } from './diagnosis.ts';
 import { listTasks, type TaskRow } from './lists.ts';
 import { diagnosePorts, PortMesh } from './published-ports.ts';
@@ -24,7 +25,12 @@ export async function diagnoseServices(
   return services.flatMap((service) => {
     const own = rowsOf.get(service.id) ?? [];
     const update = diagnoseUpdate(service);
-    return [...(update ? [update] : []), ...ofSlots(own), ...diagnoseReach(service, own, mesh)];
+    return [
+      ...(update ? [update] : []),
+      ...ofSlots(own),
+      ...diagnoseReach(service, own, mesh),
+      ...diagnoseVirtualIps(service, own),
+    ];
   });
 }
 

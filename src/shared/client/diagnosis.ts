@@ -27,6 +27,7 @@ export const DIAGNOSIS_CODES = [
   'update-rolled-back',
   'port-not-served',
   'network-split',
+  'no-virtual-ips',
 ] as const;
 
 export type DiagnosisCode = (typeof DIAGNOSIS_CODES)[number];

@@ -108,6 +108,8 @@ export type ToMesh =
     }
   /** The lane ends next. Requests in progress then get time to finish. */
   | { readonly t: 'stopping'; readonly reason: MeshStop }
+  /** Answered with `applied` when the kernel has the virtual IPs of all earlier messages. */
+  | { readonly t: 'apply'; readonly request: number }
   /** These have ended. */
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 
@@ -117,6 +119,9 @@ export type FromMesh =
   /** All ports of this node, when something about them changed. */
   | { readonly t: 'ports'; readonly ports: readonly MeshPort[] }
   | { readonly t: 'drained'; readonly request: number }
+  | { readonly t: 'applied'; readonly request: number }
+  /** Sent once, after the thread has started. */
+  | { readonly t: 'virtualIps'; readonly canServe: boolean }
   /** With why names are not answered there; empty when they are. */
   | { readonly t: 'bridged'; readonly request: number; readonly problem: string }
   | {

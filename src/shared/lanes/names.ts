@@ -33,4 +33,6 @@ export type Bridge = {
   readonly subnet: string;
   /** The interface by which packets get to other machines; empty where none do. */
   readonly tunnel: string;
+  /** The bridge's interface; empty if this process cannot configure it. */
+  readonly device: string;
 };

@@ -20,6 +20,12 @@ export const WIREGUARD_KEY_PLUGIN = 'WireGuardKey';
 
 const WIREGUARD_KEY = /^[A-Za-z\d+/]{42}[AEIMQUYcgkosw048]=$/;
 
+/** Type of the plugin of a Skein worker that serves virtual IPs; it names the means, `nftables`. */
+export const VIRTUAL_IP_PLUGIN = 'VirtualIP';
+
+export const servesVirtualIps = ({ description }: Pick<Node, 'description'>): boolean =>
+  description?.engine?.plugins.some(({ type }) => type === VIRTUAL_IP_PLUGIN) === true;
+
 type Described = Pick<Node, 'description' | 'status'>;
 
 /** Whether a node is a stock Docker Engine, as far as it has described itself. */

@@ -3,13 +3,20 @@
  * on both threads of a node that know it.
  */
 import { NetworkChanges, type NetworkMachine, type WireGuardPeer } from '../wire/gen/routes.ts';
+import { isAttachment, VirtualIpTable } from './virtual-ip-table.ts';
 
 export class MachineTable {
+  readonly virtualIps = new VirtualIpTable();
   /** By network, and there by machine. */
   readonly #networks = new Map<string, Map<string, NetworkMachine>>();
   #own: WireGuardPeer | undefined;
 
-  merge({ complete, networks, machines, own }: NetworkChanges): void {
+  merge(changes: NetworkChanges): void {
+    const { complete, networks, own, virtualIps } = changes;
+    const machines = changes.machines.map((machine) =>
+      virtualIps === undefined ? this.#withAttachments(machine) : machine,
+    );
+    this.virtualIps.merge(changes);
     this.#own = own;
     if (complete) this.#networks.clear();
     const there = new Set(networks);
@@ -21,6 +28,14 @@ export class MachineTable {
       if (machine.tasks.length > 0) known.set(machine.id, machine);
       else known.delete(machine.id);
     }
+  }
+
+  /** An older leader sends no attachment addresses, but a host keeps them while it has tasks on the network. */
+  #withAttachments(machine: NetworkMachine): NetworkMachine {
+    const { networkId, id, tasks } = machine;
+    if (tasks.length === 0 || tasks.some(isAttachment)) return machine;
+    const known = this.#networks.get(networkId)?.get(id)?.tasks ?? [];
+    return { ...machine, tasks: [...tasks, ...known.filter(isAttachment)] };
   }
 
   /** Whether the leader has sent this network. If not, its machines are unknown, which is not the same as none. */
@@ -48,6 +63,10 @@ export class MachineTable {
     const networks = [...this.#networks.keys()];
     const machines = networks.flatMap((id) => this.machines(id));
     const all = NetworkChanges.create({ complete: true, networks, machines });
-    return NetworkChanges.encode({ ...all, own: this.#own });
+    return NetworkChanges.encode({
+      ...all,
+      own: this.#own,
+      virtualIps: this.virtualIps.complete(),
+    });
   }
 }

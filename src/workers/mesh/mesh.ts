@@ -11,6 +11,7 @@ import {
 } from '../../shared/lanes/mesh.ts';
 import type { NamedTask } from '../../shared/lanes/names.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
+import { kernel } from './bridge-device.ts';
 import { NameBook } from './core/name-book.ts';
 import { Ways } from './core/ways.ts';
 import { Dialler } from './dial.ts';
@@ -22,6 +23,7 @@ import { type PeerIdentity, Peers } from './peers.ts';
 import { type HostLimits, hostLimits } from './port-limits.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { Tunnels } from './tunnels.ts';
+import { VirtualIps } from './virtual-ips.ts';
 
 /** Time for TCP handshakes in progress to complete before the listeners close. */
 const HANDSHAKE_MS = 200;
@@ -44,6 +46,12 @@ export class Mesh {
       this.#lane.send({ t: 'said', level: 'warn', text, fields });
     },
   });
+  readonly #virtualIps = new VirtualIps(this.#tunnels.table, {
+    nftables: this.#nftables,
+    kernel,
+    warn: (text, fields) =>
+      this.#lane.send({ t: 'said', level: 'warn', text, fields: new Map(Object.entries(fields)) }),
+  });
   #neighbours: readonly NamedTask[] = [];
   readonly #ports: PublishedPorts;
   readonly #rules: HostRules;
@@ -55,6 +63,10 @@ export class Mesh {
   constructor(data: MeshThreadData, lane: Sender<FromMesh>, limits: HostLimits = hostLimits()) {
     this.#data = data;
     this.#lane = lane;
+    this.#names.setVirtualIps((network, service) => this.#virtualIps.virtualIpOf(network, service));
+    void this.#virtualIps.problem.then((problem) =>
+      lane.send({ t: 'virtualIps', canServe: problem === '' }),
+    );
     this.#ports = new PublishedPorts({
       publish: data.publish,
       limits,
@@ -86,6 +98,7 @@ export class Mesh {
     this.#tunnels.close();
     this.#peers.end();
     (await this.#server)?.close();
+    await this.#virtualIps.close();
     await this.#nftables.close();
   }
 
@@ -120,6 +133,7 @@ export class Mesh {
         break;
       case 'portSource':
         this.#ways.source = message.source;
+        this.#virtualIps.setHasRoutes(message.source === 'routes');
         this.#changed();
         break;
       case 'open':
@@ -128,20 +142,27 @@ export class Mesh {
         break;
       case 'names':
         for (const task of message.tasks) this.#names.tell(task);
+        this.#virtualIps.setTasks(message.tasks);
         this.#nameServer.changed();
         break;
       case 'neighbours':
         this.#neighbours = message.tasks;
+        this.#virtualIps.setNeighbours(message.tasks);
         this.#othersChanged();
         break;
       case 'networks':
         this.#tunnels.merge(message.message, message.isRestored);
+        this.#virtualIps.tableChanged(message.isRestored);
         this.#othersChanged();
         break;
       case 'bridge':
         void this.#bridge(message);
         break;
+      case 'apply':
+        void this.#virtualIps.applied().then(() => this.#lane.send({ ...message, t: 'applied' }));
+        break;
       case 'drain':
+        this.#virtualIps.drain(message.taskIds);
         for (const id of message.taskIds) this.#names.drain(id);
         for (const id of message.taskIds) this.#ways.drain(id);
         for (const id of message.taskIds) this.#dialler.leave(id);
@@ -151,6 +172,7 @@ export class Mesh {
         this.#stopReason = message.reason;
         break;
       case 'gone':
+        this.#virtualIps.gone(message.taskIds);
         for (const id of message.taskIds) this.#names.gone(id, performance.now());
         this.#nameServer.changed();
         for (const id of message.taskIds) this.#ways.gone(id);
@@ -170,6 +192,8 @@ export class Mesh {
     this.#othersChanged();
     const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
     await this.#rules.bridge(bridge.networkId, problem === '' ? bridge.gateway : '');
+    await this.#virtualIps.join(bridge);
+    this.#nameServer.changed();
     this.#lane.send({ t: 'bridged', request, problem });
   }
 

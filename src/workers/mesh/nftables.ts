@@ -3,12 +3,11 @@
  * written again when something else has deleted it, as a firewall reload does (SPEC.md, rules NFT1 to NFT3).
  */
 import { execFile } from 'node:child_process';
+import { whyOf } from '../../shared/kit/why.ts';
 
 /** How often the kernel is checked for missing tables, and failed writes are retried. */
 const CHECK_PERIOD_MS = 3000;
 const COMMAND_TIMEOUT_MS = 30_000;
-
-const whyOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** Runs `nft` and resolves with its output. Rejects with its error message. */
 export type RunNft = (args: readonly string[], input?: string) => Promise<string>;
@@ -41,9 +40,11 @@ export type TableSource = {
   readonly content: () => string;
   /**
    * Commands that bring the table from the last `content` or `changes` up to date; empty if it is.
-   * Without this function, every write replaces the table.
+   * Without this function, or if it returns undefined, the write replaces the table.
    */
-  readonly changes?: () => string;
+  readonly changes?: () => string | undefined;
+  /** An earlier process wrote the table: the first write uses `changes` too. */
+  readonly exists?: boolean;
   /** Called with the error when writes start to fail, and with '' when they succeed again. */
   readonly onProblem: (problem: string) => void;
 };
@@ -80,9 +81,9 @@ export class Nftables {
    * Resolves with why this process cannot use nftables, or with '' if it can. `content` is a table body
    * with the expressions that the caller needs from the kernel. Changes nothing.
    */
-  async probe(content = ''): Promise<string> {
+  async probe(content = '', family: 'ip' | 'inet' = 'inet'): Promise<string> {
     try {
-      await this.#run(['--check', '-f', '-'], `table inet skein_probe {\n${content}\n}\n`);
+      await this.#run(['--check', '-f', '-'], `table ${family} skein_probe {\n${content}\n}\n`);
       return '';
     } catch (error) {
       const problem = whyOf(error);
@@ -92,9 +93,21 @@ export class Nftables {
 
   /** The kernel is not touched before the first `write` or `remove`. */
   table(name: string, source: TableSource): NftTable {
-    const table: Table = { ...source, name, state: 'unwritten', problem: '', queued: undefined };
+    const state = source.exists === true ? 'written' : 'unwritten';
+    const table: Table = { ...source, name, state, problem: '', queued: undefined };
     this.#tables.add(table);
     return { write: () => this.#write(table), remove: () => this.#remove(table) };
+  }
+
+  /** The family and name of every table in the kernel. */
+  async list(): Promise<readonly string[]> {
+    const listed = await this.#run(['list', 'tables']);
+    return Array.from(listed.matchAll(/^table (.+)$/gm), ([, name = '']) => name);
+  }
+
+  /** Deletes a table, if it exists. */
+  async delete(name: string): Promise<void> {
+    await this.#enqueue(() => this.#run(['-f', '-'], deletion(name)));
   }
 
   /** Waits for queued batches. The tables stay in the kernel. */
@@ -122,9 +135,8 @@ export class Nftables {
     const { name, content, changes } = table;
     const isIncremental = table.state === 'written' && changes !== undefined;
     try {
-      const batch = isIncremental
-        ? changes()
-        : `${deletion(name)}table ${name} {\n${content()}\n}\n`;
+      const update = isIncremental ? changes() : undefined;
+      const batch = update ?? `${deletion(name)}table ${name} {\n${content()}\n}\n`;
       if (batch !== '') await this.#run(['-f', '-'], batch);
       table.state = 'written';
       report(table, '');
@@ -141,7 +153,7 @@ export class Nftables {
   async #remove(table: Table): Promise<void> {
     this.#tables.delete(table);
     try {
-      await this.#enqueue(() => this.#run(['-f', '-'], deletion(table.name)));
+      await this.delete(table.name);
     } catch (error) {
       report(table, whyOf(error));
     }
@@ -155,11 +167,9 @@ export class Nftables {
 
   async #check(): Promise<void> {
     // If the list cannot be read, every table is written again, and that write reports the error.
-    const listed = await this.#run(['list', 'tables']).catch(() => '');
-    const present = new Set(listed.split('\n'));
+    const present = new Set(await this.list().catch(() => []));
     for (const table of this.#tables) {
-      if (table.state === 'written' && !present.has(`table ${table.name}`))
-        table.state = 'outdated';
+      if (table.state === 'written' && !present.has(table.name)) table.state = 'outdated';
       if (table.state === 'outdated') await this.#apply(table);
     }
   }

@@ -40,6 +40,10 @@ export class Tunnels {
     this.#options = options;
   }
 
+  get table(): MachineTable {
+    return this.#table;
+  }
+
   setKeys(keys: WireGuardKeys): void {
     void this.#wireGuard.setKeys(keys);
   }

@@ -55,10 +55,10 @@ export class Shop implements AsyncDisposable {
     return this.#customers ?? assert.fail('the shop is not open');
   }
 
-  /** Deploys the example unchanged, and lets the customers in. */
-  async open(): Promise<void> {
+  /** Deploys the example, by default unchanged, and lets the customers in. */
+  async open(directory = SHOP_DIRECTORY): Promise<void> {
     await this.#explained(async () => {
-      const file = join(SHOP_DIRECTORY, 'compose.yaml');
+      const file = join(directory, 'compose.yaml');
       await this.hosts.skein('stack', 'deploy', '--strict', '--timeout=5m', '-c', file, 'shop');
       this.#customers = new Customers(this.hosts.all);
       await this.healthy();

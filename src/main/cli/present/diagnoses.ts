@@ -1,6 +1,7 @@
 /** Diagnoses as lines for standard error. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
+import { virtualIpWarning } from '../../../shared/client/diagnose-virtual-ips.ts';
 import type { Diagnosis } from '../../../shared/client/diagnosis.ts';
 import type { LastLines } from '../../../shared/client/last-lines.ts';
 import type { TaskRow } from '../../../shared/client/lists.ts';
@@ -52,7 +53,10 @@ export function lastLinesText(task: string, { lines, error }: LastLines): string
     : `${task} has failed, and its output cannot be read: ${error}\n`;
 }
 
-/** Waits for the published ports of these services to open. Returns a warning for each service with one that does not. */
+/**
+ * Waits for the published ports of these services to open. Returns a warning for each service with one that does
+ * not, and a warning about nodes without virtual IPs.
+ */
 export async function meshWarnings(
   cluster: Cluster,
   serviceIds: readonly string[],
@@ -67,5 +71,6 @@ export async function meshWarnings(
       const why = reasons.length > 0 ? reasons.join('; ') : 'no node of this cluster serves it';
       return `Warning: nobody answers on the ports of service ${name} (${list}): ${why}\n`;
     });
-  return [...lines].join('');
+  const virtualIps = await virtualIpWarning(cluster.control, serviceIds);
+  return [...lines, virtualIps === undefined ? '' : `Warning: ${virtualIps}\n`].join('');
 }

@@ -13,6 +13,7 @@ import { taskNotes } from '../../cli/volume/notes.ts';
 import { realEnv } from '../../env.ts';
 import { noteLines, updateNote } from '../../cli/present/diagnoses.ts';
 import { diagnoseReach } from '../../../shared/client/diagnose.ts';
+import { diagnoseVirtualIps } from '../../../shared/client/diagnose-virtual-ips.ts';
 
 export class ServicePsCommand extends TasksCommand {
   static override summary = 'List the tasks of services';
@@ -47,6 +48,7 @@ export class ServicePsCommand extends TasksCommand {
       const mesh = await PortMesh.of(cluster);
       for (const service of services) {
         this.terminal.err(noteLines(diagnoseReach(service, rows, mesh)));
+        this.terminal.err(noteLines(diagnoseVirtualIps(service, rows)));
         this.terminal.err(updateNote(service));
         this.terminal.err(scheduleText(service, realEnv.nowMs()));
       }

@@ -13,6 +13,7 @@ import { NetworkChanges, type NeighbourTask } from '../../../shared/wire/gen/rou
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
+import { HostAttachments } from './attachments.ts';
 import { HostKeys } from './host-keys.ts';
 
 /** A node whose containers are reached from other machines. */
@@ -47,6 +48,7 @@ export class MachineBook {
   /** The networks that an engine has tasks on. */
   readonly #networks = new Map<string, Set<string>>();
   readonly #keys = new HostKeys();
+  readonly #attachments = new HostAttachments();
   #edition = 1;
 
   constructor(view: View) {
@@ -72,11 +74,12 @@ export class MachineBook {
 
   /**
    * What a node is to hear that knows this, encoded, and what it knows then; undefined when there is no
-   * news. A node that knows nothing yet gets an answer in any case.
+   * news. A node that knows nothing yet gets an answer in any case, and so does any node with `always`.
    */
   newsFor(
     nodeId: string,
     known: Known | undefined,
+    always = false,
   ): { readonly known: Known; readonly message: Uint8Array } | undefined {
     const seat = this.#seats.get(nodeId);
     const host = seat?.host ?? '';
@@ -84,7 +87,7 @@ export class MachineBook {
     const sites = networks.flatMap((id) => this.#newer(id, host, known?.get(id) ?? 0));
     const isSame = networks.length === known?.size && networks.every((id) => known.has(id));
     const hasNewKey = networks.some((id) => this.#keys.editionOf(host) > (known?.get(id) ?? 0));
-    if (sites.length === 0 && isSame && !hasNewKey) return undefined;
+    if (sites.length === 0 && isSame && !hasNewKey && !always) return undefined;
     const own = seat?.key === undefined ? undefined : this.#keys.peerOf(host);
     const head = NetworkChanges.create({ complete: known === undefined, networks });
     return {
@@ -99,6 +102,7 @@ export class MachineBook {
     for (const [id, site] of this.#sites.get(networkId) ?? []) {
       if (id === exceptHost || site.edition <= since) continue;
       const { tasks } = site;
+      const attachments = tasks.size > 0 ? this.#attachments.tasks(networkId, id) : [];
       const peer = this.#keys.isOn(id, networkId) ? this.#keys.peerOf(id) : undefined;
       const address = peer?.address ?? site.address;
       site.encoded ??= NetworkChanges.encode(
@@ -108,7 +112,7 @@ export class MachineBook {
               networkId,
               id,
               address,
-              tasks: [...tasks.values()],
+              tasks: [...tasks.values(), ...attachments],
               ...(peer && { wireguard: peer }),
             },
           ],
@@ -135,6 +139,7 @@ export class MachineBook {
   #node(id: string, node: Node | undefined, view: View): void {
     const before = this.#seats.get(id);
     const now = node === undefined ? undefined : seatOf(node);
+    this.#attach(id, now?.host, node);
     const hasMoved =
       before?.host !== now?.host || before?.address !== now?.address || before?.key !== now?.key;
     if (!hasMoved && before?.isUnresponsive === now?.isUnresponsive) return;
@@ -144,6 +149,16 @@ export class MachineBook {
     else this.#seats.set(id, now);
     if (now !== undefined) this.#keys.update(now);
     if (now !== undefined) for (const row of rows) this.#task(now, row, false);
+  }
+
+  #attach(nodeId: string, nodeHost: string | undefined, node: Node | undefined): void {
+    for (const { networkId, host } of this.#attachments.set(nodeId, nodeHost, node)) {
+      const site = this.#sites.get(networkId)?.get(host);
+      if (site === undefined) continue;
+      this.#edition += 1;
+      site.edition = this.#edition;
+      site.encoded = undefined;
+    }
   }
 
   #task(seat: Seat, row: TaskRow, isGone: boolean): void {

@@ -972,26 +972,41 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
   },
 };
 
-export type WatchNetworksRequest = {};
+export type WatchNetworksRequest = {
+  readonly virtualIps: boolean;
+};
 
-const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([]);
+const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([10]);
 export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
   name: 'skein.v1.WatchNetworksRequest',
-  create(_init: Init<WatchNetworksRequest> = {}): WatchNetworksRequest {
-    return {};
+  create(init: Init<WatchNetworksRequest> = {}): WatchNetworksRequest {
+    return {
+      virtualIps: init.virtualIps ?? false,
+    };
   },
   encode: (message) => encodeWith(WatchNetworksRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchNetworksRequest', WatchNetworksRequest.read, bytes),
-  write(_w: Writer, _m: WatchNetworksRequest): void {},
+  write(w: Writer, m: WatchNetworksRequest): void {
+    if (m.virtualIps !== false) {
+      w.bool(m.virtualIps);
+      w.varint(80);
+    }
+  },
   read(r: Reader, end: number): WatchNetworksRequest {
+    let _virtualIps: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
+        case 80:
+          _virtualIps = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_WatchNetworksRequest);
       }
     }
-    return {};
+    return {
+      virtualIps: _virtualIps,
+    };
   },
 };
 
@@ -1000,9 +1015,10 @@ export type NetworkChanges = {
   readonly networks: readonly string[];
   readonly machines: readonly NetworkMachine[];
   readonly own: WireGuardPeer | undefined;
+  readonly virtualIps: VirtualIpChanges | undefined;
 };
 
-const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10]);
+const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10, 11]);
 export const NetworkChanges: Codec<NetworkChanges> = {
   name: 'skein.v1.NetworkChanges',
   create(init: Init<NetworkChanges> = {}): NetworkChanges {
@@ -1011,12 +1027,20 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       networks: [...(init.networks ?? [])],
       machines: (init.machines ?? []).map((v) => NetworkMachine.create(v)),
       own: init.own === undefined ? undefined : WireGuardPeer.create(init.own),
+      virtualIps:
+        init.virtualIps === undefined ? undefined : VirtualIpChanges.create(init.virtualIps),
     };
   },
   encode: (message) => encodeWith(NetworkChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.NetworkChanges', NetworkChanges.read, bytes),
   write(w: Writer, m: NetworkChanges): void {
     let mark = 0;
+    if (m.virtualIps !== undefined) {
+      mark = w.length;
+      VirtualIpChanges.write(w, m.virtualIps);
+      w.close(mark);
+      w.varint(90);
+    }
     if (m.own !== undefined) {
       mark = w.length;
       WireGuardPeer.write(w, m.own);
@@ -1044,6 +1068,7 @@ export const NetworkChanges: Codec<NetworkChanges> = {
     const _networks: string[] = [];
     const _machines: NetworkMachine[] = [];
     let _own: WireGuardPeer | undefined;
+    let _virtualIps: VirtualIpChanges | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1061,6 +1086,10 @@ export const NetworkChanges: Codec<NetworkChanges> = {
           _own = WireGuardPeer.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 90:
+          _virtualIps = VirtualIpChanges.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NetworkChanges);
       }
@@ -1070,7 +1099,362 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       networks: _networks,
       machines: _machines,
       own: _own,
+      virtualIps: _virtualIps,
     };
+  },
+};
+
+export type VirtualIpChanges = {
+  readonly networks: readonly string[];
+  readonly local: readonly NetworkMachine[];
+  readonly services: readonly NetworkVirtualIps[];
+  readonly confirm: number;
+  readonly outdated: boolean;
+};
+
+const KNOWN_VirtualIpChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const VirtualIpChanges: Codec<VirtualIpChanges> = {
+  name: 'skein.v1.VirtualIpChanges',
+  create(init: Init<VirtualIpChanges> = {}): VirtualIpChanges {
+    return {
+      networks: [...(init.networks ?? [])],
+      local: (init.local ?? []).map((v) => NetworkMachine.create(v)),
+      services: (init.services ?? []).map((v) => NetworkVirtualIps.create(v)),
+      confirm: init.confirm ?? 0,
+      outdated: init.outdated ?? false,
+    };
+  },
+  encode: (message) => encodeWith(VirtualIpChanges.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VirtualIpChanges', VirtualIpChanges.read, bytes),
+  write(w: Writer, m: VirtualIpChanges): void {
+    let mark = 0;
+    if (m.outdated !== false) {
+      w.bool(m.outdated);
+      w.varint(40);
+    }
+    if (m.confirm !== 0) {
+      w.varint(m.confirm);
+      w.varint(32);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      NetworkVirtualIps.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    for (let i = m.local.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      NetworkMachine.write(w, m.local[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    for (let i = m.networks.length - 1; i >= 0; i -= 1) {
+      w.string(m.networks[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): VirtualIpChanges {
+    let inner = 0;
+    const _networks: string[] = [];
+    const _local: NetworkMachine[] = [];
+    const _services: NetworkVirtualIps[] = [];
+    let _confirm: number = 0;
+    let _outdated: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _networks.push(r.string());
+          break;
+        case 18:
+          _local.push(NetworkMachine.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 26:
+          _services.push(NetworkVirtualIps.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 32:
+          _confirm = r.varint();
+          break;
+        case 40:
+          _outdated = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_VirtualIpChanges);
+      }
+    }
+    return {
+      networks: _networks,
+      local: _local,
+      services: _services,
+      confirm: _confirm,
+      outdated: _outdated,
+    };
+  },
+};
+
+export type NetworkVirtualIps = {
+  readonly networkId: string;
+  readonly complete: boolean;
+  readonly services: readonly VirtualIp[];
+};
+
+const KNOWN_NetworkVirtualIps: ReadonlySet<number> = new Set([1, 2, 3]);
+export const NetworkVirtualIps: Codec<NetworkVirtualIps> = {
+  name: 'skein.v1.NetworkVirtualIps',
+  create(init: Init<NetworkVirtualIps> = {}): NetworkVirtualIps {
+    return {
+      networkId: init.networkId ?? '',
+      complete: init.complete ?? false,
+      services: (init.services ?? []).map((v) => VirtualIp.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(NetworkVirtualIps.write, message),
+  decode: (bytes) => decodeWith('skein.v1.NetworkVirtualIps', NetworkVirtualIps.read, bytes),
+  write(w: Writer, m: NetworkVirtualIps): void {
+    let mark = 0;
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VirtualIp.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.complete !== false) {
+      w.bool(m.complete);
+      w.varint(16);
+    }
+    if (m.networkId !== '') {
+      w.string(m.networkId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): NetworkVirtualIps {
+    let inner = 0;
+    let _networkId: string = '';
+    let _complete: boolean = false;
+    const _services: VirtualIp[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _networkId = r.string();
+          break;
+        case 16:
+          _complete = r.bool();
+          break;
+        case 26:
+          _services.push(VirtualIp.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_NetworkVirtualIps);
+      }
+    }
+    return {
+      networkId: _networkId,
+      complete: _complete,
+      services: _services,
+    };
+  },
+};
+
+export type VirtualIp = {
+  readonly serviceId: string;
+  readonly name: string;
+  readonly address: string;
+};
+
+const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3]);
+export const VirtualIp: Codec<VirtualIp> = {
+  name: 'skein.v1.VirtualIp',
+  create(init: Init<VirtualIp> = {}): VirtualIp {
+    return {
+      serviceId: init.serviceId ?? '',
+      name: init.name ?? '',
+      address: init.address ?? '',
+    };
+  },
+  encode: (message) => encodeWith(VirtualIp.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VirtualIp', VirtualIp.read, bytes),
+  write(w: Writer, m: VirtualIp): void {
+    if (m.address !== '') {
+      w.string(m.address);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): VirtualIp {
+    let _serviceId: string = '';
+    let _name: string = '';
+    let _address: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _address = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_VirtualIp);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      name: _name,
+      address: _address,
+    };
+  },
+};
+
+export type SyncNetworksRequest = {
+  readonly networkIds: readonly string[];
+};
+
+const KNOWN_SyncNetworksRequest: ReadonlySet<number> = new Set([1]);
+export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
+  name: 'skein.v1.SyncNetworksRequest',
+  create(init: Init<SyncNetworksRequest> = {}): SyncNetworksRequest {
+    return {
+      networkIds: [...(init.networkIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(SyncNetworksRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SyncNetworksRequest', SyncNetworksRequest.read, bytes),
+  write(w: Writer, m: SyncNetworksRequest): void {
+    for (let i = m.networkIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.networkIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SyncNetworksRequest {
+    const _networkIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _networkIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_SyncNetworksRequest);
+      }
+    }
+    return {
+      networkIds: _networkIds,
+    };
+  },
+};
+
+export type SyncNetworksResponse = {
+  readonly lateNodes: readonly string[];
+};
+
+const KNOWN_SyncNetworksResponse: ReadonlySet<number> = new Set([1]);
+export const SyncNetworksResponse: Codec<SyncNetworksResponse> = {
+  name: 'skein.v1.SyncNetworksResponse',
+  create(init: Init<SyncNetworksResponse> = {}): SyncNetworksResponse {
+    return {
+      lateNodes: [...(init.lateNodes ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(SyncNetworksResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SyncNetworksResponse', SyncNetworksResponse.read, bytes),
+  write(w: Writer, m: SyncNetworksResponse): void {
+    for (let i = m.lateNodes.length - 1; i >= 0; i -= 1) {
+      w.string(m.lateNodes[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SyncNetworksResponse {
+    const _lateNodes: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _lateNodes.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_SyncNetworksResponse);
+      }
+    }
+    return {
+      lateNodes: _lateNodes,
+    };
+  },
+};
+
+export type ConfirmNetworksRequest = {
+  readonly token: number;
+};
+
+const KNOWN_ConfirmNetworksRequest: ReadonlySet<number> = new Set([1]);
+export const ConfirmNetworksRequest: Codec<ConfirmNetworksRequest> = {
+  name: 'skein.v1.ConfirmNetworksRequest',
+  create(init: Init<ConfirmNetworksRequest> = {}): ConfirmNetworksRequest {
+    return {
+      token: init.token ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ConfirmNetworksRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ConfirmNetworksRequest', ConfirmNetworksRequest.read, bytes),
+  write(w: Writer, m: ConfirmNetworksRequest): void {
+    if (m.token !== 0) {
+      w.varint(m.token);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ConfirmNetworksRequest {
+    let _token: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _token = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_ConfirmNetworksRequest);
+      }
+    }
+    return {
+      token: _token,
+    };
+  },
+};
+
+export type ConfirmNetworksResponse = {};
+
+const KNOWN_ConfirmNetworksResponse: ReadonlySet<number> = new Set([]);
+export const ConfirmNetworksResponse: Codec<ConfirmNetworksResponse> = {
+  name: 'skein.v1.ConfirmNetworksResponse',
+  create(_init: Init<ConfirmNetworksResponse> = {}): ConfirmNetworksResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(ConfirmNetworksResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ConfirmNetworksResponse', ConfirmNetworksResponse.read, bytes),
+  write(_w: Writer, _m: ConfirmNetworksResponse): void {},
+  read(r: Reader, end: number): ConfirmNetworksResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ConfirmNetworksResponse);
+      }
+    }
+    return {};
   },
 };
 

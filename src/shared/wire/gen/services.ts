@@ -165,6 +165,8 @@ import {
 } from './operations.ts';
 import { CarryRequest, CarryResponse } from './replication.ts';
 import {
+  ConfirmNetworksRequest,
+  ConfirmNetworksResponse,
   ListPortsRequest,
   ListPortsResponse,
   Neighbours,
@@ -172,6 +174,8 @@ import {
   ReportPortsRequest,
   ReportPortsResponse,
   RouteChanges,
+  SyncNetworksRequest,
+  SyncNetworksResponse,
   WatchNeighboursRequest,
   WatchNetworksRequest,
   WatchRoutesRequest,
@@ -858,6 +862,22 @@ export const SERVICES = {
       response: NetworkChanges,
       requestStream: false,
       responseStream: true,
+      roles: ['swarm-worker', 'swarm-manager'],
+    },
+    SyncNetworks: {
+      path: '/skein.v1.Routes/SyncNetworks',
+      request: SyncNetworksRequest,
+      response: SyncNetworksResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-worker', 'swarm-manager'],
+    },
+    ConfirmNetworks: {
+      path: '/skein.v1.Routes/ConfirmNetworks',
+      request: ConfirmNetworksRequest,
+      response: ConfirmNetworksResponse,
+      requestStream: false,
+      responseStream: false,
       roles: ['swarm-worker', 'swarm-manager'],
     },
     Report: {

@@ -248,6 +248,7 @@ export class EngineNetworks {
       networkId: attachment.network?.id ?? '',
       gateway: isAsked ? door.gateway : '',
       subnet: door?.subnet ?? '',
+      device: (await this.canTunnel()) ? bridgeInterface(found) : '',
       tunnel: await this.#tunnel(attachment, bridgeInterface(found)),
     };
     const isServed = (await this.#parts.names.serve(bridge)) && isAsked;

@@ -1,0 +1,56 @@
+/** Reports Skein workers that run containers but serve no virtual IPs. */
+import { RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { servesVirtualIps } from '../model/engines.ts';
+import { isPredefined } from '../model/named-places.ts';
+import type { Node, Service } from '../wire/gen/objects.ts';
+import { EndpointSpecResolutionMode, NodeSpecAvailability } from '../wire/gen/specs.ts';
+import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import type { Control } from './cluster.ts';
+import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
+import type { TaskRow } from './lists.ts';
+
+const lacksVirtualIps = (node: Node): boolean =>
+  !servesVirtualIps(node) &&
+  (node.description?.engine?.plugins ?? []).some(
+    ({ type, name }) => type === RUNTIME_PLUGIN && name === 'docker',
+  );
+
+const messageFor = (nodes: readonly Node[]): string =>
+  `no virtual IPs on ${nodeNames(nodes)}: containers there resolve service names to task addresses, ` +
+  'which change with each update; virtual IPs need root, nft and a current Skein on the node';
+
+/** For a service with running tasks on such nodes: it is the client's node that serves a virtual IP. */
+export function diagnoseVirtualIps(service: Service, rows: readonly TaskRow[]): Diagnosis[] {
+  const nodes = rows
+    .filter(({ task }) => task.serviceId === service.id && task.status.state === TaskState.RUNNING)
+    .filter(({ task }) =>
+      task.networks.some((one) => one.network?.spec.ingress === false && !isPredefined(one)),
+    )
+    .flatMap(({ node }) => (node !== undefined && lacksVirtualIps(node) ? [node] : []));
+  if (nodes.length === 0) return [];
+  const [message, command] = [messageFor(nodes), skeinCommand('doctor')];
+  return [{ code: 'no-virtual-ips', object: serviceObject(service), message, command }];
+}
+
+const asksForVirtualIp = ({ spec }: Service): boolean =>
+  spec.endpoint?.mode !== EndpointSpecResolutionMode.DNSRR &&
+  spec.task.networks.length + spec.networks.length > 0;
+
+/** For services that were just deployed: the warning if such a node can get tasks, otherwise undefined. */
+export async function virtualIpWarning(
+  control: Pick<Control, 'ListNodes' | 'GetService'>,
+  serviceIds: readonly string[],
+): Promise<string | undefined> {
+  const nodes = (await control.ListNodes({})).nodes.filter(
+    (node) =>
+      node.status.state === NodeStatusState.READY &&
+      node.spec.availability === NodeSpecAvailability.ACTIVE &&
+      lacksVirtualIps(node),
+  );
+  if (nodes.length === 0) return undefined;
+  const found = await Promise.all(serviceIds.map((serviceId) => control.GetService({ serviceId })));
+  const isAffected = found.some(
+    ({ service }) => service !== undefined && asksForVirtualIp(service),
+  );
+  return isAffected ? messageFor(nodes) : undefined;
+}

@@ -1,0 +1,104 @@
+/** What virtual IPs need from the kernel besides nftables: addresses on the bridge, hairpin ports and conntrack. */
+import { execFile } from 'node:child_process';
+import { readFile, writeFile } from 'node:fs/promises';
+import { whyOf } from '../../shared/kit/why.ts';
+
+const COMMAND_TIMEOUT_MS = 30_000;
+
+function run(command: string, args: readonly string[], lines: readonly string[] = []) {
+  const { promise, resolve, reject } = Promise.withResolvers<string>();
+  const options = { maxBuffer: Infinity, timeout: COMMAND_TIMEOUT_MS };
+  const child = execFile(command, args, options, (error, stdout, stderr) => {
+    if (error === null) resolve(stdout);
+    else if (error.code === 'ENOENT') reject(new Error(`${command} is not installed`));
+    else reject(new Error(stderr.trim() || error.message));
+  });
+  // If the command exits before it has read its input, the callback above reports why.
+  child.stdin?.on('error', () => undefined);
+  child.stdin?.end(lines.map((line) => `${line}\n`).join(''));
+  return promise;
+}
+
+/** Runs `ip` commands. An address or port that has gone in the meantime is not an error. */
+async function ipBatch(lines: readonly string[]): Promise<void> {
+  if (lines.length === 0) return;
+  try {
+    await run('ip', ['-force', '-batch', '-'], lines);
+  } catch (error) {
+    const harmless =
+      /^Command failed -|Address not found|Cannot assign|Cannot find device|No such d/;
+    const messages = whyOf(error).split('\n');
+    if (!messages.every((line) => harmless.test(line))) throw error;
+  }
+}
+
+const PROTOCOLS = ['udp', 'tcp'] as const;
+const MOVABLE = { udp: ['-p', 'udp'], tcp: ['-p', 'tcp', '--state', 'SYN_SENT'] } as const;
+
+/** Conntrack entries that lead from a virtual IP to a task. */
+export type Flow = {
+  readonly protocol: (typeof PROTOCOLS)[number];
+  readonly virtualIp: string;
+  readonly task: string;
+};
+
+export const kernel = {
+  async devices(): Promise<ReadonlySet<string>> {
+    const text = await readFile('/proc/net/dev', 'utf8');
+    return new Set(Array.from(text.matchAll(/^\s*([^\s:]+):/gm), ([, name = '']) => name));
+  },
+
+  /** The /32 addresses of a bridge. Docker's gateway address has the prefix of its subnet. */
+  async addresses(device: string): Promise<ReadonlySet<string>> {
+    const text = await run('ip', ['-4', '-o', 'address', 'show', 'dev', device]);
+    return new Set(Array.from(text.matchAll(/ inet ([\d.]+)\/32 /g), ([, found = '']) => found));
+  },
+
+  changeAddresses: (device: string, add: Iterable<string>, remove: Iterable<string>) =>
+    ipBatch([
+      ...Array.from(add, (address) => `address replace ${address}/32 dev ${device}`),
+      ...Array.from(remove, (address) => `address del ${address}/32 dev ${device}`),
+    ]),
+
+  /** Resolves with why running containers could not be notified of a new MAC address, or with ''. */
+  async setMac(device: string, mac: string): Promise<string> {
+    const text = await run('ip', ['-o', 'link', 'show', 'dev', device]);
+    // Until its address has been set, a bridge takes that of a port, so an equal one is set too.
+    const isNew = !text.includes(`link/ether ${mac} `);
+    const setting = `/proc/sys/net/ipv4/conf/${device}/arp_notify`;
+    const problem = isNew ? await writeFile(setting, '1').then(() => '', whyOf) : '';
+    await run('ip', ['link', 'set', 'dev', device, 'address', mac]);
+    return problem;
+  },
+
+  /** With br_netfilter, a task that gets its own connection gets it through the port that it left by. */
+  async enableHairpin(device: string): Promise<void> {
+    const text = await run('ip', ['-o', '-d', 'link', 'show', 'master', device, 'type', 'veth']);
+    const ports = Array.from(
+      text.matchAll(/^\d+: ([^@:\s]+).* hairpin off /gm),
+      ([, name]) => name,
+    );
+    await ipBatch(ports.map((port) => `link set dev ${port} type bridge_slave hairpin on`));
+  },
+
+  /** Established TCP connections are left out: they stay with their task until it closes them. */
+  async movableFlows(): Promise<readonly Flow[]> {
+    const lists = PROTOCOLS.map(async (protocol) => {
+      const text = await run('conntrack', ['-L', '-f', 'ipv4', ...MOVABLE[protocol], '--dst-nat']);
+      const rows = text.matchAll(/ dst=([\d.]+) .*? src=([\d.]+) /g);
+      return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
+    });
+    return (await Promise.all(lists)).flat();
+  },
+
+  async deleteFlows({ protocol, virtualIp, task }: Flow): Promise<void> {
+    const between = ['--orig-dst', virtualIp, '--reply-src', task];
+    try {
+      await run('conntrack', ['-D', ...MOVABLE[protocol], ...between]);
+    } catch (error) {
+      if (!whyOf(error).includes(' 0 flow entries')) throw error;
+    }
+  },
+};
+
+export type Kernel = typeof kernel;

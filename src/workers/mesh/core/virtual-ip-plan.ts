@@ -1,0 +1,108 @@
+/** Which tasks each virtual IP of one network leads to (SPEC.md, rules VIP1 to VIP3). Pure. */
+import { isAttachment } from '../../../shared/model/virtual-ip-table.ts';
+import type { NeighbourTask, VirtualIp } from '../../../shared/wire/gen/routes.ts';
+
+/** A task on the network. */
+export type Member = {
+  readonly taskId: string;
+  /** Empty if only its names are known. */
+  readonly serviceId: string;
+  readonly names: readonly string[];
+  readonly address: string;
+  readonly isHealthy: boolean;
+};
+
+export type PlanInput = {
+  readonly services: readonly VirtualIp[];
+  /** Tasks and attachments of this host, as the leader sent them. */
+  readonly local: readonly NeighbourTask[];
+  /** The same for each other host. */
+  readonly remote: readonly (readonly NeighbourTask[])[];
+  /** Tasks of other nodes on this host. They count only if `local` lacks them, as under an older leader. */
+  readonly neighbours: readonly Member[];
+  /** Tasks of this node, which knows their health before the leader does. */
+  readonly own: readonly Member[];
+  /** Tasks of this node that are stopping or have stopped. */
+  readonly stopped: ReadonlySet<string>;
+  /** False under a leader of an older version. */
+  readonly isCurrent: boolean;
+};
+
+export type VirtualIpPlan = {
+  /** The source address of balanced connections. */
+  readonly source: string;
+  /** This host's addresses on the network, `source` among them. */
+  readonly attachments: readonly string[];
+  /** By virtual IP: the addresses of its healthy tasks, sorted. */
+  readonly backends: ReadonlyMap<string, readonly string[]>;
+  /** By service ID. */
+  readonly virtualIps: ReadonlyMap<string, string>;
+  /** The healthy tasks of this host, by ID. */
+  readonly localTasks: ReadonlySet<string>;
+  /** Addresses of tasks and of other hosts. */
+  readonly taken: ReadonlySet<string>;
+};
+
+/** Addresses are written into nft and ip commands, so nothing else may pass. */
+export const isIpv4 = (text: string): boolean => /^(?:\d{1,3}\.){3}\d{1,3}$/.test(text);
+
+function memberOf({ id, healthy, places: [place] }: NeighbourTask): Member {
+  const address = place?.addresses.find(isIpv4) ?? '';
+  const { serviceId = '', names = [] } = place ?? {};
+  return { taskId: id, serviceId, names, address, isHealthy: healthy };
+}
+
+const tasksIn = (tasks: readonly NeighbourTask[]): Member[] =>
+  tasks.filter((task) => !isAttachment(task)).map(memberOf);
+
+const attachmentsIn = (tasks: readonly NeighbourTask[]): string[] =>
+  tasks.filter(isAttachment).flatMap((task) => memberOf(task).address || []);
+
+function localMembers({ local, neighbours, own, stopped }: PlanInput): readonly Member[] {
+  const all = [...neighbours, ...tasksIn(local), ...own];
+  const members = new Map(all.map((member) => [member.taskId, member]));
+  return [...members.values()].map((member) =>
+    stopped.has(member.taskId) ? { ...member, isHealthy: false } : member,
+  );
+}
+
+/** Undefined while this host has no address on the network. */
+export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
+  const attachments = attachmentsIn(input.local);
+  const [source] = attachments;
+  if (source === undefined) return undefined;
+  const local = localMembers(input);
+  const taken = new Set(input.remote.flatMap(attachmentsIn));
+  const members = [...local];
+  for (const tasks of input.remote) {
+    // A host that joined under an older leader has no route back to this one.
+    const canReply = input.isCurrent || tasks.some(isAttachment);
+    for (const member of tasksIn(tasks)) {
+      members.push(canReply ? member : { ...member, isHealthy: false });
+    }
+  }
+  for (const { address } of members) taken.add(address);
+  // An outdated table can list a virtual IP that now belongs to a task.
+  const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
+  const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
+  return { source, attachments, localTasks, taken, ...assign(services, members) };
+}
+
+function assign(
+  services: readonly VirtualIp[],
+  members: readonly Member[],
+): Pick<VirtualIpPlan, 'backends' | 'virtualIps'> {
+  const byId = new Map(services.map(({ serviceId, address }) => [serviceId, address]));
+  const byName = new Map(services.map(({ name, address }) => [`tasks.${name}`, address]));
+  const backends = new Map(services.map(({ address }): [string, string[]] => [address, []]));
+  for (const { serviceId, names, address, isHealthy } of members) {
+    const virtualIp =
+      serviceId === ''
+        ? names.map((name) => byName.get(name)).find((found) => found !== undefined)
+        : byId.get(serviceId);
+    if (virtualIp !== undefined && address !== '' && isHealthy)
+      backends.get(virtualIp)?.push(address);
+  }
+  for (const addresses of backends.values()) addresses.sort();
+  return { backends, virtualIps: byId };
+}

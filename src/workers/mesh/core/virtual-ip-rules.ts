@@ -1,0 +1,86 @@
+/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1 and VIP4). Pure. */
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import type { VirtualIpPlan } from './virtual-ip-plan.ts';
+
+export type Rules = Pick<VirtualIpPlan, 'source' | 'attachments' | 'backends'>;
+
+const chainOf = (virtualIp: string): string => `vip_${virtualIp.replaceAll('.', '_')}`;
+
+/** Without a healthy task the first packet is dropped, so the client's kernel sends it again. */
+function balancing(backends: readonly string[]): string {
+  if (backends.length === 0) return 'drop';
+  const turns = backends.map((address, turn) => `${turn} : ${address}`);
+  return `dnat to numgen inc mod ${backends.length} map { ${turns.join(', ')} }`;
+}
+
+const elements = (items: readonly string[]): string =>
+  items.length === 0 ? '' : `elements = { ${items.join(', ')} };`;
+
+/**
+ * The NAT chains run before Docker's. Source NAT brings replies back through this host, which has to undo the
+ * destination NAT. The input chain keeps the host's own ports from being reached at these addresses.
+ */
+export function tableContent(device: string, { source, attachments, backends }: Rules): string {
+  const virtualIps = [...backends.keys()];
+  const verdicts = virtualIps.map((address) => `${address} : goto ${chainOf(address)}`);
+  return [
+    ...[...backends].map(
+      ([address, tasks]) => `chain ${chainOf(address)} { ${balancing(tasks)}; }`,
+    ),
+    `map services { type ipv4_addr : verdict; ${elements(verdicts)} }`,
+    `set addresses { type ipv4_addr; ${elements([...attachments, ...virtualIps])} }`,
+    'chain prerouting { type nat hook prerouting priority -110;',
+    `  iifname "${device}" meta l4proto != icmp ip daddr vmap @services; }`,
+    'chain postrouting { type nat hook postrouting priority 90;',
+    `  ct status dnat ct original ip daddr @addresses snat to ${source}; }`,
+    'chain input { type filter hook input priority -10;',
+    `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,
+    '  ip daddr @addresses drop; }',
+  ].join('\n');
+}
+
+/**
+ * The commands that change only the services that differ; undefined if the table must be replaced. Workers that
+ * share a Docker Engine share the table, so each command also succeeds if another worker has already run it.
+ */
+export function tableChanges(table: string, before: Rules, after: Rules): string | undefined {
+  if (!deepEqual(before.attachments, after.attachments)) return undefined;
+  const lines: string[] = [];
+  const addElements = (address: string): number =>
+    lines.push(
+      `add element ${table} services { ${address} : goto ${chainOf(address)} }`,
+      `add element ${table} addresses { ${address} }`,
+    );
+  for (const [address, tasks] of after.backends) {
+    const old = before.backends.get(address);
+    if (deepEqual(old, tasks)) continue;
+    const chain = `${table} ${chainOf(address)}`;
+    lines.push(
+      `add chain ${chain}`,
+      `flush chain ${chain}`,
+      `add rule ${chain} ${balancing(tasks)}`,
+    );
+    if (old === undefined) addElements(address);
+  }
+  for (const address of before.backends.keys()) {
+    if (after.backends.has(address)) continue;
+    const chain = `${table} ${chainOf(address)}`;
+    lines.push(`add chain ${chain}`);
+    addElements(address);
+    lines.push(
+      `delete element ${table} services { ${address} }`,
+      `delete element ${table} addresses { ${address} }`,
+      `flush chain ${chain}`,
+      `delete chain ${chain}`,
+    );
+  }
+  return lines.map((line) => `${line}\n`).join('');
+}
+
+/** Whether a task or a virtual IP has been taken out. */
+export function hasLostBackend(before: Rules, after: Rules): boolean {
+  return [...before.backends].some(([address, tasks]) => {
+    const now = after.backends.get(address) ?? [];
+    return !deepEqual(tasks, now) && !new Set(tasks).isSubsetOf(new Set(now));
+  });
+}

@@ -1,0 +1,238 @@
+/** Virtual IPs against a fake kernel. `test/e2e/virtual-ips.test.ts` uses the real one. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MachineTable } from '../../shared/model/machine-table.ts';
+import { attachmentTask } from '../../shared/model/virtual-ip-table.ts';
+import { NeighbourTask, NetworkChanges } from '../../shared/wire/gen/routes.ts';
+import type { Flow, Kernel } from './bridge-device.ts';
+import { Nftables } from './nftables.ts';
+import { VirtualIps } from './virtual-ips.ts';
+
+const TABLE = 'ip skein_vip_br_1';
+const BRIDGE = { networkId: 'net', gateway: '', subnet: '', tunnel: 'skvxnet', device: 'br-1' };
+const SERVICES = [
+  { serviceId: 'web', name: 'web', address: '10.0.0.2' },
+  { serviceId: 'db', name: 'db', address: '10.0.0.3' },
+];
+
+const task = (number: number, healthy = true, serviceId = 'web'): NeighbourTask =>
+  NeighbourTask.create({
+    id: `t${number}`,
+    healthy,
+    places: [
+      { networkId: 'net', addresses: [`10.0.0.${number}`], names: ['tasks.web'], serviceId },
+    ],
+  });
+
+const own = ({ id, healthy, places }: NeighbourTask) => ({
+  taskId: id,
+  isHealthy: healthy,
+  places,
+});
+
+const flow = (address: string): Flow => ({
+  protocol: 'udp',
+  virtualIp: '10.0.0.2',
+  task: address,
+});
+
+const deletion = (name: string): string => `add table ${name}\ndelete table ${name}\n`;
+
+function fromLeader(local: NeighbourTask[], remote: NeighbourTask[], services = SERVICES) {
+  const tasks = [...remote, attachmentTask('net', '10.0.0.102')];
+  return NetworkChanges.create({
+    complete: true,
+    networks: ['net'],
+    machines: [{ networkId: 'net', id: 'other', address: '192.0.2.2', tasks }],
+    virtualIps: {
+      networks: ['net'],
+      local: [{ networkId: 'net', tasks: [...local, attachmentTask('net', '10.0.0.101')] }],
+      services: [{ networkId: 'net', complete: true, services }],
+    },
+  });
+}
+
+class FakeKernel implements Kernel {
+  readonly present = new Set<string>();
+  readonly links = new Set(['br-1']);
+  tables: string[] = [];
+  batches: string[] = [];
+  flows: Flow[] = [];
+  mac = '';
+  nftError = '';
+
+  readonly nft = async ([command]: readonly string[], input = ''): Promise<string> => {
+    await nextTurn();
+    if (this.nftError !== '') throw new Error(this.nftError);
+    if (command === '-f') this.batches.push(input);
+    return command === 'list' ? this.tables.map((name) => `table ${name}\n`).join('') : '';
+  };
+  devices = async () => this.links;
+  addresses = async () => new Set(this.present);
+  enableHairpin = async () => undefined;
+  movableFlows = async () => this.flows;
+  setMac = async (_device: string, mac: string) => {
+    this.mac = mac;
+    return '';
+  };
+  deleteFlows = async (stale: Flow) => {
+    this.flows = this.flows.filter((other) => other !== stale);
+  };
+  changeAddresses = async (_device: string, add: Iterable<string>, remove: Iterable<string>) => {
+    for (const address of add) this.present.add(address);
+    for (const address of remove) this.present.delete(address);
+  };
+
+  /** The tasks in the last rule that was written for web's virtual IP, by the last byte of their address. */
+  get web(): number[] {
+    const rules = this.batches.join('').match(/vip_10_0_0_2 (?:\{ )?(?:dnat|drop).*/g);
+    const rule = rules?.at(-1) ?? assert.fail('no rule was written');
+    return Array.from(rule.matchAll(/: 10\.0\.0\.(\d+)/g), ([, last]) => Number(last));
+  }
+}
+
+function setUp(t: TestContext, kernel = new FakeKernel()) {
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+  const table = new MachineTable();
+  const warnings: string[] = [];
+  const virtualIps = new VirtualIps(table, {
+    nftables: new Nftables(kernel.nft),
+    kernel,
+    warn: (text, { problem }) => warnings.push(`${text}: ${problem}`),
+  });
+  const receive = (changes: NetworkChanges, isRestored = false): Promise<void> => {
+    table.merge(changes);
+    virtualIps.tableChanged(isRestored);
+    return virtualIps.applied();
+  };
+  return { kernel, table, virtualIps, receive, warnings };
+}
+
+async function serving(t: TestContext) {
+  const parts = setUp(t);
+  parts.virtualIps.setTasks([own(task(10))]);
+  await parts.receive(fromLeader([task(10)], [task(20), task(21, false)]));
+  await parts.virtualIps.join(BRIDGE);
+  return parts;
+}
+
+test('[VIP1] a virtual IP leads to the healthy tasks of all hosts', async (t) => {
+  const { kernel, virtualIps } = await serving(t);
+  assert.deepEqual(kernel.web, [10, 20]);
+  assert.match(kernel.batches.join(''), /chain vip_10_0_0_3 \{ drop; \}[^]*snat to 10\.0\.0\.101;/);
+  assert.deepEqual(kernel.present, new Set(['10.0.0.101', '10.0.0.2', '10.0.0.3']));
+  assert.equal(kernel.mac, '02:42:0a:00:00:65');
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
+  assert.equal(virtualIps.virtualIpOf('net', 'dnsrr'), undefined);
+});
+
+test('[VIP2] a local task leaves without the leader, and its flows are deleted', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '172.17.0.2' };
+  kernel.flows = [flow('10.0.0.10'), flow('10.0.0.20'), foreign];
+  virtualIps.drain(['t10']);
+  await virtualIps.applied();
+  assert.deepEqual(kernel.web, [20]);
+  assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign]);
+  virtualIps.gone(['t10']);
+  await receive(fromLeader([task(10)], [task(20)]));
+  assert.deepEqual(kernel.web, [20], 'a late message does not bring it back');
+});
+
+test('[VIP3] under an older leader, known virtual IPs follow their tasks, and DNS stops using them', async (t) => {
+  const { kernel, table, virtualIps, receive } = await serving(t);
+  const machines = [
+    { networkId: 'net', id: 'other', tasks: [task(22, true, ''), task(3, false, '')] },
+    { networkId: 'net', id: 'new', tasks: [task(30, true, '')] },
+  ];
+  await receive(NetworkChanges.create({ complete: true, networks: ['net'], machines }));
+  assert.deepEqual(kernel.web, [10, 22]);
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), undefined);
+  assert.ok(!kernel.present.has('10.0.0.3'), 'a task has this address now');
+  const stored = new MachineTable();
+  stored.merge(NetworkChanges.decode(table.complete()));
+  assert.equal(stored.virtualIps.isCurrent, false);
+  assert.deepEqual(stored.virtualIps.services('net'), SERVICES);
+});
+
+test('[VIP4] a change rewrites only the chain of its service', async (t) => {
+  const { kernel, receive } = await serving(t);
+  kernel.batches = [];
+  await receive(fromLeader([task(10)], [task(20), task(21, false), task(22, false)]));
+  assert.deepEqual(kernel.batches, []);
+  await receive(fromLeader([task(10)], [task(20), task(21)]));
+  assert.deepEqual(kernel.web, [10, 20, 21]);
+  assert.doesNotMatch(kernel.batches.join(''), /vip_10_0_0_3|delete table/);
+  await receive(fromLeader([task(10)], [task(20), task(21)], SERVICES.slice(0, 1)));
+  assert.match(kernel.batches.at(-1) ?? '', /delete chain \S+ \S+ vip_10_0_0_3/);
+  assert.deepEqual(kernel.present, new Set(['10.0.0.101', '10.0.0.2']));
+});
+
+test('[VIP5] the kernel is untouched until the leader has sent the network, and containers wait for it', async (t) => {
+  const { kernel, virtualIps, receive } = setUp(t);
+  virtualIps.setTasks([own(task(10))]);
+  let hasJoined = false;
+  const joining = virtualIps.join(BRIDGE).then(() => (hasJoined = true));
+  await virtualIps.problem;
+  await nextTurn();
+  await virtualIps.applied();
+  assert.deepEqual([hasJoined, kernel.batches, kernel.mac], [false, [], '']);
+  await receive(fromLeader([task(10)], []));
+  await joining;
+  assert.deepEqual(kernel.web, [10]);
+});
+
+test('[VIP5] a table from the state directory does not replace rules that are in the kernel', async (t) => {
+  const { kernel, virtualIps, receive } = setUp(t);
+  kernel.present.add('10.0.0.101').add('10.0.0.9');
+  await receive(fromLeader([task(10), task(11)], [task(20)]), true);
+  virtualIps.setTasks([own(task(10))]);
+  await virtualIps.join(BRIDGE);
+  assert.deepEqual([kernel.batches, kernel.present.size], [[], 2]);
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
+  virtualIps.gone(['t10']);
+  await virtualIps.applied();
+  assert.deepEqual(kernel.web, [11, 20]);
+  await receive(fromLeader([task(11)], [task(20)]));
+  assert.match(kernel.batches.at(-1) ?? '', /delete table/);
+  assert.ok(!kernel.present.has('10.0.0.9'));
+});
+
+test('[VIP6] rules go with the last task of the network, and with the bridge', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  await receive(NetworkChanges.create({ virtualIps: {} }));
+  assert.equal(kernel.present.size, 3, 'a container is still running');
+  virtualIps.gone(['t10']);
+  await virtualIps.applied();
+  assert.deepEqual([kernel.batches.at(-1), kernel.present.size], [deletion(TABLE), 0]);
+  kernel.batches = [];
+  kernel.tables = [TABLE, 'ip skein_vip_br_2', 'ip nat'];
+  await virtualIps.close();
+  assert.deepEqual(kernel.batches, [deletion('ip skein_vip_br_2')]);
+});
+
+test('[VIP7] without root, no name resolves to a virtual IP, and the log says why once', async (t) => {
+  const kernel = new FakeKernel();
+  kernel.nftError = 'Operation not permitted';
+  const { virtualIps, receive, warnings } = setUp(t, kernel);
+  await receive(fromLeader([task(10)], []));
+  await virtualIps.join(BRIDGE);
+  await virtualIps.join(BRIDGE);
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), undefined);
+  assert.equal(kernel.present.size, 0);
+  assert.deepEqual(warnings, [
+    'cannot serve virtual IPs; service names resolve to task addresses: nftables needs root',
+  ]);
+});
+
+test('[VIP7] while rules cannot be written, names do not resolve to virtual IPs', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  kernel.nftError = 'Out of memory';
+  await receive(fromLeader([task(10)], []));
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), undefined);
+  kernel.nftError = '';
+  await virtualIps.applied();
+  assert.deepEqual(kernel.web, [10]);
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
+});

@@ -1,0 +1,235 @@
+/**
+ * Serves the virtual IPs of the networks that have a bridge on this host (SPEC.md, rules VIP1 to VIP7). The
+ * kernel balances the connections, so they keep working while this process is not running.
+ */
+import { whyOf } from '../../shared/kit/why.ts';
+import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { MachineTable } from '../../shared/model/machine-table.ts';
+import { isIpv4, type Member, planVirtualIps } from './core/virtual-ip-plan.ts';
+import { tableContent } from './core/virtual-ip-rules.ts';
+import {
+  type BridgeParts,
+  type Target,
+  VirtualIpBridge,
+  virtualIpTableName,
+} from './virtual-ip-bridge.ts';
+
+/** How long the first container of a network waits for the leader to send its virtual IPs. */
+const READY_TIMEOUT_MS = 3000;
+const SWEEP_PERIOD_MS = 60_000;
+
+/** Uses every expression that real tables use. */
+const PROBE = tableContent('lo', {
+  source: '192.0.2.1',
+  attachments: ['192.0.2.1'],
+  backends: new Map([['192.0.2.2', ['192.0.2.3']]]),
+});
+
+type Network = {
+  readonly bridge: VirtualIpBridge;
+  hasTunnel: boolean;
+  /** Undefined after a change, until it is needed. */
+  cached: { readonly target: Target | undefined } | undefined;
+};
+
+export class VirtualIps {
+  /** Resolves with why this node cannot serve virtual IPs, or with '' if it can. */
+  readonly problem: Promise<string>;
+  readonly #table: MachineTable;
+  readonly #parts: BridgeParts;
+  readonly #networks = new Map<string, Network>();
+  readonly #own = new Map<string, NamedTask>();
+  /** Tasks of this node that are stopping, or have stopped while the leader still lists them. */
+  readonly #stopped = new Set<string>();
+  readonly #waiting = new Set<() => void>();
+  readonly #sweeping = setInterval(() => void this.#sweep(), SWEEP_PERIOD_MS).unref();
+  #neighbours: readonly NamedTask[] = [];
+  #isRestored = false;
+  #hasRoutes = true;
+  #hasWarned = false;
+
+  /** Call `tableChanged` after each change of `table`. */
+  constructor(table: MachineTable, parts: BridgeParts) {
+    this.#table = table;
+    this.#parts = parts;
+    this.problem = parts.nftables.probe(PROBE, 'ip');
+    void this.#sweep();
+  }
+
+  /** The virtual IP of a service, if this node serves it. */
+  virtualIpOf(networkId: string, serviceId: string): string | undefined {
+    const network = this.#networks.get(networkId);
+    if (network === undefined || network.bridge.isFailing) return undefined;
+    if (!this.#hasRoutes || !this.#table.virtualIps.isCurrent) return undefined;
+    return this.#target(networkId)?.plan.virtualIps.get(serviceId);
+  }
+
+  /**
+   * Serves a bridge, and resolves when its virtual IPs work or cannot be expected to. A container that started
+   * earlier could resolve a name to a task's address and keep that.
+   */
+  async join({ networkId, device, tunnel }: Bridge): Promise<void> {
+    if (device === '') return;
+    const problem = await this.problem;
+    if (problem !== '') {
+      const text = 'cannot serve virtual IPs; service names resolve to task addresses';
+      if (!this.#hasWarned) this.#parts.warn(text, { problem });
+      this.#hasWarned = true;
+      return;
+    }
+    const old = this.#networks.get(networkId)?.bridge;
+    if (old !== undefined && old.device !== device) {
+      void old.close();
+      void old.clear();
+    }
+    const bridge =
+      old?.device === device
+        ? old
+        : new VirtualIpBridge(device, this.#parts, () => this.#target(networkId));
+    this.#networks.set(networkId, { bridge, hasTunnel: tunnel !== '', cached: undefined });
+    await this.#expect(networkId);
+    await bridge.update();
+  }
+
+  tableChanged(isRestored: boolean): void {
+    this.#isRestored = isRestored;
+    const { virtualIps } = this.#table;
+    const local = virtualIps.networks().flatMap((id) => virtualIps.local(id));
+    const listed = new Set(local.map(({ id }) => id));
+    for (const id of this.#stopped) {
+      if (!listed.has(id) && !this.#own.has(id)) this.#stopped.delete(id);
+    }
+    this.#changed();
+  }
+
+  /** False under managers that send no routes, as Docker's. */
+  setHasRoutes(hasRoutes: boolean): void {
+    this.#hasRoutes = hasRoutes;
+    this.#changed();
+  }
+
+  /** Tasks of other nodes that share this node's Docker Engine. */
+  setNeighbours(tasks: readonly NamedTask[]): void {
+    this.#neighbours = tasks;
+    this.#changed();
+  }
+
+  setTasks(tasks: readonly NamedTask[]): void {
+    for (const task of tasks) this.#own.set(task.taskId, task);
+    this.#changed();
+  }
+
+  drain(taskIds: readonly string[]): void {
+    if (this.#stop(taskIds)) this.#changed();
+  }
+
+  gone(taskIds: readonly string[]): void {
+    this.#stop(taskIds);
+    for (const id of taskIds) this.#own.delete(id);
+    this.#changed();
+  }
+
+  /** Resolves when the kernel has all changes so far. */
+  async applied(): Promise<void> {
+    await Promise.all([...this.#networks.values()].map(({ bridge }) => bridge.update()));
+  }
+
+  /** The rules stay in the kernel, except those of bridges that no longer exist. */
+  async close(): Promise<void> {
+    clearInterval(this.#sweeping);
+    await Promise.all([...this.#networks.values()].map(({ bridge }) => bridge.close()));
+    await this.#sweep();
+  }
+
+  /** Returns whether any of the tasks was not stopped yet. */
+  #stop(taskIds: readonly string[]): boolean {
+    const added = taskIds.filter((id) => this.#own.has(id) && !this.#stopped.has(id));
+    for (const id of added) this.#stopped.add(id);
+    return added.length > 0;
+  }
+
+  #changed(): void {
+    for (const [networkId, network] of this.#networks) {
+      network.cached = undefined;
+      const isListed = this.#table.virtualIps.local(networkId).length > 0;
+      const isUsed = isListed || membersOn(networkId, this.#own.values()).length > 0;
+      void (isUsed ? network.bridge.update() : network.bridge.clear());
+    }
+    for (const check of this.#waiting) check();
+  }
+
+  /** Waits while the leader is likely to send this network, or this host's address on it. */
+  async #expect(networkId: string): Promise<void> {
+    const isComing = (): boolean =>
+      this.#hasRoutes && this.#table.virtualIps.isCurrent && this.#target(networkId) === undefined;
+    if (!isComing()) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const check = (): void => {
+      if (!isComing()) resolve();
+    };
+    const timer = setTimeout(resolve, READY_TIMEOUT_MS);
+    this.#waiting.add(check);
+    await promise;
+    this.#waiting.delete(check);
+    clearTimeout(timer);
+  }
+
+  #target(networkId: string): Target | undefined {
+    const network = this.#networks.get(networkId);
+    if (network === undefined) return undefined;
+    network.cached ??= { target: this.#plan(networkId, network.hasTunnel) };
+    return network.cached.target;
+  }
+
+  #plan(networkId: string, hasTunnel: boolean): Target | undefined {
+    const { virtualIps } = this.#table;
+    const { isCurrent } = virtualIps;
+    const fromLeader = {
+      services: virtualIps.services(networkId),
+      local: virtualIps.local(networkId),
+      remote: hasTunnel ? this.#table.machines(networkId).map(({ tasks }) => tasks) : [],
+      neighbours: membersOn(networkId, this.#neighbours),
+      isCurrent,
+    };
+    const own = membersOn(networkId, this.#own.values());
+    const plan = planVirtualIps({ ...fromLeader, own, stopped: this.#stopped });
+    const restored = this.#isRestored
+      ? planVirtualIps({ ...fromLeader, own: [], stopped: new Set() })
+      : undefined;
+    return plan && { plan, restored };
+  }
+
+  /** Deletes the tables of bridges that no longer exist, also those that an earlier process left. */
+  async #sweep(): Promise<void> {
+    const { nftables, kernel, warn } = this.#parts;
+    if ((await this.problem) !== '') return;
+    try {
+      // In this order: a table is only written after its bridge has been created.
+      const tables = await nftables.list();
+      const devices = await kernel.devices();
+      for (const [networkId, { bridge }] of this.#networks) {
+        if (devices.has(bridge.device) || !tables.includes(virtualIpTableName(bridge.device)))
+          continue;
+        this.#networks.delete(networkId);
+        await Promise.all([bridge.close(), bridge.clear()]);
+      }
+      const kept = new Set([...devices].map(virtualIpTableName));
+      for (const name of tables) {
+        if (name.startsWith('ip skein_vip_') && !kept.has(name)) await nftables.delete(name);
+      }
+    } catch (error) {
+      warn('cannot delete the nftables tables of removed networks', { problem: whyOf(error) });
+    }
+  }
+}
+
+function membersOn(networkId: string, tasks: Iterable<NamedTask>): Member[] {
+  return [...tasks].flatMap(({ taskId, isHealthy, places }) =>
+    places
+      .filter((place) => place.networkId === networkId)
+      .map(({ serviceId, names, addresses }) => {
+        const address = addresses.find(isIpv4) ?? '';
+        return { taskId, serviceId, names, address, isHealthy };
+      }),
+  );
+}

@@ -1,0 +1,178 @@
+/** Virtual IPs in the real kernel: two hosts, each with a Docker Engine and a Skein worker, on an internal network. */
+import assert from 'node:assert/strict';
+import { after, before, describe, test } from 'node:test';
+import type { Service } from '../../src/shared/wire/gen/objects.ts';
+import { EndpointSpecResolutionMode } from '../../src/shared/wire/gen/specs.ts';
+import type { Daemon } from '../support/daemon.ts';
+import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
+import type { Namespace } from '../support/lab-network.ts';
+import { Lab } from '../support/lab.ts';
+import { run } from '../support/run.ts';
+import { containerOf } from '../support/swarm.ts';
+import { until } from '../support/until.ts';
+import { NODE_MOUNTS } from '../support/web.ts';
+
+const PATIENCE_MS = 120_000;
+
+/** Answers TCP and UDP on port 80 with the name of its node. */
+const SERVER = `
+  const { NODE } = process.env;
+  require('node:net').createServer((client) => client.on('error', () => {}).end(NODE)).listen(80);
+  const udp = require('node:dgram').createSocket('udp4').bind(80);
+  udp.on('message', (_, { port, address }) => udp.send(NODE, port, address));
+  process.on('SIGTERM', () => process.exit());
+`;
+
+/** Arguments: protocol, address and source ports. Prints one answer for each port. */
+const CLIENT = `
+  const { once } = require('node:events');
+  const [protocol, host, ...ports] = process.argv.slice(1);
+  const tcp = () => once(require('node:net').connect(80, host), 'data');
+  const udp = (port) => {
+    const socket = require('node:dgram').createSocket('udp4').bind(Number(port));
+    socket.connect(80, host, () => socket.send('?'));
+    return once(socket, 'message');
+  };
+  setTimeout(() => process.exit(1), 10000);
+  (async () => {
+    for (const port of ports) console.log(String((await (protocol === 'tcp' ? tcp : udp)(port))[0]));
+    process.exit(0);
+  })();
+`;
+
+type Host = { engine: DockerEngine; namespace: Namespace; worker: Daemon };
+
+const inNamespace = ({ namespace }: Host, ...command: readonly string[]): string =>
+  run('nsenter', ...namespace.prefix.slice(1), ...command);
+
+const tables = (host: Host): string[] =>
+  inNamespace(host, 'nft', 'list', 'tables').match(/skein_vip_\w+/g) ?? [];
+
+describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
+  let lab: Lab;
+  let a: Host;
+  let b: Host;
+  let web: Service;
+  let client: Service;
+  let virtualIp: string;
+  /** Containers on host a. */
+  const containers = { web: '', client: '' };
+
+  async function startHost(name: string, manager: Promise<void>): Promise<Host> {
+    const [{ engine, namespace }] = await Promise.all([lab.startEngine(name), manager]);
+    const flags = ['--executor=docker', `--engine-addr=unix://${engine.socketPath}`];
+    const worker = await lab.startWorkerIn(namespace.prefix, name, ...flags, '--publish-addr=none');
+    await lab.swarm.readyNode(name, PATIENCE_MS);
+    return { engine, namespace, worker };
+  }
+
+  before(async () => {
+    lab = new Lab();
+    const manager = lab.startManager();
+    [a, b] = await Promise.all([startHost('a', manager), startHost('b', manager)]);
+    const { swarm } = lab;
+    const { network } = await swarm.control.CreateNetwork({
+      spec: { annotations: { name: 'back' }, internal: true },
+    });
+    const value = {
+      image: 'busybox:latest',
+      command: ['/node', '-e', SERVER],
+      env: ['NODE={{.Node.Hostname}}'],
+      mounts: NODE_MOUNTS,
+    };
+    const task = {
+      runtime: { case: 'container', value },
+      networks: [{ target: network?.id ?? '', aliases: [] }],
+    } as const;
+    web = await swarm.createService({
+      annotations: { name: 'web' },
+      task,
+      mode: { case: 'global', value: {} },
+    });
+    client = await swarm.createService({
+      annotations: { name: 'client' },
+      task: { ...task, placement: { constraints: ['node.hostname==a'] } },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+      endpoint: { mode: EndpointSpecResolutionMode.DNSRR },
+    });
+    const [clientTask = assert.fail()] = await swarm.running(client, 1, PATIENCE_MS);
+    const webTasks = await swarm.running(web, 2, PATIENCE_MS);
+    const local = webTasks.find(({ nodeId }) => nodeId === clientTask.nodeId) ?? assert.fail();
+    containers.client = containerOf(clientTask);
+    containers.web = containerOf(local);
+    virtualIp = local.endpoint?.virtualIps[0]?.addr.split('/')[0] ?? assert.fail();
+  });
+  after(() => lab[Symbol.dispose]());
+
+  async function ask(from: string, protocol: string, ...ports: number[]): Promise<string[]> {
+    const args = [protocol, virtualIp, ...ports.map(String)];
+    return (await a.engine.inside(from, '/node', '-e', CLIENT, ...args)).split('\n');
+  }
+
+  const nodesReached = async (from: string, protocol: string): Promise<string> =>
+    [...new Set(await ask(from, protocol, 0, 0, 0, 0))].toSorted().join(' ');
+
+  const reachesBoth = (from: string, protocol: string): Promise<boolean> =>
+    until(`${protocol} reaches both tasks`, PATIENCE_MS, async () => {
+      return (await nodesReached(from, protocol)) === 'a b';
+    });
+
+  async function resolve(name: string): Promise<string[]> {
+    const output = await a.engine.inside(containers.client, 'nslookup', '-type=a', name);
+    const answer = output.slice(output.indexOf('Name:'));
+    return Array.from(
+      answer.matchAll(/^Address: (\S+)/gm),
+      ([, address = '']) => address,
+    ).toSorted();
+  }
+
+  async function addressesOf(service: Service): Promise<string[]> {
+    const tasks = await lab.swarm.tasks(service);
+    return tasks.map(({ networks }) => networks[0]?.addresses[0]?.split('/')[0] ?? '').toSorted();
+  }
+
+  test('TCP and UDP reach the tasks of both hosts, also from one of those tasks', async () => {
+    for (const from of [containers.client, containers.web]) {
+      for (const protocol of ['tcp', 'udp']) await reachesBoth(from, protocol);
+    }
+    await a.engine.inside(containers.client, 'ping', '-c1', '-W10', virtualIp);
+  });
+
+  test('NAME resolves to the virtual IP, and tasks.NAME and dnsrr to the tasks', async () => {
+    assert.deepEqual(await resolve('web'), [virtualIp]);
+    assert.deepEqual(await resolve('tasks.web'), await addressesOf(web));
+    assert.deepEqual(await resolve('client'), await addressesOf(client));
+  });
+
+  test('the rules come back after a firewall reload has deleted them', async () => {
+    const [table = assert.fail('there is no table')] = tables(a);
+    inNamespace(a, 'nft', 'delete', 'table', 'ip', table);
+    await until('the table is back', PATIENCE_MS, async () => tables(a).length === 1);
+    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+  });
+
+  test('the virtual IP works while the worker is dead, and after it starts without a manager', async () => {
+    await lab.endManager('SIGTERM');
+    await a.worker.stop();
+    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+    a.worker.start();
+    await until('the worker answers DNS', PATIENCE_MS, async () => {
+      return (await resolve('web'))[0] === virtualIp;
+    });
+    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+    await lab.startManager();
+  });
+
+  test('a UDP flow moves when its task stops, and the host without tasks removes its rules', async () => {
+    const ports = [5001, 5002];
+    assert.deepEqual((await ask(containers.client, 'udp', ...ports)).toSorted(), ['a', 'b']);
+    const update = ['service', 'update', '--detach', '--constraint-add=node.hostname==a', 'web'];
+    assert.equal((await lab.skein(...update)).code, 0);
+    await until('host b has no rules', PATIENCE_MS, async () => tables(b).length === 0);
+    assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
+    await until('both flows reach host a', PATIENCE_MS, async () => {
+      // Each attempt refreshes the conntrack entries, so they never expire by themselves.
+      return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';
+    });
+  });
+});
