@@ -5,7 +5,7 @@ import { Network, NetworkAttachment, Node, Service, Task } from '../wire/gen/obj
 import { NodePorts } from '../wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
 import type { TaskRow } from './lists.ts';
-import { PortMesh, servedPortText } from './published-ports.ts';
+import { PortMesh, servedPortTexts } from './published-ports.ts';
 import { diagnoseReach } from './diagnose.ts';
 
 const ports = [{ targetPort: 80, publishedPort: 8080 }];
@@ -32,8 +32,7 @@ const said = (error: string): NodePorts[] => [
   NodePorts.create({ nodeId: 'a', ports: [{ port: 8080, error }] }),
 ];
 
-const textOf = (mesh: PortMesh): string =>
-  servedPortText(web, web.spec.endpoint?.ports[0] ?? assert.fail('it has one'), mesh);
+const textOf = (mesh: PortMesh): string => servedPortTexts(web, mesh).join();
 
 test('a port is shown as served where a node answers, or an engine that has tasks of it', () => {
   const stock = node('stock', [{ type: 'Network', name: 'overlay' }]);

@@ -26,6 +26,7 @@ export const DIAGNOSIS_CODES = [
   'update-stalled',
   'update-rolled-back',
   'port-not-served',
+  'port-at-limit',
   'network-split',
   'no-virtual-ips',
 ] as const;

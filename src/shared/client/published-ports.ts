@@ -3,21 +3,23 @@
  * serve it, and why not; a stock Docker Engine serves them all.
  */
 import { isEngineNode, MESH_PLUGIN } from '../model/engines.ts';
-import { portOptionsOf } from '../model/port-options.ts';
+import { addressesOf, portOptionsOf } from '../model/port-options.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';
-import type { NodePorts } from '../wire/gen/routes.ts';
+import type { NodePorts, PortState } from '../wire/gen/routes.ts';
 import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../wire/gen/types.ts';
 import { Code, hasCode } from '../rpc/errors.ts';
 import { BRIEF } from '../rpc/brief.ts';
 import type { Cluster } from './cluster.ts';
 import { portText } from '../spec/syntax/ports.ts';
-import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
+import { type Diagnosis, nodeName, serviceObject, skeinCommand } from './diagnosis.ts';
 import { Changes } from './changes.ts';
 
 /** How long a port that was just published may take until a node answers on it. */
 const OPEN_MS = 10_000;
 /** Nodes report their ports outside the store, so no event announces a port that has opened. */
 const REPORT_MS = 200;
+/** This many consecutive ports or more are shown as a range. */
+const RANGE_MIN = 4;
 
 type Clients = Pick<Cluster, 'control' | 'routes'>;
 
@@ -33,9 +35,11 @@ export const portsOfService = ({ spec, endpoint }: Service): readonly PortConfig
 const meshPorts = (service: Service): readonly PortConfig[] =>
   portsOfService(service).filter(isMeshPort);
 
-/** On which address of each node a port is published; empty for all. */
-export const addressOf = ({ spec }: Service, port: PortConfig): string =>
-  portOptionsOf(spec.annotations.labels, port).address;
+/** The addresses of each node on which a port is published; one empty string for all. */
+export function portAddresses({ spec }: Service, port: PortConfig): readonly string[] {
+  const addresses = addressesOf(portOptionsOf(spec.annotations.labels, port));
+  return addresses.length === 0 ? [''] : addresses;
+}
 
 const pluginsOf = ({ description }: Node): readonly { readonly type: string }[] =>
   description?.engine?.plugins ?? [];
@@ -47,13 +51,17 @@ const hasMesh = (node: Node): boolean => pluginsOf(node).some(({ type }) => type
 /** What is known of who answers where. */
 export class PortMesh {
   readonly #nodes: readonly Node[];
-  readonly #told: readonly NodePorts[];
+  /** By port and protocol. */
+  readonly #states: ReadonlyMap<string, readonly (PortState & { readonly nodeId: string })[]>;
   /** Services with tasks on stock engines, which answer for those alone; undefined where it does not matter. */
   readonly #onEngines: ReadonlySet<string> | undefined;
 
   constructor(nodes: readonly Node[], told: readonly NodePorts[], onEngines?: ReadonlySet<string>) {
     this.#nodes = nodes.filter(isReady);
-    this.#told = told;
+    const states = told.flatMap(({ nodeId, ports }) =>
+      ports.map((state) => ({ ...state, nodeId })),
+    );
+    this.#states = Map.groupBy(states, ({ port, protocol }) => `${port}/${protocol}`);
     this.#onEngines = onEngines;
   }
 
@@ -95,32 +103,79 @@ export class PortMesh {
   problemOf({ id }: Pick<Service, 'id'>, port: PortConfig): string | undefined {
     if (!isMeshPort(port)) return undefined;
     if (this.#nodes.some(isEngineNode) && this.#onEngines?.has(id) !== false) return undefined;
-    const states = this.#told.flatMap(({ ports }) =>
-      ports.filter((p) => p.port === port.publishedPort && p.protocol === port.protocol),
-    );
+    const states = this.#states.get(`${port.publishedPort}/${port.protocol}`) ?? [];
     if (states.some(({ error }) => error === '')) return undefined;
     return [...new Set(states.map(({ error }) => error))].join('; ');
   }
+
+  /** The limit that a served port has reached, with the first node that reports it; empty if none does. */
+  warningOf(port: PortConfig): string {
+    const states = isMeshPort(port)
+      ? this.#states.get(`${port.publishedPort}/${port.protocol}`)
+      : [];
+    const [first, ...others] = (states ?? []).filter(({ warning }) => warning !== '');
+    if (first === undefined) return '';
+    const node = this.#nodes.find(({ id }) => id === first.nodeId);
+    const more = others.length === 0 ? '' : ` and ${others.length} more`;
+    return `on ${node === undefined ? first.nodeId : nodeName(node)}${more}: ${first.warning}`;
+  }
 }
 
-/** A port for a list, with why nobody answers on it where that is so. */
-export function servedPortText(service: Service, port: PortConfig, mesh: PortMesh): string {
-  const problem = mesh.problemOf(service, port);
-  const text = portText(port, addressOf(service, port));
-  if (problem === undefined) return text;
-  return `${text} (not served${problem === '' ? '' : `: ${problem}`})`;
+/** Ports as text, one entry for each address. Consecutive ports with the same note become one range. */
+export function portTexts(
+  service: Service,
+  ports: readonly PortConfig[],
+  noteOf: (port: PortConfig) => string = () => '',
+): string[] {
+  const runs: { ports: PortConfig[]; note: string; kind: string }[] = [];
+  for (const port of ports) {
+    const note = noteOf(port);
+    const kind = [port.protocol, port.publishMode, portAddresses(service, port), note].join(' ');
+    const run = runs.at(-1);
+    const last = run?.ports.at(-1);
+    const follows =
+      last?.publishedPort === port.publishedPort - 1 && last.targetPort === port.targetPort - 1;
+    if (follows && run?.kind === kind) run.ports.push(port);
+    else runs.push({ ports: [port], note, kind });
+  }
+  return runs.flatMap(({ ports: run, note }) => {
+    const count = run.length < RANGE_MIN ? 1 : run.length;
+    return (count === 1 ? run : run.slice(0, 1)).map((port) => {
+      const text = portAddresses(service, port)
+        .map((address) => portText(port, address, count))
+        .join(', ');
+      return note === '' ? text : `${text} (${note})`;
+    });
+  });
 }
 
-/** One diagnosis for each published port of the service on which no node listens. */
-export const diagnosePorts = (service: Service, mesh: PortMesh): Diagnosis[] =>
-  portsOfService(service)
-    .filter((port) => mesh.problemOf(service, port) !== undefined)
-    .map((port) => ({
-      code: 'port-not-served',
+/** Ports for a list, each with why it is not served or the limit that it has reached. */
+export const servedPortTexts = (
+  service: Service,
+  mesh: PortMesh,
+  ports = portsOfService(service),
+): string[] =>
+  portTexts(service, ports, (port) => {
+    const problem = mesh.problemOf(service, port);
+    if (problem === undefined) return mesh.warningOf(port);
+    return problem === '' ? 'not served' : `not served: ${problem}`;
+  });
+
+/** One diagnosis for each published port or range on which no node listens, or which has reached a limit. */
+export function diagnosePorts(service: Service, mesh: PortMesh): Diagnosis[] {
+  const { unserved = [], served = [] } = Object.groupBy(portsOfService(service), (port) =>
+    mesh.problemOf(service, port) === undefined ? 'served' : 'unserved',
+  );
+  const diagnose = (code: Diagnosis['code'], ports: readonly PortConfig[]): Diagnosis[] =>
+    servedPortTexts(service, mesh, ports).map((text) => ({
+      code,
       object: serviceObject(service),
-      message: `port ${servedPortText(service, port, mesh)}`,
+      message: `port ${text}`,
       command: skeinCommand('service', 'inspect', '--pretty', service.spec.annotations.name),
     }));
+  const limited = served.filter((port) => mesh.warningOf(port) !== '');
+  return [...diagnose('port-not-served', unserved), ...diagnose('port-at-limit', limited)];
+}
 
 type Unserved = { readonly service: Service; readonly port: PortConfig; readonly problem: string };
 

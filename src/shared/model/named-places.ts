@@ -33,8 +33,11 @@ export function namesIn(
   return names.flatMap((one) => [one, TASKS_PREFIX + one]);
 }
 
-export const addressesIn = ({ addresses }: NetworkAttachment): readonly string[] =>
-  addresses.map((address) => address.split('/')[0] ?? '');
+/** The allocator gives a task an address in every subnet, but its container gets IPv6 only if the network enables it. */
+export const addressesIn = ({ network, addresses }: NetworkAttachment): readonly string[] =>
+  addresses
+    .map((address) => address.split('/')[0] ?? '')
+    .filter((address) => network?.spec.ipv6Enabled === true || !address.includes(':'));
 
 /** What identifies a task's container. A field is empty if it is not set or not known yet. */
 export type ContainerIdentity = { readonly hostname: string; readonly containerId: string };

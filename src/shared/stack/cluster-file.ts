@@ -4,7 +4,7 @@
  * Reading it either gives the whole wish, checked as the manager would check it, or every problem at
  * once, each with its line and column.
  */
-import { networkProblems } from '../model/checks/network-checks.ts';
+import { ipv6OnlyProblem, networkProblems } from '../model/checks/network-checks.ts';
 import { serviceProblems } from '../model/checks/service-checks.ts';
 import { circleOf, circleText, stuckAmong } from '../model/depends-on.ts';
 import { NetworkSpec, type ServiceSpec } from '../wire/gen/specs.ts';
@@ -322,6 +322,8 @@ class Reader {
       if (network === undefined || network.external === true) return [];
       const spec = this.#network(name, network);
       for (const { text } of networkProblems(spec)) this.#problem(['networks', name], text);
+      const ipv6Only = ipv6OnlyProblem(spec.ipam);
+      if (ipv6Only !== '') this.#problem(['networks', name, 'subnet'], ipv6Only);
       return [spec];
     });
   }

@@ -5,9 +5,8 @@ import { virtualIpWarning } from '../../../shared/client/diagnose-virtual-ips.ts
 import type { Diagnosis } from '../../../shared/client/diagnosis.ts';
 import type { LastLines } from '../../../shared/client/last-lines.ts';
 import type { TaskRow } from '../../../shared/client/lists.ts';
-import { addressOf, unservedPorts } from '../../../shared/client/published-ports.ts';
+import { portTexts, unservedPorts } from '../../../shared/client/published-ports.ts';
 import { isOver } from '../../../shared/client/task-order.ts';
-import { portText } from '../../../shared/spec/syntax/ports.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 
 export const noteLines = (diagnoses: readonly Diagnosis[]): string =>
@@ -66,7 +65,10 @@ export async function meshWarnings(
     .entries()
     .map(([service, ports]) => {
       const { name } = service.spec.annotations;
-      const list = ports.map(({ port }) => portText(port, addressOf(service, port))).join(', ');
+      const list = portTexts(
+        service,
+        ports.map(({ port }) => port),
+      ).join(', ');
       const reasons = [...new Set(ports.map(({ problem }) => problem))].filter((p) => p !== '');
       const why = reasons.length > 0 ? reasons.join('; ') : 'no node of this cluster serves it';
       return `Warning: nobody answers on the ports of service ${name} (${list}): ${why}\n`;

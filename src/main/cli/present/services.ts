@@ -4,7 +4,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { PortConfig, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import { portsOfService, servedPortText } from '../../../shared/client/published-ports.ts';
+import { portsOfService, servedPortTexts } from '../../../shared/client/published-ports.ts';
 import { type Json, messageJson, timeText } from '../../../shared/spec/message-json.ts';
 import type { Column } from './table.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
@@ -49,9 +49,7 @@ function countText({ service, status }: ServiceRow): string {
 }
 
 const portsText = ({ service, mesh }: ServiceRow): string =>
-  portsOfService(service)
-    .map((port) => servedPortText(service, port, mesh))
-    .join(', ');
+  servedPortTexts(service, mesh).join(', ');
 
 export const serviceColumns = (short: (id: string) => string): readonly Column<ServiceRow>[] => [
   { title: 'id', cell: ({ service }) => short(service.id) },

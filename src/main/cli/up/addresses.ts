@@ -2,7 +2,7 @@
 import { protocolWord } from '../../../shared/model/port-options.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigProtocol, type PortConfig } from '../../../shared/wire/gen/types.ts';
-import { addressOf, portsOfService } from '../../../shared/client/published-ports.ts';
+import { portAddresses, portsOfService } from '../../../shared/client/published-ports.ts';
 
 /** By the port that the program has: what a browser is not made for is shown without a scheme. */
 const NOT_HTTP = new Set([
@@ -12,7 +12,7 @@ const NOT_HTTP = new Set([
 const HTTPS = new Set([443, 8443]);
 
 function linkOf(service: Service, port: PortConfig): string {
-  const address = addressOf(service, port);
+  const [address = ''] = portAddresses(service, port);
   const bracketed = address.includes(':') ? `[${address}]` : address;
   const place = `${bracketed === '' ? 'localhost' : bracketed}:${port.publishedPort}`;
   if (port.protocol !== PortConfigProtocol.TCP) return `${place}/${protocolWord(port.protocol)}`;

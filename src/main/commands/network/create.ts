@@ -1,6 +1,8 @@
 /** `skein network create`. */
 import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
+import { parseSubnet } from '../../../shared/model/addresses.ts';
+import { ipv6OnlyProblem } from '../../../shared/model/checks/network-checks.ts';
 import { NetworkSpec } from '../../../shared/wire/gen/specs.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
@@ -50,8 +52,11 @@ export class NetworkCreateCommand extends ClientCommand {
       internal: flags.internal,
       attachable: flags.attachable,
       ingress: flags.ingress,
+      ipv6Enabled: subnet.some((each) => parseSubnet(each)?.family === 6),
       ipam: configs.length === 0 ? undefined : { driver: { name: flags['ipam-driver'] }, configs },
     });
+    const ipv6Only = flags.driver === 'overlay' ? ipv6OnlyProblem(spec.ipam) : '';
+    if (ipv6Only !== '') throw new CommandError(ipv6Only, ExitCode.USAGE);
     await withCluster(flags.socket, async ({ control }) => {
       const { network } = await control.CreateNetwork({ spec });
       this.print(network?.id ?? '');

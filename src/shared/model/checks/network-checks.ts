@@ -1,6 +1,6 @@
 /** Checks of a network spec. */
 import type { NetworkSpec } from '../../wire/gen/specs.ts';
-import type { Driver, IPAMConfig } from '../../wire/gen/types.ts';
+import type { Driver, IPAMConfig, IPAMOptions } from '../../wire/gen/types.ts';
 import { contains, containsSubnet, parseAddress, parseSubnet } from '../addresses.ts';
 import {
   DEFAULT_NETWORK_DRIVER,
@@ -47,6 +47,13 @@ export function* networkProblems(spec: NetworkSpec): Problems {
   for (const [index, config] of (spec.ipam?.configs ?? []).entries()) {
     yield* ipamProblems(['ipam', 'configs', index], config);
   }
+}
+
+/** Why Skein's workers cannot use a network with these subnets; empty if they can. The API accepts it, as SwarmKit's does. */
+export function ipv6OnlyProblem(ipam: IPAMOptions | undefined): string {
+  const subnets = (ipam?.configs ?? []).map(({ subnet }) => subnet);
+  if (subnets.length === 0 || subnets.some((text) => parseSubnet(text)?.family !== 6)) return '';
+  return `IPv6-only networks are not supported (${subnets.join(', ')}); give the network an IPv4 subnet`;
 }
 
 function* driverProblems(

@@ -163,12 +163,15 @@ export function namesPort(port: PortConfig, text: string): boolean {
   );
 }
 
-/** A port for people: `*:8080->80/tcp`, with `(host)` where only the task's own node has it. */
-export function portText(port: PortConfig, address = ''): string {
+/** A port for people: `*:8080->80/tcp`, with `(host)` where only the task's own node has it. A `count` makes it a range. */
+export function portText(port: PortConfig, address = '', count = 1): string {
+  const range = (first: number): string =>
+    count === 1 ? `${first}` : `${first}-${first + count - 1}`;
   const protocol = protocolWord(port.protocol);
   const host = port.publishMode === PortConfigPublishMode.HOST ? ' (host)' : '';
-  const published = port.publishedPort === 0 ? '' : `${hostText(address)}:${port.publishedPort}->`;
-  return `${published}${port.targetPort}/${protocol}${host}`;
+  const published =
+    port.publishedPort === 0 ? '' : `${hostText(address)}:${range(port.publishedPort)}->`;
+  return `${published}${range(port.targetPort)}/${protocol}${host}`;
 }
 
 function hostText(address: string): string {

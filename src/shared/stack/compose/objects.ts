@@ -1,4 +1,5 @@
 /** What stands at the top of a Compose file beside its services: networks, volumes, secrets and configs. */
+import { parseSubnet } from '../../model/addresses.ts';
 import type { Entry, Place, Tree } from '../source/tree.ts';
 import { pairsOf } from './long-form.ts';
 import type { Said } from './said.ts';
@@ -163,7 +164,7 @@ export class Objects {
     return entriesAt(place, [...kept, ['labels', { place, value: labels }]]);
   }
 
-  /** The first range of a network's addresses. */
+  /** The first IPv4 subnet of a network. */
   #addresses(ipam: Tree): readonly (readonly [string, Entry])[] {
     const parts = this.#said.entries(ipam, 'write config: [{ subnet: 10.1.0.0/16 }]');
     for (const [key, { place, value }] of parts) {
@@ -177,7 +178,12 @@ export class Objects {
       const text = 'expected a list; write "- subnet: 10.1.0.0/16"';
       this.#said.wrong(config.place, text);
     }
-    const [first, second] = itemsOf(config);
+    const [first, second] = itemsOf(config).filter((item) => {
+      const subnet = textOf(item, 'subnet') ?? '';
+      if (parseSubnet(subnet)?.family !== 6) return true;
+      this.#said.lost(item.place, subnet, 'networks of a stack have an IPv4 subnet only');
+      return false;
+    });
     if (second !== undefined) this.#said.lost(second.place, 'config', 'a network has one subnet');
     const range = [...this.#said.entries(first, 'expected subnet, gateway, ip_range')];
     return range.filter(([key, { place }]) => {

@@ -94,7 +94,9 @@ export function bridgeSettings(
   hasNames: boolean,
 ): Docker.NetworkCreateOptions {
   const { network } = attachment;
-  const configs = network?.ipam?.configs ?? [];
+  const configs = (network?.ipam?.configs ?? []).filter(
+    ({ subnet }) => network?.spec.ipv6Enabled === true || !subnet.includes(':'),
+  );
   return {
     Name: bridgeName(attachment),
     Driver: 'bridge',

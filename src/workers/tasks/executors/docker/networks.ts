@@ -6,10 +6,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import { type ContainerIdentity, namedPlaces } from '../../../../shared/model/named-places.ts';
+import { ipv6OnlyProblem } from '../../../../shared/model/checks/network-checks.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Names } from '../../names.ts';
 import type { Cancellation } from '../cancellation.ts';
-import { TemporaryError } from '../errors.ts';
+import { FatalError, TemporaryError } from '../errors.ts';
 import type { ExecutorLog } from '../executor.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';
@@ -209,6 +210,10 @@ export class EngineNetworks {
     cancellation: Cancellation,
   ): Promise<void> {
     const { network } = attachment;
+    const ipv6Only = ipv6OnlyProblem(network?.ipam);
+    if (ipv6Only !== '') {
+      throw new FatalError(`cannot create network ${network?.spec.annotations.name}: ${ipv6Only}`);
+    }
     if (network !== undefined) await this.host.refuseOverlap(network);
     const Options = network === undefined ? {} : await sizeOptions(network);
     const settings = { ...bridgeSettings(attachment, hasNames), Options };
