@@ -3,7 +3,7 @@
  * that it is seen, and refuses what is assigned to it with a clear word.
  */
 import { arch, hostname } from 'node:os';
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../shared/lanes/placement.ts';
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';

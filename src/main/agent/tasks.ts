@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert/strict';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import {
   threadOf,
   type ExecutorChoice,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RUNTIME_PLUGIN } from '../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { MESH_PLUGIN } from '../../shared/model/engines.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';

@@ -1,6 +1,6 @@
 /** Nodes: get, list, update, remove (CTL20 to CTL26). They come by joining, not by this API. */
 import { X509Certificate } from 'node:crypto';
-import { RUNTIME_PLUGIN } from '../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { labelsProblems } from '../../shared/model/checks/name-checks.ts';
 import { allowsEngineManagers, HOW_TO_ALLOW } from '../../shared/model/engine-managers.ts';
 import { timestampOf } from '../../shared/model/time.ts';

@@ -11,7 +11,7 @@ import {
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import { namedPlaces, reportedIdentity } from '../../shared/model/named-places.ts';
 import { MESH_PLUGIN, TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../shared/model/engines.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';

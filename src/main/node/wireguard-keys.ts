@@ -4,7 +4,7 @@
  */
 import { createPrivateKey, createPublicKey, hkdfSync } from 'node:crypto';
 import type { WireGuardKeys } from '../../shared/lanes/mesh.ts';
-import type { Plugin } from '../../shared/lanes/placement.ts';
+import type { Plugin } from '../../shared/model/plugins.ts';
 import {
   TUNNEL_PLUGIN,
   WIREGUARD_KEY_PLUGIN,

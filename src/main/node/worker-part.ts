@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { Env } from '../../shared/kit/env.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import type { Peer } from '../../shared/wire/gen/types.ts';

@@ -1,7 +1,7 @@
 /** The leader's routes over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HOST_PLUGIN } from '../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
 import { Network, NetworkAttachment, Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import {
   NeighbourPlace,

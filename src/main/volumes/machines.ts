@@ -1,5 +1,5 @@
 /** Which nodes share a Docker Engine, and so its volumes, as the workers of `skein up` do. */
-import { HOST_PLUGIN } from '../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { WeakCache } from '../kit/weak-cache.ts';
 import type { View } from '../store/view.ts';

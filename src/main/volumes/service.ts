@@ -1,6 +1,6 @@
 /** The leader's `Volumes` service: the calls behind `skein volume`. */
 import type { Env } from '../../shared/kit/env.ts';
-import { RUNTIME_PLUGIN } from '../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { modeName, VOLUME_MODES, volumeNameProblem } from '../../shared/model/volumes.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';

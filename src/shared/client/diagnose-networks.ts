@@ -1,5 +1,5 @@
 /** Why running tasks of a service cannot reach each other on its networks. */
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../model/plugins.ts';
 import { tunnelAddress, wireGuardKey } from '../model/engines.ts';
 import { isEncrypted } from '../model/networks.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';

@@ -2,7 +2,7 @@
  * Why the scheduler finds no node for a task. Its error only counts nodes, in SwarmKit's words; this adds the names
  * of the constraint, the nodes or the driver, from the task's spec and the current nodes.
  */
-import { type Plugin, RUNTIME_NONE, RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { type Plugin, RUNTIME_NONE, RUNTIME_PLUGIN } from '../model/plugins.ts';
 import {
   type Constraint,
   constraintSubject,

@@ -1,5 +1,5 @@
 /** Reports Skein workers that run containers but serve no virtual IPs. */
-import { RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../model/plugins.ts';
 import { servesVirtualIps } from '../model/engines.ts';
 import { isPredefined } from '../model/named-places.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';

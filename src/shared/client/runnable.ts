@@ -1,5 +1,5 @@
 /** Services that no node of the cluster could ever run are refused before anything tries. */
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../model/plugins.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';

@@ -7,7 +7,7 @@
  */
 import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
-import type { Bridge, NamedTask } from './names.ts';
+import type { Bridge, NamedTask } from '../model/named-tasks.ts';
 
 /** In base64, as `wg` reads them. */
 export type WireGuardKeys = { readonly privateKey: string; readonly publicKey: string };

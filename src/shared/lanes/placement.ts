@@ -10,6 +10,8 @@
  * past the message that ended the first one; until then an answer may still be under way.
  */
 import type { ConstraintSubject } from '../model/constraints.ts';
+import type { NetworkLimit, NetworkNode } from '../model/network-limits.ts';
+import type { Plugin } from '../model/plugins.ts';
 
 /** A reservation of a generic resource: so many of a kind. */
 export type GenericRequest = { readonly kind: string; readonly count: number };
@@ -24,24 +26,7 @@ export type GenericOffer = {
 /** What a task holds of one kind: these names, or, when `names` is empty, so many. */
 export type GenericClaim = GenericOffer;
 
-export type Plugin = { readonly type: string; readonly name: string };
-
 export type Platform = { readonly os: string; readonly architecture: string };
-
-/** How a node takes part in overlay networks. A plain worker has no WireGuard. */
-export type NetworkNode = {
-  readonly kind: 'engine' | 'plain-worker' | 'wireguard-worker';
-  readonly host: string;
-};
-
-/** Nodes that cannot get a task because of where one of its networks has tasks. */
-export type NetworkLimit = {
-  readonly rule: 'kind' | 'encryption';
-  readonly refuses: readonly NetworkNode['kind'][];
-  readonly exceptHosts: readonly string[];
-  /** For the task's status. */
-  readonly cause: string;
-};
 
 /** What placement knows of a node. */
 export type NodeFacts = {
@@ -81,21 +66,6 @@ export type Profile = {
   readonly homes?: readonly string[];
   readonly networkLimits?: readonly NetworkLimit[];
 };
-
-/** The type under which a node lists its executors among its plugins. */
-export const RUNTIME_PLUGIN = 'Runtime';
-
-/**
- * The type of the plugin that names the host whose ports a node's tasks are given: two workers of one
- * Docker Engine name the same.
- */
-export const HOST_PLUGIN = 'Host';
-
-/** What a node that can run no task lists as its runtime. */
-export const RUNTIME_NONE = 'none';
-
-/** The runtime of a node that lists none, as a stock Docker Engine does. */
-export const RUNTIME_DEFAULT = 'docker';
 
 /** One number for a protocol (0 TCP, 1 UDP, 2 SCTP) and a port. */
 export function hostPort(protocol: number, port: number): number {

@@ -9,7 +9,7 @@
  * running, and says everything again that it finds changed.
  */
 import type { OpenTask } from './mesh.ts';
-import type { Bridge, NamedTask } from './names.ts';
+import type { Bridge, NamedTask } from '../model/named-tasks.ts';
 import type { FromVolumes, ToVolumes } from './volumes.ts';
 
 /** Which runtime a worker has, and how it is set up. */

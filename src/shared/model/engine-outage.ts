@@ -2,7 +2,7 @@
  * How a node reports that its Docker Engine is down: with entries in the plugin list of its description.
  * The node times the grace period itself, so a new leader has nothing to remember.
  */
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from './plugins.ts';
 import type { NodeDescription, PluginDescription } from '../wire/gen/types.ts';
 
 /** Plugin types during and after the grace period. The plugin's name is the reason. */

@@ -1,5 +1,5 @@
 /** What a node says of how it is reached by others: a stock engine by its own means, Skein's by its mesh. */
-import { RUNTIME_PLUGIN } from '../lanes/placement.ts';
+import { RUNTIME_PLUGIN } from './plugins.ts';
 import { parseAddress } from './addresses.ts';
 import type { Node } from '../wire/gen/objects.ts';
 

@@ -1,5 +1,5 @@
 /** Under which names, and at which addresses, a task is found in the networks of the cluster. */
-import type { NamedPlace } from '../lanes/names.ts';
+import type { NamedPlace } from './named-tasks.ts';
 import { TemplateError } from '../template/error.ts';
 import type { NetworkAttachment, Node, Task } from '../wire/gen/objects.ts';
 import { taskName } from './names.ts';

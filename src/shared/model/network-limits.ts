@@ -1,13 +1,22 @@
 /** Which nodes may get a task, given where its networks already have tasks. */
-import {
-  HOST_PLUGIN,
-  type NetworkLimit,
-  type NetworkNode,
-  RUNTIME_DEFAULT,
-  RUNTIME_PLUGIN,
-} from '../lanes/placement.ts';
+import { HOST_PLUGIN, RUNTIME_DEFAULT, RUNTIME_PLUGIN } from './plugins.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { isEngineNode, tunnelAddress, wireGuardKey } from './engines.ts';
+
+/** How a node takes part in overlay networks. A plain worker has no WireGuard. */
+export type NetworkNode = {
+  readonly kind: 'engine' | 'plain-worker' | 'wireguard-worker';
+  readonly host: string;
+};
+
+/** Nodes that cannot get a task because of where one of its networks has tasks. */
+export type NetworkLimit = {
+  readonly rule: 'kind' | 'encryption';
+  readonly refuses: readonly NetworkNode['kind'][];
+  readonly exceptHosts: readonly string[];
+  /** For the task's status. */
+  readonly cause: string;
+};
 
 /** Undefined for a node that runs no containers, whose tasks are on no network. */
 export function networkNodeOf(node: Node): NetworkNode | undefined {

@@ -3,6 +3,7 @@
  * period from them, so a released text must not change.
  */
 import type { Node } from '../wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../wire/gen/specs.ts';
 import { NodeStatusState } from '../wire/gen/types.ts';
 import { OUTAGE_PREFIX } from './engine-outage.ts';
 
@@ -62,3 +63,12 @@ export const isRestarting = (node: Node | undefined): boolean =>
 /** Whether a node is back before most others, and must not attract all waiting tasks. */
 export const awaitsOthers = ({ status }: Node): boolean =>
   status.state === READY && status.message === NODE_MESSAGE.awaitsOthers;
+
+/** Whether a node may be given new tasks. */
+export function isAvailable(node: Node): boolean {
+  return (
+    node.status.state === NodeStatusState.READY &&
+    !awaitsOthers(node) &&
+    node.spec.availability === NodeSpecAvailability.ACTIVE
+  );
+}

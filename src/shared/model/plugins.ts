@@ -1,7 +1,23 @@
-/** The volume, network and log drivers that a task needs. The scheduler and the client's diagnosis share these rules. */
-import type { Plugin } from '../lanes/placement.ts';
+/** The plugins that a node lists, and the drivers that a task needs. The scheduler and the diagnosis share these rules. */
 import type { Task } from '../wire/gen/objects.ts';
 import { MountType } from '../wire/gen/types.ts';
+
+export type Plugin = { readonly type: string; readonly name: string };
+
+/** The type under which a node lists its executors among its plugins. */
+export const RUNTIME_PLUGIN = 'Runtime';
+
+/**
+ * The type of the plugin that names the host whose ports a node's tasks are given: two workers of one
+ * Docker Engine name the same.
+ */
+export const HOST_PLUGIN = 'Host';
+
+/** What a node that can run no task lists as its runtime. */
+export const RUNTIME_NONE = 'none';
+
+/** The runtime of a node that lists none, as a stock Docker Engine does. */
+export const RUNTIME_DEFAULT = 'docker';
 
 export const pluginsNeededBy = (task: Task): Plugin[] => [
   ...volumePlugins(task),

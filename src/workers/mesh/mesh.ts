@@ -9,7 +9,7 @@ import {
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { NamedTask } from '../../shared/lanes/names.ts';
+import type { NamedTask } from '../../shared/model/named-tasks.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { kernel } from './bridge-device.ts';
 import { NameBook } from './core/name-book.ts';

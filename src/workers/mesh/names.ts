@@ -4,7 +4,7 @@
  */
 import { createSocket } from 'node:dgram';
 import { createServer, type Socket } from 'node:net';
-import type { Bridge } from '../../shared/lanes/names.ts';
+import type { Bridge } from '../../shared/model/named-tasks.ts';
 import { contains, parseAddress, parseSubnet } from '../../shared/model/addresses.ts';
 import { SEARCH_DOMAIN } from '../../shared/model/named-places.ts';
 import type { DnsClient, NameBook } from './core/name-book.ts';

@@ -5,7 +5,7 @@
  */
 import { execFile } from 'node:child_process';
 import type { WireGuardKeys } from '../../shared/lanes/mesh.ts';
-import type { NamedTask } from '../../shared/lanes/names.ts';
+import type { NamedTask } from '../../shared/model/named-tasks.ts';
 import { MachineTable } from '../../shared/model/machine-table.ts';
 import { NetworkChanges, type NeighbourTask } from '../../shared/wire/gen/routes.ts';
 import { changesOf, type TunnelWays, waysTo, withMissing } from './core/tunnel-ways.ts';

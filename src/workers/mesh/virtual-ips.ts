@@ -3,7 +3,7 @@
  * kernel balances the connections, so they keep working while this process is not running.
  */
 import { whyOf } from '../../shared/kit/why.ts';
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import type { MachineTable } from '../../shared/model/machine-table.ts';
 import { isIpv4, type Member, planVirtualIps } from './core/virtual-ip-plan.ts';
 import { tableContent } from './core/virtual-ip-rules.ts';

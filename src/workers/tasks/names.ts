@@ -1,5 +1,5 @@
 /** What containers' controllers and the node's mesh say to each other of names. */
-import type { Bridge, NamedTask } from '../../shared/lanes/names.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import type { FromTasks } from '../../shared/lanes/tasks.ts';
 
 /** The names by which containers find each other. */

@@ -12,7 +12,7 @@ import {
   lastHeardMs,
   newestFirst,
 } from '../../../src/main/leader/services/core/tasks.ts';
-import { rowsOf } from '../../../src/main/leader/services/rows.ts';
+import { rowsOf } from '../../../src/main/leader/rows.ts';
 import type { Change, Commit } from '../../../src/main/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
 import type { Node, Service } from '../../../src/shared/wire/gen/objects.ts';

@@ -11,7 +11,7 @@ import {
   isWanted,
   lastHeardMs,
 } from '../../../src/main/leader/services/core/tasks.ts';
-import { rowsOf } from '../../../src/main/leader/services/rows.ts';
+import { rowsOf } from '../../../src/main/leader/rows.ts';
 import type { TaskChange } from '../../../src/main/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/store/view.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';

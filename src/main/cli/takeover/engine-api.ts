@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import * as v from 'valibot';
-import { RUNTIME_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { CommandError } from '../command-error.ts';
 import { engineClient } from '../engine-client.ts';
 import { findEngine } from '../engine.ts';

@@ -8,7 +8,7 @@ import type { Controller, Leading, Look, Mark } from '../controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { isDead } from '../services/core/tasks.ts';
-import { type Part, eachTask, rowsOf } from '../services/rows.ts';
+import { type Part, eachTask, rowsOf } from '../rows.ts';
 import { isHistory, isRemovable, isUnprepared, retention, surplus } from './core/retention.ts';
 
 /** How long work is gathered: so whoever watches a task sees how it ended. */

@@ -12,7 +12,8 @@ import {
   type GenericResource,
   type Mount,
 } from '../../../shared/wire/gen/types.ts';
-import { claimsOf, genericResources, isAvailable, nodeFacts, profileOf } from './facts.ts';
+import { claimsOf, genericResources, nodeFacts, profileOf } from './facts.ts';
+import { isAvailable } from '../../../shared/model/node-status.ts';
 
 const named = (kind: string, value: string): GenericResource => ({
   resource: { case: 'namedResourceSpec', value: { kind, value } },

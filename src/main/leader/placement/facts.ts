@@ -6,32 +6,17 @@ import {
   type GenericRequest,
   type NodeFacts,
   type Profile,
-  RUNTIME_NONE,
-  RUNTIME_PLUGIN,
 } from '../../../shared/lanes/placement.ts';
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { constraintSubject } from '../../../shared/model/constraints.ts';
 import { networkNodeOf } from '../../../shared/model/network-limits.ts';
-import { awaitsOthers } from '../../../shared/model/node-status.ts';
+import { isAvailable } from '../../../shared/model/node-status.ts';
 import { pluginsNeededBy } from '../../../shared/model/plugins.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
-import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
-import {
-  NodeStatusState,
-  PortConfigPublishMode,
-  type GenericResource,
-} from '../../../shared/wire/gen/types.ts';
+import { PortConfigPublishMode, type GenericResource } from '../../../shared/wire/gen/types.ts';
 
 /** The service label that names the executor its tasks must run on. */
 export const RUNTIME_LABEL = 'com.skein.runtime';
-
-/** Whether a node may be given new tasks. */
-export function isAvailable(node: Node): boolean {
-  return (
-    node.status.state === NodeStatusState.READY &&
-    !awaitsOthers(node) &&
-    node.spec.availability === NodeSpecAvailability.ACTIVE
-  );
-}
 
 /** Whether a node is available and has an executor. */
 export function canRunTasks(node: Node): boolean {

@@ -2,7 +2,7 @@
  * Follows the tasks on overlay networks: counts those that have a node, including decisions that are not committed
  * yet, and keeps the network rules of those that wait for one up to date.
  */
-import type { NetworkLimit } from '../../../shared/lanes/placement.ts';
+import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
 import { isRefusedBy } from '../../../shared/model/network-limits.ts';
 import {
   DEFAULT_NETWORK_DRIVER,

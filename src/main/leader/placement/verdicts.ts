@@ -4,7 +4,7 @@
  */
 import { grownInt32 } from '../../../shared/kit/columns.ts';
 import type { View } from '../../store/view.ts';
-import { isAvailable } from './facts.ts';
+import { isAvailable } from '../../../shared/model/node-status.ts';
 
 export class PlacementVerdicts {
   /** The nodes that what was found holds for. */

@@ -7,7 +7,7 @@ import { ScheduleError, type Times, timesOf } from '../../../shared/spec/cron.ts
 import type { Controller, Leading, Look } from '../controller.ts';
 import { findsNoNode, hasEnded, isWanted } from '../services/core/tasks.ts';
 import { readProgress } from '../services/progress.ts';
-import { eachTask, type Part } from '../services/rows.ts';
+import { eachTask, type Part } from '../rows.ts';
 import { type Last, nextRun, seenMs, withFailure } from './run.ts';
 
 const asksSame = (old: Service, service: Service): boolean =>

@@ -4,7 +4,7 @@ import type { TaskRow } from '../../store/view.ts';
 import type { Leading } from '../controller.ts';
 import { failureOf, type Outcome, Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
-import { eachTask, type Part, rowsOf } from './rows.ts';
+import { eachTask, type Part, rowsOf } from '../rows.ts';
 
 /** Slots that are looked at before others have their turn. */
 const SLOTS_AT_ONCE = 200;

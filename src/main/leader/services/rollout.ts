@@ -11,7 +11,7 @@ import { toldAtMs } from './core/proof.ts';
 import { planRollout, type RolloutStatus } from './core/rollout.ts';
 import { isLost, isWanted } from './core/tasks.ts';
 import type { Record } from './records.ts';
-import { eachTask, type Part } from './rows.ts';
+import { eachTask, type Part } from '../rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
 import { checkStall, reportStall } from './stall.ts';
 

@@ -28,7 +28,7 @@ import {
 } from './keys.ts';
 import { isOf } from './records.ts';
 import { leadRollout } from './rollout.ts';
-import type { Part } from './rows.ts';
+import type { Part } from '../rows.ts';
 import { isUpdating, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';

@@ -23,7 +23,7 @@ import {
 } from './core/tasks.ts';
 import { rolloutKey, slotKey } from './keys.ts';
 import { isOf, Records } from './records.ts';
-import { type Part, rowsOf } from './rows.ts';
+import { type Part, rowsOf } from '../rows.ts';
 import type { Waits } from './waits.ts';
 
 /** Slots that are looked at before others have their turn. */

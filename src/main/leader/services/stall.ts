@@ -11,7 +11,7 @@ import {
   PROGRESS_DEADLINE_MS,
   stallReason,
 } from './core/stall.ts';
-import { type Part, rowsOf } from './rows.ts';
+import { type Part, rowsOf } from '../rows.ts';
 import type { Slots } from './slots.ts';
 
 /** Slots that are read before yielding to other work. */

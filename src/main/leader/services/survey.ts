@@ -6,7 +6,7 @@ import type { Mark } from '../controller.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { Standings } from './core/surplus.ts';
 import { Survey } from './core/survey.ts';
-import { eachTask, type Part } from './rows.ts';
+import { eachTask, type Part } from '../rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
 
 /** Ends early when the service has changed, for which there is another look. */

@@ -15,7 +15,7 @@ import { rulesOf } from './core/rules.ts';
 import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
-import type { Part } from './rows.ts';
+import type { Part } from '../rows.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
 

@@ -8,7 +8,7 @@ import type { VolumePlace, VolumeRecord } from '../../../shared/wire/gen/volume_
 import type { View } from '../../store/view.ts';
 import { bindingsOf, type Claimant } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
-import { isAvailable } from '../placement/facts.ts';
+import { isAvailable } from '../../../shared/model/node-status.ts';
 import { VOLUME_WAIT } from '../services/core/volume-wait.ts';
 
 export type Pin = {

@@ -15,7 +15,7 @@ import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import type { Mark } from '../controller.ts';
 import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
 import { lastHeardMs } from '../services/core/tasks.ts';
-import { rowsOf } from '../services/rows.ts';
+import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
 import { pinOf } from './pin.ts';
 import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';

@@ -16,7 +16,7 @@ import { isSameMachine } from '../../volumes/machines.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
 import type { Controller, Leading, Look, Mark } from '../controller.ts';
 import { hasEnded, isWanted, lastHeardMs } from '../services/core/tasks.ts';
-import { eachTask, type Part } from '../services/rows.ts';
+import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';
 import { type Edit, nextEdit } from './observe.ts';
 

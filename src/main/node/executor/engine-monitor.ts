@@ -1,7 +1,7 @@
 /** Watches a node's Docker Engine, and puts an outage into the node's description. */
 import { availableParallelism, hostname, machine, totalmem } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RUNTIME_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { engineOutageOf, withEngineOutage } from '../../../shared/model/engine-outage.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';

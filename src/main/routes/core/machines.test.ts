@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { TUNNEL_PLUGIN, WIREGUARD_KEY_PLUGIN } from '../../../shared/model/engines.ts';
 import { MachineTable } from '../../../shared/model/machine-table.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';

@@ -3,7 +3,7 @@
  * between them: each is told of the networks that its own engine has tasks on. Clusters without such
  * workers cost a look at each change. Pure.
  */
-import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { tunnelAddress, wireGuardKey } from '../../../shared/model/engines.ts';
 import { namedPlaces, reportedIdentity } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';

@@ -2,7 +2,7 @@
  * Workers of one Docker Engine share its bridges, and so the names by which containers find each other
  * there: each is told of the others' tasks. A node that has its engine for itself costs nothing. Pure.
  */
-import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { namedPlaces, reportedIdentity } from '../../../shared/model/named-places.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { type NeighbourTask, Neighbours } from '../../../shared/wire/gen/routes.ts';

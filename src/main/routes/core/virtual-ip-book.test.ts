@@ -1,7 +1,7 @@
 /** What nodes receive about virtual IPs and attachments, over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../shared/model/engines.ts';
 import { VirtualIpTable } from '../../../shared/model/virtual-ip-table.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';

@@ -3,7 +3,7 @@
  * each network, and the virtual IPs there. Unlike `MachineBook`, this covers hosts and networks that no tunnel
  * reaches, such as a single node on loopback. Pure.
  */
-import { HOST_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { servesVirtualIps } from '../../../shared/model/engines.ts';
 import { namedPlaces } from '../../../shared/model/named-places.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NamedTask } from '../../../shared/lanes/names.ts';
+import type { NamedTask } from '../../../shared/model/named-tasks.ts';
 import { NeighbourPlace } from '../../../shared/wire/gen/routes.ts';
 import { NameBook, REMEMBER_MS } from './name-book.ts';
 

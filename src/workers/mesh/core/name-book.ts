@@ -1,5 +1,5 @@
 /** The DNS name table of this node: what a name means to a given container (SPEC.md, NAM rules). Pure. */
-import type { NamedPlace, NamedTask } from '../../../shared/lanes/names.ts';
+import type { NamedPlace, NamedTask } from '../../../shared/model/named-tasks.ts';
 import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
 
 /** How long a service name stays known after its last task: the replacement may be on its way. */

@@ -1,11 +1,7 @@
 /** A profile made ready for asking: constraints parsed, rooms computed, requests summed by kind. */
-import type {
-  GenericRequest,
-  NetworkLimit,
-  Platform,
-  Plugin,
-  Profile,
-} from '../../../shared/lanes/placement.ts';
+import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/placement.ts';
+import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
+import type { Plugin } from '../../../shared/model/plugins.ts';
 import { parseConstraints, type Constraint } from '../../../shared/model/constraints.ts';
 import { preferenceOf } from '../../../shared/model/preferences.ts';
 import type { Level } from './order.ts';

@@ -2,13 +2,9 @@
  * The filters: may one more task with this profile run on this node? One row each, in the order in which they
  * are asked; the first that refuses is the one that counts.
  */
-import {
-  RUNTIME_DEFAULT,
-  RUNTIME_NONE,
-  RUNTIME_PLUGIN,
-  type NetworkLimit,
-  type NodeFacts,
-} from '../../../shared/lanes/placement.ts';
+import { RUNTIME_DEFAULT, RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
+import type { NodeFacts } from '../../../shared/lanes/placement.ts';
 import { matchesConstraints } from '../../../shared/model/constraints.ts';
 import { isOutagePlugin } from '../../../shared/model/engine-outage.ts';
 import { isRefusedBy } from '../../../shared/model/network-limits.ts';

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import {
-  HOST_PLUGIN,
-  type Explanation,
-  type GenericClaim,
-  type NodeFacts,
-  type Profile,
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import type {
+  Explanation,
+  GenericClaim,
+  NodeFacts,
+  Profile,
 } from '../../../shared/lanes/placement.ts';
 import { Placer } from './placer.ts';
 import { nodeFacts, profile } from './testing/fixtures.ts';

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Dependencies } from '../core/dependencies.ts';
 import { Cancellation } from './cancellation.ts';

@@ -14,7 +14,7 @@ import type { Change } from '../../../store/transaction.ts';
 import type { TaskRow, View } from '../../../store/view.ts';
 import { slotOf } from '../core/survey.ts';
 import { endedByItself, isLost, lastHeardMs, newestFirst } from '../core/tasks.ts';
-import { rowsOf } from '../rows.ts';
+import { rowsOf } from '../../rows.ts';
 import { Fleet } from './fleet.ts';
 
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;

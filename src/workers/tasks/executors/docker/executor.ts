@@ -1,7 +1,7 @@
 /** Tasks as containers of a Docker Engine on this machine. */
 import { hostname, machine } from 'node:os';
 import type Docker from 'dockerode';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/lanes/placement.ts';
+import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
 import {
   expandContainerSpec,
   templateContext,

@@ -4,7 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import type { Plugin } from '../../../../shared/lanes/placement.ts';
+import type { Plugin } from '../../../../shared/model/plugins.ts';
 import { TUNNEL_PLUGIN, WIREGUARD_TUNNEL } from '../../../../shared/model/engines.ts';
 import {
   bridgeMtu,

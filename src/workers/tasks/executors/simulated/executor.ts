@@ -6,7 +6,7 @@
  * whatever else happens, and on whichever thread.
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import { RUNTIME_PLUGIN } from '../../../../shared/lanes/placement.ts';
+import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { NodeDescription, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Agenda, Appointment } from '../../../../shared/kit/agenda.ts';

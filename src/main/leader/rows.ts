@@ -1,8 +1,8 @@
 /** Reads the tasks of services: of one slot, or all of them in short turns. */
-import type { Service } from '../../../shared/wire/gen/objects.ts';
-import type { TaskRow, View } from '../../store/view.ts';
-import type { Leading, Write } from '../controller.ts';
-import type { SlotKey } from './core/ledger.ts';
+import type { Service } from '../../shared/wire/gen/objects.ts';
+import type { TaskRow, View } from '../store/view.ts';
+import type { Leading, Write } from './controller.ts';
+import type { SlotKey } from './services/core/ledger.ts';
 
 /** Tasks that are read before others have their turn. */
 const ROWS_AT_ONCE = 500;
