@@ -7,19 +7,23 @@ import { test } from 'node:test';
 import { Nodes } from '../../../test/support/nodes.ts';
 import { Changes } from '../../shared/client/changes.ts';
 import { Code } from '../../shared/rpc/errors.ts';
+import type { WatchMessage } from '../../shared/wire/gen/watch.ts';
 import { Channel } from '../rpc/client.ts';
 import { clusterOver, realClock } from '../rpc/cluster.ts';
 
-const next = async (stream) => {
-  const { events, version } = (await stream.next()).value;
+const next = async (stream: AsyncIterator<WatchMessage>) => {
+  const { events, version }: WatchMessage = (await stream.next()).value;
   return {
     version,
-    names: events.map(({ object }) => object.object.value.spec.annotations.name),
+    names: events.map(
+      ({ object }) =>
+        object?.object?.case === 'config' && object.object.value.spec.annotations.name,
+    ),
   };
 };
 
 // With a clock whose waits never time out, only an event can end the wait.
-const sleep = (ms: number, signal) => realClock.sleep(ms > 50 ? 2 ** 30 : 0, signal);
+const sleep = (ms: number, signal?: AbortSignal) => realClock.sleep(ms > 50 ? 2 ** 30 : 0, signal);
 
 test('[WAT3] a follower serves a watch, and the leader resumes it when the follower stops', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-watch-'));

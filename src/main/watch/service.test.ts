@@ -16,7 +16,7 @@ const all = (kind: string, ...selectors: [string, unknown][]) => ({
   action: ALL,
   filters: selectors.map(([by, value]) => ({ by: { case: by, value } })),
 });
-const ACTIONS = { 1: '+', 2: '~', 4: '-' };
+const ACTIONS: Record<number, string> = { 1: '+', 2: '~', 4: '-' };
 const summary = ({ events }: WatchMessage): string =>
   events.map(({ action, object }) => `${ACTIONS[action]}${object?.object?.value.id}`).join(' ');
 
@@ -45,7 +45,7 @@ function setUp(t: TestContext, bufferBytes?: number) {
   });
   t.after(() => service.stop());
 
-  function watch(request, { once = false, room = async () => {} } = {}) {
+  function watch(request: object, { once = false, room = async () => {} } = {}) {
     const messages: WatchMessage[] = [];
     const cancel = new AbortController();
     let isOver = false;
@@ -97,10 +97,12 @@ test('[WAT1] a reader gets each later commit once, in order, with its version', 
     messages.map(({ version }) => version?.index),
     [start + 1, start + 2, start + 3],
   );
-  assert.deepEqual(messages[1].events[0].object?.object?.value, stored);
-  assert.equal(messages[1].events[0].oldObject, undefined);
-  const update = (await withOld.through())[1].events[0];
-  assert.equal(update.oldObject?.object?.value.status.state, TaskState.NEW);
+  assert.deepEqual(messages[1]!.events[0]!.object?.object?.value, stored);
+  assert.equal(messages[1]!.events[0]!.oldObject, undefined);
+  const update = (await withOld.through())[1]!.events[0]!;
+  assert.partialDeepStrictEqual(update.oldObject?.object?.value, {
+    status: { state: TaskState.NEW },
+  });
 });
 
 test('[WAT2] selectors choose objects', async (t) => {
@@ -137,7 +139,7 @@ test('[WAT2] selectors choose objects', async (t) => {
   await create('end');
   for (const [at, reader] of readers.entries()) {
     const seen = (await reader.through()).slice(0, -1).map(summary).join(' ');
-    assert.equal(seen, cases[at][1], JSON.stringify(cases[at][0]));
+    assert.equal(seen, cases[at]![1], JSON.stringify(cases[at]![0]));
   }
 });
 
@@ -154,7 +156,7 @@ test('[WAT2] invalid and oversized requests are refused', async (t) => {
   assert.equal(state.subscribers, 0);
   const streams = Array.from({ length: STREAMS_MAX }, () => watch({}));
   await assert.rejects(watch({}).ended, { code: Code.RESOURCE_EXHAUSTED, message: /256/ });
-  await streams[0].close();
+  await streams[0]!.close();
   assert.deepEqual(await watch({}).through(), []);
 });
 
@@ -164,7 +166,7 @@ test('[WAT3] [WAT6] a reader resumes within the window, and lists again after it
   assert.equal(state.subscribers, 0);
   const first = watch({ entries });
   await create('a');
-  const [{ version: resumeFrom }] = await first.through();
+  const resumeFrom = (await first.through())[0]!.version;
   await first.close();
   await create('b');
   await create('c');
@@ -238,12 +240,12 @@ test('[WAT5] no key and no secret data leaves the manager', async (t) => {
     );
   });
   await store.update((tx) => {
-    tx.secrets.update(tx.secrets.get('a'));
-    tx.clusters.update(tx.clusters.get('c'));
+    tx.secrets.update(tx.secrets.get('a')!);
+    tx.clusters.update(tx.clusters.get('c')!);
   });
   const messages = await reader.through();
   assert.deepEqual(messages.map(summary), ['+a +c', '~a ~c']);
-  assert.ok(messages[1].events.every(({ oldObject }) => oldObject !== undefined));
+  assert.ok(messages[1]!.events.every(({ oldObject }) => oldObject !== undefined));
   for (const message of messages)
     assert.ok(!Buffer.from(WatchMessage.encode(message)).includes(key));
 });

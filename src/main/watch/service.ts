@@ -20,7 +20,7 @@ export type WatchOptions = {
   /** Whether a node that was admitted as a manager has been demoted or removed since. */
   readonly hasLostAccess: (nodeId: string) => boolean;
   /** For tests. */
-  readonly bufferBytes?: number;
+  readonly bufferBytes?: number | undefined;
 };
 
 export const STREAMS_MAX = 256;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Code, RpcError } from '../rpc/errors.ts';
+import { WatchMessage, WatchRequest } from '../wire/gen/watch.ts';
 import { Changes, POLL_MS, WAIT_MS_MAX } from './changes.ts';
 
 /** A manager whose streams the test ends, and a clock that jumps over a sleep when nothing else is left to do. */
@@ -8,8 +9,8 @@ function setUp() {
   const state = {
     nowMs: 0,
     refusal: undefined as Error | undefined,
-    requests: [],
-    streams: [],
+    requests: [] as WatchRequest[],
+    streams: [] as PromiseWithResolvers<WatchMessage>[],
     open: 0,
   };
   const clock = {
@@ -23,14 +24,14 @@ function setUp() {
         });
       }),
   };
-  async function* Watch(request) {
-    state.requests.push(request);
+  async function* Watch(request: object) {
+    state.requests.push(WatchRequest.create(request));
     if (state.refusal !== undefined) throw state.refusal;
-    const stream = Promise.withResolvers();
+    const stream = Promise.withResolvers<WatchMessage>();
     state.streams.push(stream);
     state.open += 1;
     try {
-      yield { events: [] };
+      yield WatchMessage.create();
       yield await stream.promise;
     } finally {
       state.open -= 1;
@@ -46,7 +47,7 @@ function setUp() {
 test('a change during a read ends the next wait, and a new watch is open before it returns', async () => {
   const { state, cluster, timed } = setUp();
   using changes = await Changes.open(cluster, { kinds: ['node'] });
-  state.streams[0].resolve({ events: [{}] });
+  state.streams[0]!.resolve(WatchMessage.create({ events: [{}] }));
   assert.equal(await timed(changes.next()), 50);
   assert.deepEqual([state.streams.length, state.open], [2, 1]);
 });
@@ -62,7 +63,7 @@ test('without a change the wait ends at the deadline and keeps its watch', async
 test('a slow read is followed by a longer pause', async () => {
   const { state, cluster, timed } = setUp();
   using changes = await Changes.open(cluster, { kinds: ['task'] });
-  state.streams[0].resolve({ events: [{}] });
+  state.streams[0]!.resolve(WatchMessage.create({ events: [{}] }));
   state.nowMs += 300;
   assert.equal(await timed(changes.next()), 1200);
 });
@@ -80,7 +81,7 @@ test('a manager that restarts is polled until it serves a watch again', async ()
   const { state, cluster, timed } = setUp();
   using changes = await Changes.open(cluster, { kinds: ['node'] });
   state.refusal = new RpcError(Code.UNAVAILABLE, 'this manager is stopping');
-  state.streams[0].reject(state.refusal);
+  state.streams[0]!.reject(state.refusal);
   assert.equal(await timed(changes.next()), 50);
   state.refusal = undefined;
   assert.equal(await timed(changes.next()), POLL_MS);
@@ -99,12 +100,12 @@ test('a refusal is thrown, and so is the reason of the signal', async () => {
 
 test('a few services are watched by id, many by kind', async () => {
   const { state, cluster } = setUp();
-  const kinds = ['service', 'task', 'node'];
+  const kinds = ['service', 'task', 'node'] as const;
   for (const length of [1, 101]) {
     using _ = await Changes.open(cluster, { kinds, serviceIds: Array(length).fill('s') });
   }
   const [few, many] = state.requests.map(({ entries }) => [
-    ...new Set(entries.map(({ kind, filters }) => `${kind}:${filters[0]?.by.case ?? ''}`)),
+    ...new Set(entries.map(({ kind, filters }) => `${kind}:${filters[0]?.by?.case ?? ''}`)),
   ]);
   assert.deepEqual(few, ['service:id', 'task:serviceId', 'node:']);
   assert.deepEqual(many, ['service:', 'task:', 'node:']);
