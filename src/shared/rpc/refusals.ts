@@ -29,10 +29,6 @@ export function internal(text: string): RpcError {
   return new RpcError(Code.INTERNAL, text);
 }
 
-export function unimplemented(text: string): RpcError {
-  return new RpcError(Code.UNIMPLEMENTED, text);
-}
-
 /** `service abc not found` */
 function notFound(kind: string, id: string): RpcError {
   return new RpcError(Code.NOT_FOUND, `${kind} ${id} not found`);
