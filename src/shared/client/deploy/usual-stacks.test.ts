@@ -19,9 +19,10 @@ function read({ beside = {}, environment = {} }: UsualStack, bytes: Uint8Array):
 
 const wishOf = (stack: UsualStack): ClusterWish => read(stack, Buffer.from(textOf(stack)));
 
-/** Keys that a cluster cannot honour, by stack. */
+/** Keys that a cluster cannot honour, and other warnings, by stack. */
 const TOLD: Readonly<Record<string, readonly string[]>> = {
   monitoring: ['pid', 'privileged', 'devices', 'driver'],
+  queue: ['variable c is not set'],
   'git-server': [':Z'],
   mail: ['domainname'],
   media: ['devices', 'network_mode', 'devices'],
@@ -33,7 +34,10 @@ for (const stack of USUAL_STACKS) {
   test(`${stack.name}: what has no effect is told, and it comes and goes without a rest`, async () => {
     const { notes } = wishOf(stack);
     const told = problemLines(notes).map(
-      (line) => /"([^"]+)" has no effect/.exec(line)?.[1] ?? line,
+      (line) =>
+        /"([^"]+)" has no effect/.exec(line)?.[1] ??
+        /variable \w+ is not set/.exec(line)?.[0] ??
+        line,
     );
     assert.deepEqual(told, TOLD[stack.name] ?? []);
     await using socket = await openControlSocket();
