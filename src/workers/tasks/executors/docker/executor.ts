@@ -155,6 +155,7 @@ class DockerExecutor implements Executor {
   close(): Promise<void> {
     this.#parts.events.close();
     this.#parts.images.close();
+    this.#parts.networks.close();
     return Promise.resolve();
   }
 

@@ -25,7 +25,7 @@ type Listing = { readonly nftables: readonly { readonly chain?: Chain; readonly 
 const RESTRICTING = ['drop', 'reject', 'jump', 'goto', 'vmap', 'xt'];
 const IPTABLES_TABLES = ['filter', 'mangle', 'nat', 'security'];
 
-const commentOf = ({ gateway }: Door): string => `skein: DNS at ${gateway}`;
+const commentOf = ({ subnet, gateway }: Door): string => `skein: DNS at ${gateway} for ${subnet}`;
 
 /** The rule in nft syntax, for the operator. */
 export const nftRuleText = ({ subnet, gateway }: Door): string =>
@@ -36,19 +36,24 @@ export const nftRuleText = ({ subnet, gateway }: Door): string =>
  *
  * @param usesIptablesNft iptables keeps its chains in nftables, and cannot read native rules in them
  */
-export async function openNftables(door: Door, usesIptablesNft: boolean): Promise<void> {
+export async function openNftables(
+  doors: readonly Door[],
+  usesIptablesNft: boolean,
+): Promise<void> {
   for (const chain of await inputChains()) {
     const isOfIptables =
       chain.family === 'ip' && chain.name === 'INPUT' && IPTABLES_TABLES.includes(chain.table);
     if (isOfIptables && usesIptablesNft) continue;
     const rules = await rulesOf(chain);
-    if (rules.some(({ comment }) => comment === commentOf(door))) continue;
     const isRestricting = rules.some(({ expr }) =>
       expr.some((statement) => RESTRICTING.some((key) => key in statement)),
     );
     if (chain.policy !== 'drop' && !isRestricting) continue;
-    const rule = { ...placeOf(chain), comment: commentOf(door), expr: statementsOf(door) };
-    await command({ insert: { rule } });
+    for (const door of doors) {
+      if (rules.some(({ comment }) => comment === commentOf(door))) continue;
+      const rule = { ...placeOf(chain), comment: commentOf(door), expr: statementsOf(door) };
+      await command({ insert: { rule } });
+    }
   }
 }
 

@@ -8,11 +8,18 @@ import { closeNftables, type Door, nftRuleText, openNftables } from './firewall-
 
 const run = promisify(execFile);
 
-const rules = ({ subnet, gateway }: Door): string[][] =>
-  ['udp', 'tcp'].map((protocol) => {
-    const who = ['-s', subnet, '-d', `${gateway}/32`, '-p', protocol, '--dport', '53'];
-    return ['INPUT', ...who, '-m', 'comment', '--comment', 'skein: names', '-j', 'ACCEPT'];
-  });
+const PROTOCOLS = ['udp', 'tcp'];
+const COMMENT = 'skein: names';
+
+/** In the order in which `iptables -S` prints it. */
+function matchOf({ subnet, gateway }: Door, protocol: string): readonly string[] {
+  return ['-s', subnet, '-d', `${gateway}/32`, '-p', protocol];
+}
+
+function ruleOf(door: Door, protocol: string): readonly string[] {
+  const comment = ['-m', 'comment', '--comment', COMMENT];
+  return ['INPUT', ...matchOf(door, protocol), '--dport', '53', ...comment, '-j', 'ACCEPT'];
+}
 
 async function iptables(...words: readonly string[]): Promise<string | undefined> {
   try {
@@ -23,27 +30,29 @@ async function iptables(...words: readonly string[]): Promise<string | undefined
 }
 
 /** Resolves with why the firewall may still drop the queries, or with an empty string. */
-export async function letIn(door: Door): Promise<string> {
+export async function letIn(...doors: readonly Door[]): Promise<string> {
   const chain = await iptables('-S', 'INPUT');
   if (chain !== undefined && /^-P INPUT DROP|-j (DROP|REJECT)/m.test(chain)) {
-    for (const rule of rules(door)) {
-      if ((await iptables('-C', ...rule)) !== undefined) continue;
-      if ((await iptables('-I', ...rule)) !== undefined) continue;
+    const ours = chain.split('\n').filter((line) => line.includes(COMMENT));
+    const wanted = doors.flatMap((door) => PROTOCOLS.map((protocol) => ({ door, protocol })));
+    for (const { door, protocol } of wanted) {
+      if (ours.some((line) => line.includes(matchOf(door, protocol).join(' ')))) continue;
+      if ((await iptables('-I', ...ruleOf(door, protocol))) !== undefined) continue;
       return `iptables refused a rule; allow TCP and UDP port 53 from ${door.subnet} to ${door.gateway}`;
     }
   }
   const version = chain === undefined ? undefined : await iptables('-V');
   try {
-    await openNftables(door, version?.includes('nf_tables') === true);
+    await openNftables(doors, version?.includes('nf_tables') === true);
     return '';
   } catch (error) {
-    return `${messageOf(error)}; add this rule to the input chain: ${nftRuleText(door)}`;
+    return `${messageOf(error)}; add to the input chain: ${doors.map(nftRuleText).join('; ')}`;
   }
 }
 
 /** Resolves with why a rule may be left, or with an empty string. */
 export async function shutOut(door: Door): Promise<string> {
-  for (const rule of rules(door)) await iptables('-D', ...rule);
+  for (const protocol of PROTOCOLS) await iptables('-D', ...ruleOf(door, protocol));
   return closeNftables(door).then(() => '', messageOf);
 }
 

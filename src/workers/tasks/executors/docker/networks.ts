@@ -13,9 +13,8 @@ import type { Cancellation } from '../cancellation.ts';
 import { FatalError, TemporaryError } from '../errors.ts';
 import type { ExecutorLog } from '../executor.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
+import { DnsFirewall } from './dns-firewall.ts';
 import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';
-import { letIn, shutOut } from './firewall.ts';
-import type { Door } from './firewall-nftables.ts';
 import { HostNetworks } from './host-networks.ts';
 import { repairMacAddresses } from './mac-repair.ts';
 import {
@@ -26,7 +25,7 @@ import {
   NAMES_LABEL,
   networkSettings,
 } from './network-settings.ts';
-import { bridgeInterface, hasBridgesHere } from './reach.ts';
+import { bridgeInterface, hasBridgesHere, hasInterface } from './reach.ts';
 import { canTunnel, closeTunnel, openTunnel, sizeOptions } from './tunnel.ts';
 
 type Inspected = Pick<Docker.NetworkInspectInfo, 'Id' | 'IPAM' | 'Labels' | 'Options'>;
@@ -49,6 +48,7 @@ const isForMesh = ({ Labels }: Inspected): boolean => Labels?.[NAMES_LABEL] === 
 export class EngineNetworks {
   readonly host: HostNetworks;
   readonly #parts: NetworkParts;
+  readonly #firewall: DnsFirewall;
   /** Bridges that are being made: two tasks must not make one twice. */
   readonly #making = new Map<string, Promise<DnsBridge | undefined>>();
   /** Bridges that are being removed: the next is made when the tunnel of the last is closed. */
@@ -62,6 +62,7 @@ export class EngineNetworks {
   constructor(parts: NetworkParts) {
     this.#parts = parts;
     this.host = new HostNetworks(parts.docker);
+    this.#firewall = new DnsFirewall({ log: parts.log, hasInterface });
   }
 
   /** Whether bridges can have tunnels to other machines. */
@@ -143,6 +144,10 @@ export class EngineNetworks {
     }
   }
 
+  close(): void {
+    this.#firewall.close();
+  }
+
   #tell(task: Task, identity: ContainerIdentity, isHealthy: boolean): void {
     const places = namedPlaces(task, identity);
     if (places.length > 0) this.#parts.names.tell({ taskId: task.id, places, isHealthy });
@@ -168,7 +173,7 @@ export class EngineNetworks {
     this.#doors.delete(name);
     await closeTunnel(attachment.network?.id ?? '');
     this.#engineOnly.delete(name);
-    if (door !== undefined) await this.#shutOut(door);
+    if (door !== undefined) await this.#firewall.remove(door);
     return 'removed';
   }
 
@@ -190,7 +195,7 @@ export class EngineNetworks {
       if (old === undefined) await this.#create(attachment, hasNames, cancellation);
       const found = old ?? (await look());
       if (found === undefined) continue;
-      const door = await this.#serve(attachment, found);
+      const door = await this.#serve(attachment, found, old === undefined);
       if (door === undefined && isForMesh(found)) {
         const removal = await this.#remove(attachment, found.Id);
         // It was there to be removed, so the mesh cannot answer on this machine.
@@ -238,7 +243,11 @@ export class EngineNetworks {
   }
 
   /** Opens the bridge's way to other machines. Returns where the mesh answers its containers, if it does. */
-  async #serve(attachment: NetworkAttachment, found: Inspected): Promise<DnsBridge | undefined> {
+  async #serve(
+    attachment: NetworkAttachment,
+    found: Inspected,
+    isNew = false,
+  ): Promise<DnsBridge | undefined> {
     const { IPAM } = found;
     const name = bridgeName(attachment);
     const doors = (IPAM?.Config ?? []).map(({ Subnet = '', Gateway = '' }) => ({
@@ -248,7 +257,9 @@ export class EngineNetworks {
     const door = doors.find(({ gateway }) => gateway.includes('.'));
     const needsAliases = !isForMesh(found);
     const mayAnswer = door !== undefined && !(needsAliases && this.#engineOnly.has(name));
-    const isAsked = mayAnswer && (await this.#letIn(door));
+    const isOpen = mayAnswer && (await this.#firewall.open(door, bridgeInterface(found)));
+    // Containers that already depend on the worker are served even if the firewall may drop their queries.
+    const isAsked = mayAnswer && (isOpen || !(isNew || needsAliases));
     const bridge = {
       networkId: attachment.network?.id ?? '',
       gateway: isAsked ? door.gateway : '',
@@ -261,19 +272,6 @@ export class EngineNetworks {
     else this.#doors.delete(name);
     if (!isServed && needsAliases) this.#engineOnly.add(name);
     return this.#doors.get(name);
-  }
-
-  async #letIn(door: Door): Promise<boolean> {
-    const problem = await letIn(door);
-    const text = "cannot open DNS in the firewall; using Docker's DNS, which knows only this host";
-    if (problem !== '') this.#parts.log.warn({ gateway: door.gateway, problem }, text);
-    return problem === '';
-  }
-
-  async #shutOut(door: Door): Promise<void> {
-    const problem = await shutOut(door);
-    const text = 'cannot remove the firewall rule for DNS';
-    if (problem !== '') this.#parts.log.warn({ gateway: door.gateway, problem }, text);
   }
 
   async #tunnel({ network }: NetworkAttachment, bridge: string): Promise<string> {

@@ -56,11 +56,12 @@ export async function hasBridgesHere(docker: Docker): Promise<boolean> {
 /** Node's own list lacks bridges before their first container. */
 const INTERFACES = '/proc/net/dev';
 
-function isHere(bridge: Bridge): boolean {
+export function hasInterface(device: string): boolean {
   const text = existsSync(INTERFACES) ? readFileSync(INTERFACES, 'utf8') : '';
-  const names = Array.from(text.matchAll(/^\s*([^\s:]+):/gm), ([, name]) => name);
-  return names.includes(bridgeInterface(bridge));
+  return Array.from(text.matchAll(/^\s*([^\s:]+):/gm), ([, name]) => name).includes(device);
 }
+
+const isHere = (bridge: Bridge): boolean => hasInterface(bridgeInterface(bridge));
 
 /** The part of the engine's word on a container that is used. */
 type Inspected = {
