@@ -10,6 +10,7 @@ import type { HostPort } from '../node/manager-part.ts';
 import type { MeshSettings } from '../node/node-mesh.ts';
 import type { NodeOffer } from '../node/offer.ts';
 import { CommandError, ExitCode } from './command-error.ts';
+import { REFUSABLE, type Refusable } from '../../shared/model/host-refusals.ts';
 import { hostnameProblem } from '../../shared/model/hostname.ts';
 import { hostPullPolicy } from '../../shared/model/pull-policy.ts';
 import { detectEngine } from './engine.ts';
@@ -70,6 +71,13 @@ export const nodeFlags = {
   'generic-node-resources': Flags.string({
     description: 'what tasks can ask for by kind, as gpu=2 or gpu=uuid-1,gpu=uuid-2',
   }),
+  refuse: Flags.option({
+    description: 'Tasks that this node never runs: privileged, devices, or privileged,devices',
+    options: REFUSABLE,
+    multiple: true,
+    multipleNonGreedy: true,
+    delimiter: ',',
+  })(),
   cpus: Flags.string({ description: "processors to offer; the machine's by default" }),
   memory: Flags.string({ description: "memory to offer, as 4g; the machine's by default" }),
   'task-threads': Flags.integer({ description: 'controller threads', default: 1, min: 1, max: 64 }),
@@ -122,10 +130,12 @@ export function offerOf(flags: {
   readonly 'generic-node-resources'?: string | undefined;
   readonly cpus?: string | undefined;
   readonly memory?: string | undefined;
+  readonly refuse?: readonly Refusable[] | undefined;
 }): NodeOffer {
   const { cpus, memory, 'generic-node-resources': generic } = flags;
   return {
     labels: flagMap('label', flags.label),
+    refused: [...new Set(flags.refuse)],
     generic:
       generic === undefined
         ? []

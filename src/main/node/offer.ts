@@ -1,4 +1,6 @@
 /** What a node offers beside what its machine has: the operator's labels and resources. */
+import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
+import type { Refusable } from '../../shared/model/host-refusals.ts';
 import type { GenericResource, NodeDescription } from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
 
@@ -9,7 +11,23 @@ export type NodeOffer = {
   /** Instead of what the machine has. */
   readonly nanoCpus?: number | undefined;
   readonly memoryBytes?: number | undefined;
+  /** Tasks that the node does not run. */
+  readonly refused?: readonly Refusable[];
 };
+
+/** The executor, set up to enforce the offer's refusals. @throws if it cannot */
+export function withRefusals(
+  executor: ExecutorChoice,
+  offer: NodeOffer | undefined,
+): ExecutorChoice {
+  const refused = offer?.refused ?? [];
+  if (refused.length === 0) return executor;
+  if (executor.kind !== 'process') return { ...executor, refused };
+  throw new Error(
+    'cannot enforce --refuse: the process executor runs every task directly on the host; ' +
+      'use --executor docker, or remove --refuse',
+  );
+}
 
 /** The description with the offer in it; the offer's labels stand above the machine's. */
 export function described(description: NodeDescription, offer: NodeOffer): NodeDescription {

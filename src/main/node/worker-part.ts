@@ -24,7 +24,7 @@ import { EngineMonitor } from './executor/engine-monitor.ts';
 import { readExecutorHistory } from './executor/record.ts';
 import { MeshFile } from './mesh-file.ts';
 import { type MeshSettings, NodeMesh } from './node-mesh.ts';
-import { type NodeOffer, withOffer } from './offer.ts';
+import { type NodeOffer, withOffer, withRefusals } from './offer.ts';
 import { writePeers } from './peers-file.ts';
 
 export type WorkerOptions = {
@@ -139,7 +139,10 @@ export class WorkerPart implements Component {
     const threads = new TaskThreads({
       nodeId: security.identity.nodeId,
       hostname,
-      executor: executor.kind === 'docker' ? { ...executor, markersDir } : executor,
+      executor: withRefusals(
+        executor.kind === 'docker' ? { ...executor, markersDir } : executor,
+        offer,
+      ),
       threads: taskThreads,
       log,
       source: {

@@ -11,6 +11,7 @@ import {
   parseConstraints,
 } from '../model/constraints.ts';
 import { engineOutageOf } from '../model/engine-outage.ts';
+import { HOST_ACCESS_CONSTRAINT } from '../model/host-access.ts';
 import { hasPlugin, pluginsNeededBy } from '../model/plugins.ts';
 import type { Node, Task } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../wire/gen/specs.ts';
@@ -28,7 +29,7 @@ export type PlacementCause = {
 export function placementCause(task: Task, nodes: readonly Node[]): PlacementCause {
   // A task of a global service has its node from the start.
   const candidates = task.nodeId === '' ? nodes : nodes.filter(({ id }) => id === task.nodeId);
-  const parsed = parseConstraints(task.spec.placement?.constraints ?? []);
+  const parsed = parseConstraints(writtenConstraints(task));
   const constraints = parsed.ok ? parsed.constraints : [];
   const matching = candidates.filter((node) => satisfies(node, constraints));
   if (candidates.length === 0) return schedulerCause(task);
@@ -38,6 +39,10 @@ export function placementCause(task: Task, nodes: readonly Node[]): PlacementCau
   const cause = usable.length === 0 ? unavailable(workers, nodes) : missingPlugin(task, usable);
   return cause ?? schedulerCause(task, workers.length === 0 ? matching : []);
 }
+
+/** The scheduler's error explains the constraint that host access adds, and it cannot be removed. */
+const writtenConstraints = ({ spec }: Task): readonly string[] =>
+  (spec.placement?.constraints ?? []).filter((each) => each !== HOST_ACCESS_CONSTRAINT);
 
 const satisfies = (node: Node, constraints: readonly Constraint[]): boolean =>
   matchesConstraints(constraints, constraintSubject(node));
@@ -60,7 +65,7 @@ function unmetConstraints(
   );
   const pair = label && `${label.key.slice(NODE_LABEL_PREFIX.length)}=${label.value}`;
   const at = constraints.findIndex((each) => unmet.length === 0 || unmet.includes(each));
-  const written = task.spec.placement?.constraints[at];
+  const written = writtenConstraints(task)[at];
   const command =
     pair === undefined
       ? skeinCommand('service', 'update', '--constraint-rm', written ?? '', serviceName(task))

@@ -12,6 +12,7 @@
 import type { ConstraintSubject } from '../model/constraints.ts';
 import type { NetworkLimit, NetworkNode } from '../model/network-limits.ts';
 import type { Plugin } from '../model/plugins.ts';
+import type { HostNeeds } from '../model/host-needs.ts';
 
 /** A reservation of a generic resource: so many of a kind. */
 export type GenericRequest = { readonly kind: string; readonly count: number };
@@ -65,6 +66,8 @@ export type Profile = {
   /** Ids of the only nodes that have the task's data; absent for any node. */
   readonly homes?: readonly string[];
   readonly networkLimits?: readonly NetworkLimit[];
+  /** Absent for a task that needs no devices or privileges. */
+  readonly host?: HostNeeds;
 };
 
 /** One number for a protocol (0 TCP, 1 UDP, 2 SCTP) and a port. */

@@ -8,12 +8,18 @@
  * its newest status, `settle`; and of removals that were under way. It adopts what its tasks left
  * running, and says everything again that it finds changed.
  */
+import type { Refusable } from '../model/host-refusals.ts';
 import type { OpenTask } from './mesh.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
 import type { FromVolumes, ToVolumes } from './volumes.ts';
 
 /** Which runtime a worker has, and how it is set up. */
-export type ExecutorChoice =
+export type ExecutorChoice = ExecutorSettings & {
+  /** Tasks that the node does not run. */
+  readonly refused?: readonly Refusable[];
+};
+
+type ExecutorSettings =
   | {
       readonly kind: 'docker';
       /** The engine's socket; undefined for the usual one. */

@@ -9,6 +9,7 @@ import type { ManagerFeatures } from '../wire/gen/operations.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import { ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
 import { FORMER_MANAGER_LABEL, isFormerManager } from './engine-managers.ts';
+import { containerLabelsOf, hasAccessConstraint, HOST_LABEL_PREFIX } from './host-access.ts';
 import { SCHEDULE_LABEL, scheduleOf } from './schedule.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -69,6 +70,14 @@ const TABLE = {
     without: 'a task may start on another node with an empty volume',
     inService: (spec) =>
       mountLabels(spec).flatMap((labels) => labelled(labels, 'com.skein.volume.')),
+  },
+  'host-access': {
+    title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',
+    without:
+      "tasks run only on Skein's workers, and are placed without regard to their devices, GPUs, CPUs and --refuse",
+    inService: ({ task }) => labelled(containerLabelsOf(task), HOST_LABEL_PREFIX),
+    // Any other leader would accept the removal of the constraint.
+    governsUpdate: (_, to) => !hasAccessConstraint(to.task),
   },
   'former-managers': {
     title: 'former managers in constraints',

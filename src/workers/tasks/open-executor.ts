@@ -8,6 +8,7 @@ import { dockerExecutor, SOCKET_DEFAULT } from './executors/docker/executor.ts';
 import { VolumeKeeper } from './executors/docker/volume-keeper.ts';
 import type { Executor, ExecutorLog } from './executors/executor.ts';
 import { processExecutor } from './executors/process/executor.ts';
+import { refusing } from './executors/refusing.ts';
 import type { Names } from './names.ts';
 import { simulatedExecutor, type Clock } from './executors/simulated/executor.ts';
 
@@ -28,7 +29,10 @@ export function openVolumeKeeper(
   return new VolumeKeeper(engineClient({ socketPath }), markersDir, send);
 }
 
-export function openExecutor(
+export const openExecutor = (data: TaskThreadData, parts: ExecutorParts): Executor =>
+  refusing(chosenExecutor(data, parts), data.executor.refused ?? []);
+
+function chosenExecutor(
   data: TaskThreadData,
   { clock, log, names, ...asks }: ExecutorParts,
 ): Executor {

@@ -18,6 +18,7 @@ import { containerOf } from '../../../shared/spec/edit.ts';
 import { portsOfService } from '../../../shared/client/published-ports.ts';
 import { ageText } from './age.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
+import { hostAccessLines } from './pretty-host-access.ts';
 import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';
 import { modeWord } from './services.ts';
 
@@ -147,6 +148,7 @@ export function prettyService(
     ...updateLines('UpdateConfig', spec.update, 'Update order'),
     ...updateLines('RollbackConfig', spec.rollback, 'Rollback order'),
     ...containerLines(containerOf(spec)),
+    ...hostAccessLines(spec),
     ...section('Log Driver', [
       ...entry(1, 'Name', logDriver?.name),
       ...labelLines(' LogOpts', logDriver?.options ?? {}),

@@ -1,6 +1,7 @@
 /** Flags of a service that hold many values: which list, what the help says of it, and how items come and go. */
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { environmentOf } from '../../../shared/spec/syntax/container-settings.ts';
+import { accessOf, DEVICES, HOST_VALUES } from '../../../shared/spec/host-access.ts';
 import { type List, LISTS, withItems } from '../../../shared/spec/lists.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 
@@ -38,6 +39,25 @@ function listFlag<Item>(list: List<Item>, about: string, char?: ListFlag['char']
   };
 }
 
+export const NO_NETWORK = 'none';
+
+const withoutNone = (texts: readonly string[]): readonly string[] =>
+  texts.filter((text) => text !== NO_NETWORK);
+
+/** `none` is not a network of the cluster, but a setting of the container. */
+const orNoNetwork = (flag: ListFlag): ListFlag => ({
+  ...flag,
+  add: (spec, texts) =>
+    flag.add(
+      texts.includes(NO_NETWORK) ? HOST_VALUES.network.set(spec, NO_NETWORK) : spec,
+      withoutNone(texts),
+    ),
+  remove: (spec, texts) =>
+    texts.includes(NO_NETWORK) && accessOf(spec).network === NO_NETWORK
+      ? flag.remove(HOST_VALUES.network.set(spec, ''), withoutNone(texts))
+      : flag.remove(spec, texts),
+});
+
 function notThere(text: string, names: readonly string[]): SyntaxProblem {
   const there = names.length === 0 ? 'there is none' : `there is ${[...new Set(names)].join(', ')}`;
   return new SyntaxProblem(`"${text}" is not there to be removed; ${there}`);
@@ -73,7 +93,13 @@ export const LIST_FLAGS: Readonly<Record<string, ListFlag>> = {
     'port, as 8080:80, 127.0.0.1:8080:80 or published=8080,target=80,mode=host',
     'p',
   ),
-  network: listFlag(LISTS.networks, 'network, by name or as name=front,alias=web'),
+  network: orNoNetwork(
+    listFlag(
+      LISTS.networks,
+      'network, by name or as name=front,alias=web; host or none as with docker run',
+    ),
+  ),
+  device: listFlag(DEVICES, 'device of the host, as /dev/ttyUSB0 or /dev/sdb:/dev/data:r'),
   secret: listFlag(LISTS.secrets, 'secret, by name or as source=key,target=/run/key,mode=0400'),
   config: listFlag(LISTS.configs, 'config, by name or as source=site,target=/etc/site.conf'),
   constraint: listFlag(LISTS.constraints, 'where tasks may run, as node.role==worker'),

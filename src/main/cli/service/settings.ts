@@ -1,5 +1,6 @@
 /** Flags of a service that hold one value: which one, and what the help says of it. */
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { HOST_VALUES } from '../../../shared/spec/host-access.ts';
 import { type Value, VALUES } from '../../../shared/spec/values.ts';
 
 export type Setting = {
@@ -54,6 +55,19 @@ export const SETTINGS: Readonly<Record<string, Setting>> = {
     isSwitch: true,
   }),
   init: setting(VALUES.init, 'run an init that reaps and forwards signals', { isSwitch: true }),
+  privileged: setting(
+    HOST_VALUES.privileged,
+    'Give tasks all capabilities and all devices of the host',
+    { isSwitch: true },
+  ),
+  gpus: setting(HOST_VALUES.gpus, 'GPUs for each task: all, a count, or device=0; "" for none'),
+  pid: setting(HOST_VALUES.pid, 'PID namespace: host, or "" for a private one'),
+  ipc: setting(
+    HOST_VALUES.ipc,
+    'IPC namespace: host, private, shareable or none; "" for the default',
+  ),
+  userns: setting(HOST_VALUES.userns, 'User namespace: host, or "" for the default'),
+  'cpuset-cpus': setting(HOST_VALUES.cpuset, 'CPUs that tasks may run on, e.g. 0-3,8; "" for all'),
   isolation: setting(VALUES.isolation, 'default, process or hyperv (Windows)'),
   'oom-score-adj': setting(VALUES.oomScoreAdj, 'from -1000 to 1000'),
   'limit-pids': setting(VALUES.limits.pids, 'most processes; 0 for no limit'),

@@ -104,12 +104,11 @@ describe('stack commands', () => {
   });
 
   test('--strict refuses what has no effect; without it that is told', async () => {
-    const text = 'services: { a: { image: a, privileged: true } }';
-    assert.match((await run('diff', text)).stderr, /compose.yaml:1:28: "privileged" has no effect/);
+    const text = 'services: { a: { image: a, uts: host } }';
+    assert.match((await run('diff', text)).stderr, /compose.yaml:1:28: "uts" has no effect/);
     await assert.rejects(
       run('diff', text, '--strict'),
-      (error) =>
-        error instanceof CommandError && /--strict: .*\n.*"privileged"/.test(error.message),
+      (error) => error instanceof CommandError && /--strict: .*\n.*"uts"/.test(error.message),
     );
   });
 

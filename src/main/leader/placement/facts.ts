@@ -11,6 +11,7 @@ import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { constraintSubject } from '../../../shared/model/constraints.ts';
 import { networkNodeOf } from '../../../shared/model/network-limits.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
+import { hostNeedsOf } from '../../../shared/model/host-needs.ts';
 import { pluginsNeededBy } from '../../../shared/model/plugins.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigPublishMode, type GenericResource } from '../../../shared/wire/gen/types.ts';
@@ -92,6 +93,7 @@ export function isOffered(node: Node | undefined, claims: readonly GenericClaim[
 export function profileOf(task: Task): Profile {
   const { placement, resources } = task.spec;
   const reservations = resources?.reservations;
+  const host = hostNeedsOf(task.spec);
   return {
     constraints: placement?.constraints ?? [],
     platforms: (placement?.platforms ?? []).map(({ os, architecture }) => ({ os, architecture })),
@@ -105,6 +107,7 @@ export function profileOf(task: Task): Profile {
     hostPorts: hostPortsOf(task.endpoint),
     plugins: pluginsNeededBy(task),
     runtime: task.serviceAnnotations.labels[RUNTIME_LABEL] ?? '',
+    ...(host && { host }),
   };
 }
 

@@ -6,6 +6,7 @@ import { PortConfigPublishMode, type UpdateConfig } from '../../wire/gen/types.t
 import type { Duration } from '../../wire/gen/well-known.ts';
 import { needProblems } from '../depends-on.ts';
 import { REPLICAS_MAX, SERVICE_SPEC_BYTES_MAX } from '../limits.ts';
+import { hostAccessProblems } from './host-checks.ts';
 import { labelNameProblems } from './name-checks.ts';
 import { invalid, notNegative, type Path, type Problems } from './problem.ts';
 import { taskProblems } from './task-checks.ts';
@@ -29,6 +30,7 @@ export function* serviceProblems(spec: ServiceSpec, stored?: Stored): Problems {
   yield* modeProblems(['mode'], spec);
   yield* updateProblems(['update'], spec.update);
   yield* endpointProblems(['endpoint'], spec.endpoint);
+  yield* hostAccessProblems(spec);
   yield* durationProblems(spec, stored);
   yield* sizeProblems(spec);
 }

@@ -124,10 +124,10 @@ test('services of a profile stay out until somebody asks for it', () => {
 });
 
 test('what has no effect is told with its place; what is wrong is an error', () => {
-  const { notes } = read(['services:\n  a:\n    image: a$NOPE\n    privileged: true\n']);
+  const { notes } = read(['services:\n  a:\n    image: a$NOPE\n    uts: host\n']);
   const lines = problemLines(notes);
   assert.match(lines[0] ?? '', /^\/srv\/shop\/1.yaml:3:12: the variable NOPE is not set/);
-  assert.match(lines[1] ?? '', /^\/srv\/shop\/1.yaml:4:5: "privileged" has no effect here; name /);
+  assert.match(lines[1] ?? '', /^\/srv\/shop\/1.yaml:4:5: "uts" has no effect here; write /);
   for (const [text, problem] of [
     ['services: { a: { image: a, imagee: b } }', /unknown key "imagee"; did you mean "image"\?/],
     ['services: { a: { image: a, volumes: ["x:/x"] } }', /there is no "x" under volumes/],

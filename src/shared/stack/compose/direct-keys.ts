@@ -7,10 +7,12 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { amount } from '../source/shapes.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { type DirectKey, directKey } from './direct-key.ts';
+import { HOST_KEYS } from './host-keys.ts';
 import { entriesOf } from './trees.ts';
 
 /** By dotted path below the service. A key outside `x-skein` also needs a `rule` row in `keys.ts`. */
 export const DIRECT_KEYS: Readonly<Record<string, DirectKey>> = {
+  ...HOST_KEYS,
   'x-skein.max_concurrent': directKey(amount, (writer, count) =>
     writer.set(VALUES.maxConcurrent, count),
   ),

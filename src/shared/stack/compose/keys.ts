@@ -50,6 +50,20 @@ const SHARED = [
   'memswap_limit',
 ];
 
+const HOST_ACCESS = [
+  'cpuset',
+  'deploy.resources.reservations.devices',
+  'devices',
+  'gpus',
+  'privileged',
+  'userns_mode',
+];
+const hostAccess = {
+  kind: 'rule',
+  how: "on Skein's workers; see [host access](host-access.md)",
+} as const;
+const NO_JOIN = '`service:NAME` and `container:NAME` are ignored with a warning';
+
 const NO_BUILD = 'build and push the image yourself; every node gets it from the registry';
 const CGROUP = 'write deploy.resources: limits and reservations of cpus and memory';
 
@@ -67,31 +81,20 @@ const LOST: Readonly<Record<string, string>> = {
   cpu_rt_period: CGROUP,
   cpu_rt_runtime: CGROUP,
   cpu_shares: CGROUP,
-  cpuset: CGROUP,
-  'deploy.resources.reservations.devices':
-    'offer them on the nodes (--generic-node-resources gpu=2) and write generic_resources',
-  device_cgroup_rules:
-    'containers of a cluster get no devices; start this one with docker run on the machine that has them',
-  devices:
-    'containers of a cluster get no devices; start this one with docker run on the machine that has them',
+  device_cgroup_rules: 'list the devices under devices',
   domainname: 'write the whole name as hostname',
   external_links: 'join the network of the other service',
-  gpus: 'offer them on the nodes (--generic-node-resources gpu=2) and write generic_resources',
-  ipc: 'share a volume instead',
   mac_address: 'tasks come and go, and so do their addresses',
   models: 'run the model as a service',
   oom_kill_disable: CGROUP,
-  pid: 'every task has its own processes',
   platform: 'write a constraint: node.platform.os == linux, node.platform.arch == x86_64',
   post_start: 'do it in the command',
   pre_stop: 'do it when the stop signal comes',
-  privileged: 'name what it needs under cap_add',
   provider: 'run it as a service',
   pull_refresh_after: 'each deploy checks whether the tag has moved',
   runtime: "make it the engine's default runtime on some nodes, and constrain the service to them",
   storage_opt: 'set it for the whole engine',
   use_api_socket: 'bind the socket under volumes',
-  userns_mode: 'set it for the whole engine',
   uts: 'write hostname',
   volume_driver: 'write the driver of each volume under volumes at the top',
   volumes_from: 'name the same volume in both services',
@@ -108,6 +111,12 @@ export const SERVICE_KEYS: Readonly<Record<string, Fate>> = {
     how: 'a name by which others reach the service; its containers are called `SERVICE.1.ID` and so on',
   },
   credential_spec: rule,
+  ...Object.fromEntries(HOST_ACCESS.map((key) => [key, hostAccess])),
+  pid: { kind: 'rule', how: `\`host\`: ${hostAccess.how}. ${NO_JOIN}` },
+  ipc: {
+    kind: 'rule',
+    how: `\`host\`, \`private\`, \`shareable\` or \`none\`: ${hostAccess.how}. ${NO_JOIN}`,
+  },
   links: rule,
   pull_policy: {
     kind: 'rule',
@@ -116,7 +125,7 @@ export const SERVICE_KEYS: Readonly<Record<string, Fate>> = {
   labels: rule,
   ports: rule,
   networks: rule,
-  network_mode: rule,
+  network_mode: { kind: 'rule', how: `\`host\`, \`bridge\` or \`none\`. ${NO_JOIN}` },
   volumes: rule,
   tmpfs: rule,
   shm_size: rule,

@@ -8,6 +8,7 @@ import type { Budget } from '../source/limits.ts';
 import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
+import { joinsContainer } from './host-keys.ts';
 import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
 import { octal } from './file-mode.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
@@ -233,6 +234,11 @@ class Lowering {
 
   /** Of habits from a single machine that lead nowhere here. */
   #tellOfCustoms(service: Tree): void {
+    for (const key of ['pid', 'ipc']) {
+      const entry = entriesOf(service).get(key);
+      if (entry === undefined || !joinsContainer(wordOf(entry.value) ?? '')) continue;
+      this.#said.lost(entry.place, key, 'the other container may run on another node');
+    }
     const services = entriesOf(entriesOf(this.#file).get('services')?.value);
     for (const item of itemsOf(entriesOf(service).get('links')?.value)) {
       const [linked = ''] = (wordOf(item) ?? '').split(':');
@@ -289,6 +295,7 @@ class Lowering {
     const { place } = service;
     const mode = entriesOf(service).get('network_mode');
     const word = wordOf(mode?.value) ?? '';
+    if (word === 'none') return listAt(place, []);
     if (mode !== undefined && PREDEFINED.includes(word)) {
       return listAt(mode.place, [textAt(mode.place, word)]);
     }

@@ -3,6 +3,7 @@ import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/pl
 import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
 import type { Plugin } from '../../../shared/model/plugins.ts';
 import { parseConstraints, type Constraint } from '../../../shared/model/constraints.ts';
+import type { HostNeeds } from '../../../shared/model/host-needs.ts';
 import { preferenceOf } from '../../../shared/model/preferences.ts';
 import type { Level } from './order.ts';
 import type { Kept } from './pools.ts';
@@ -15,6 +16,7 @@ export type CompiledProfile = {
   readonly runtime: string;
   readonly homes: readonly string[] | undefined;
   readonly networkLimits?: readonly NetworkLimit[];
+  readonly host?: HostNeeds | undefined;
   /** What it prefers, outermost first. */
   readonly levels: readonly Level[];
   /** Whether its tasks keep together, after all that. */
@@ -57,10 +59,10 @@ export function compileProfile(profile: Profile): CompiledProfile {
   const preferences = profile.preferences.flatMap((text) => preferenceOf(text) ?? []);
   const levels = preferences.filter((preference) => preference.by !== 'pack');
   const isPacked = levels.length < preferences.length;
-  const { plugins, runtime, homes, networkLimits = [], nanoCpus, memoryBytes } = profile;
+  const { plugins, runtime, homes, host, networkLimits = [], nanoCpus, memoryBytes } = profile;
   const generic = summed(profile.generic);
   const hostPorts = [...new Set(profile.hostPorts)];
-  const ofFacts = [constraints, platforms, plugins, runtime, homes, networkLimits];
+  const ofFacts = [constraints, platforms, plugins, runtime, homes, host, networkLimits];
   const ofTaking = [nanoCpus, memoryBytes, generic, hostPorts];
   return {
     constraints,
@@ -69,6 +71,7 @@ export function compileProfile(profile: Profile): CompiledProfile {
     runtime,
     homes,
     networkLimits,
+    host,
     levels,
     isPacked,
     isEven: !isPacked && levels.every(({ by }) => by === 'label'),

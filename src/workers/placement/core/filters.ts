@@ -10,13 +10,14 @@ import { isOutagePlugin } from '../../../shared/model/engine-outage.ts';
 import { isRefusedBy } from '../../../shared/model/network-limits.ts';
 import { hasPlugin } from '../../../shared/model/plugins.ts';
 import { architectureName, type CompiledProfile } from './compiled-profile.ts';
+import { HOST_FILTERS, HOST_SUPPORT_FILTER } from './host-filters.ts';
 import type { NodeTable } from './node-table.ts';
 
 /** What is left of a node, and how many active tasks of the service are on it. */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
 
 /** What the texts of the filters need of a profile. */
-type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits'>;
+type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits' | 'host'>;
 
 type Row<Asks extends string, Asked> = {
   readonly name: string;
@@ -76,6 +77,7 @@ export const FILTERS = [
     passes: (facts, { runtime }) => hasRuntime(facts, runtime),
     says: (nodes, { runtime }) => `no ${runtime === '' ? '' : `${runtime} `}runtime on ${nodes}`,
   },
+  HOST_SUPPORT_FILTER,
   {
     name: 'constraint',
     asks: 'node',
@@ -88,6 +90,7 @@ export const FILTERS = [
     passes: hasPlatform,
     says: (nodes) => `unsupported platform on ${nodes}`,
   },
+  ...HOST_FILTERS,
   {
     name: 'hostPort',
     asks: 'rest',

@@ -29,6 +29,7 @@ import type { EngineClient } from './client.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { type Doors, withDns } from './dns-settings.ts';
 import type { EngineEvents } from './events.ts';
+import { requireCpuset } from './host-settings.ts';
 import { imageReference, type EngineImages } from './images.ts';
 import { containerLogs } from './logs.ts';
 import type { EngineNetworks } from './networks.ts';
@@ -82,6 +83,7 @@ export class DockerController implements Controller {
   async prepare(cancellation: Cancellation): Promise<void> {
     if ((await this.#own(cancellation)) !== undefined) return;
     const { images, networks } = this.#parts;
+    await requireCpuset(this.#parts.docker, this.#spec, cancellation);
     const files = filesOf(this.#spec, this.#sources);
     const pullFailure = await images.ensure(this.#task, this.#spec, cancellation);
     const doors = await networks.ensure(this.#task, cancellation);

@@ -10,6 +10,9 @@ import { Config, Secret, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { hostOfferOf, refuses } from '../../../../shared/model/host-offer.ts';
+import { containerOf } from '../../../../shared/spec/edit.ts';
+import { one, readCompose, withFiles } from '../../../../shared/stack/testing/compose.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
 import type { Names } from '../../names.ts';
 import { until } from '../../../../../test/support/until.ts';
@@ -17,6 +20,7 @@ import { Cancellation } from '../cancellation.ts';
 import { endOf, executorContract, logged, run, type Program } from '../contract.test.ts';
 import { CancelledError, TemporaryError } from '../errors.ts';
 import type { Controller, Executor } from '../executor.ts';
+import { refusing } from '../refusing.ts';
 import { dockerExecutor } from './executor.ts';
 import { defaultEngineVersion } from './testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
@@ -115,6 +119,10 @@ const inspect = async (controller: Controller) => {
 const bridges = async () =>
   (await ownEngine().docker.listNetworks()).filter(({ Name }) => Name.startsWith('skein-'));
 
+/** The container labels of a Compose service with these keys. */
+const labelsFor = (keys: string): Readonly<Record<string, string>> =>
+  containerOf(one(readCompose([`services: { a: { image: a, ${keys} } }`], withFiles({})))).labels;
+
 const go = (): Cancellation => new Cancellation();
 
 const probe = (check: string, extra = {}): Init<ContainerSpec> => ({
@@ -211,6 +219,75 @@ describe('docker', { skip: skip ?? false }, () => {
       assert.ok(config.Env.includes(entry), `${entry} in ${config.Env.join(' ')}`);
     }
     assert.equal(config.Hostname, `h-${task.slot}`);
+  });
+
+  test('[DOC50] a task reads and writes a loop device, as far as its permissions allow', async (t) => {
+    const disk = join(filesBase, 'disk');
+    await writeFile(disk, 'from the host\n'.padEnd(4096, '\0'));
+    const device = (await sh('losetup', ['--find', '--show', disk])).stdout.trim();
+    t.after(() => sh('losetup', ['--detach', device]));
+    const offer = hostOfferOf((await executor.describe()).engine?.plugins);
+    assert.ok(
+      offer?.devices === 'unknown' || offer?.devices.includes(device.slice('/dev/'.length)),
+    );
+    const script =
+      'read -r line </dev/disk; echo "$line"; { echo from the task >/dev/disk; } 2>/dev/null || echo denied';
+    const outputWith = async (permissions: string): Promise<string> => {
+      const labels = labelsFor(`devices: ["${device}:/dev/disk:${permissions}"]`);
+      await using controller = make(taskOf({ ...shell(script), labels }));
+      await run(controller);
+      await controller.wait(go());
+      return (await logged(controller)).join();
+    };
+    assert.match(await outputWith('r'), /from the host.*denied/);
+    assert.doesNotMatch(await outputWith('rw'), /denied/);
+    assert.match(await readFile(device, 'utf8'), /^from the task\n/);
+  });
+
+  test('[DOC50] privileged mode, namespaces, CPUs and GPUs reach the engine', async () => {
+    const cpu =
+      /^\d+/.exec(hostOfferOf((await executor.describe()).engine?.plugins)?.cpus ?? '')?.[0] ?? '';
+    const labels = labelsFor(
+      `privileged: true, pid: host, ipc: host, userns_mode: host, network_mode: none, cpuset: "${cpu}", gpus: [{ count: 2 }]`,
+    );
+    await using controller = make(taskOf({ ...shell('true'), labels }));
+    await controller.prepare(go());
+    const { HostConfig: host } = await inspect(controller);
+    assert.deepEqual(
+      [
+        host.Privileged,
+        host.PidMode,
+        host.IpcMode,
+        host.UsernsMode,
+        host.NetworkMode,
+        host.CpusetCpus,
+      ],
+      [true, 'host', 'host', 'host', 'none', cpu],
+    );
+    assert.deepEqual(host.DeviceRequests, [
+      { Driver: '', Count: 2, DeviceIDs: [], Capabilities: [['gpu']], Options: {} },
+    ]);
+
+    await using newer = make(
+      taskOf({ ...shell('true'), labels: { 'com.skein.host.uts': 'host' } }),
+    );
+    await assert.rejects(newer.prepare(go()), { name: 'FatalError', message: /no setting "uts"/ });
+  });
+
+  test('[DOC52] a node with --refuse rejects a task, and stops one that already runs', async () => {
+    const strict = refusing(executor, ['devices']);
+    assert.ok(refuses((await strict.describe()).engine?.plugins, 'devices'));
+    const task = taskOf({
+      ...shell('sleep 60'),
+      labels: labelsFor('devices: ["/dev/null:/dev/x"]'),
+    });
+    const refusal = { name: 'FatalError', message: /--refuse devices, .* "\/dev\/null"$/ };
+    await assert.rejects(strict.controller(task, NONE).prepare(go()), refusal);
+    await using earlier = make(task);
+    assert.equal(await earlier.containerStatus(), undefined);
+    await run(earlier);
+    await assert.rejects(strict.controller(task, NONE).wait(go()), refusal);
+    assert.equal((await inspect(earlier)).State.Running, false);
   });
 
   test('[DOC2] the whole spec reaches the engine', async () => {

@@ -9,6 +9,8 @@ import {
 } from '../../../../shared/model/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
+import { HOST_ACCESS_LABEL } from '../../../../shared/model/host-access.ts';
+import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
 import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
@@ -21,6 +23,7 @@ import { call, ignoring } from './calls.ts';
 import { engineClient } from './client.ts';
 import { DockerController, type DockerParts } from './controller.ts';
 import { EngineEvents } from './events.ts';
+import { type HostInfo, hostInventory } from './host-inventory.ts';
 import { EngineImages } from './images.ts';
 import { EngineNetworks } from './networks.ts';
 import { hasBridgesHere } from './reach.ts';
@@ -104,14 +107,25 @@ class DockerExecutor implements Executor {
       type: HOST_NETWORK_PLUGIN,
       name,
     }));
+    const offer = hostOfferPlugins(await hostInventory(info));
     const description = NodeDescription.create({
       hostname: this.#node.hostname || info.Name,
       platform,
       resources: { nanoCpus: info.NCPU * 1e9, memoryBytes: info.MemTotal },
       engine: {
         engineVersion: info.ServerVersion,
-        labels: { ...engineLabels(info.Labels), ...this.#options.labels },
-        plugins: [...plugins(info), { type: HOST_PLUGIN, name: host }, ...tunnels, ...subnets],
+        labels: {
+          ...engineLabels(info.Labels),
+          ...this.#options.labels,
+          [HOST_ACCESS_LABEL]: 'true',
+        },
+        plugins: [
+          ...plugins(info),
+          { type: HOST_PLUGIN, name: host },
+          ...tunnels,
+          ...subnets,
+          ...offer,
+        ],
       },
     });
     this.#templateNode = { hostname: description.hostname, platform };
@@ -168,14 +182,12 @@ class DockerExecutor implements Executor {
 }
 
 /** The part of the engine's own description that is used. */
-type EngineInfo = {
+type EngineInfo = HostInfo & {
   readonly ID: string;
   readonly Name: string;
   readonly Architecture: string;
   readonly OSType: string;
-  readonly NCPU: number;
   readonly MemTotal: number;
-  readonly ServerVersion: string;
   readonly Labels: readonly string[] | null;
   readonly Plugins: Readonly<Record<string, readonly string[] | null>>;
 };

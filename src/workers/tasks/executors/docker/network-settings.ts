@@ -5,6 +5,7 @@
  * from there to other machines. Ingress is left out.
  */
 import type Docker from 'dockerode';
+import { containerLabelsOf, hostSetting } from '../../../../shared/model/host-access.ts';
 import { addressesIn, isPredefined, namesIn } from '../../../../shared/model/named-places.ts';
 import { macOf } from '../../../../shared/model/tunnels.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
@@ -21,6 +22,8 @@ export type NetworkSettings = {
 };
 
 export function networkSettings(task: Task): NetworkSettings {
+  if (hostSetting(containerLabelsOf(task.spec), 'network') === 'none')
+    return { mode: 'none', bridges: [] };
   const usable = task.networks.filter(({ network }) => network?.spec.ingress === false);
   const predefined = usable.find(isPredefined);
   if (predefined !== undefined) {

@@ -21,6 +21,7 @@ import {
 import type { Duration } from '../../../../shared/wire/gen/well-known.ts';
 import { FatalError } from '../errors.ts';
 import { resourceEnv } from '../resource-env.ts';
+import { hostSettings } from './host-settings.ts';
 import { type FileMount, storage } from './mounts.ts';
 import { networkingConfig, networkSettings } from './network-settings.ts';
 
@@ -64,6 +65,7 @@ export function containerSettings(
     HostConfig: {
       ...resources(task.spec.resources),
       ...spaces(spec),
+      ...hostSettings(spec),
       ...storage(spec, files, api),
       NetworkMode: networks.mode,
       PortBindings: portBindings(task, ports),

@@ -1,5 +1,6 @@
 /** What a plain process of this machine cannot have is refused in words, never left out in silence. */
 import { networkKind } from './network-kind.ts';
+import { usesHostAccess } from '../../../../shared/model/host-access.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { FatalError } from '../errors.ts';
@@ -34,6 +35,7 @@ const REFUSALS: readonly (readonly [what: string, asksFor: (spec: ContainerSpec)
   ['sysctls', (spec) => Object.keys(spec.sysctls).length > 0],
   ['ulimits', (spec) => spec.ulimits.length > 0],
   ['privileges', (spec) => !isBlank(spec.privileges)],
+  ['devices and other host access settings', (spec) => usesHostAccess(spec.labels)],
   ['hosts entries', (spec) => spec.hosts.length > 0],
   ['a DNS configuration', (spec) => !isBlank(spec.dnsConfig)],
 ];

@@ -7,6 +7,8 @@
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { HOST_ACCESS_LABEL } from '../../../../shared/model/host-access.ts';
+import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { NodeDescription, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Agenda, Appointment } from '../../../../shared/kit/agenda.ts';
@@ -42,11 +44,17 @@ export function simulatedExecutor(
     },
     engine: {
       engineVersion: 'simulated',
-      labels: { ...options.labels },
+      labels: { ...options.labels, [HOST_ACCESS_LABEL]: 'true' },
       plugins: [
         { type: RUNTIME_PLUGIN, name: 'simulated' },
         ...['overlay', 'host', 'bridge'].map((name) => ({ type: 'Network', name })),
         { type: 'Volume', name: 'local' },
+        ...hostOfferPlugins({
+          devices: 'unknown',
+          drivers: new Map(),
+          cpus: '0-63',
+          isRemapped: false,
+        }),
       ],
     },
   });

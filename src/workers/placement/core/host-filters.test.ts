@@ -1,0 +1,103 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Plugin } from '../../../shared/model/plugins.ts';
+import { hostNeedsOf } from '../../../shared/model/host-needs.ts';
+import {
+  type HostOffer,
+  hostOfferPlugins,
+  refusalPlugin,
+} from '../../../shared/model/host-offer.ts';
+import { one, readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
+import { compileProfile } from './compiled-profile.ts';
+import { explanation, PASSES, verdict } from './filters.ts';
+import { nodeFacts, profile } from './testing/fixtures.ts';
+
+function compiled(keys: string) {
+  const { task } = one(readCompose([`services: { a: { image: a, ${keys} } }`], withFiles({})));
+  const host = hostNeedsOf(task);
+  return compileProfile(profile(host && { host }));
+}
+
+/** Why a node with these plugins does not fit a Compose service with these keys. */
+function reason(keys: string, plugins: readonly Plugin[]): string {
+  const needs = compiled(keys);
+  const at = verdict(needs, nodeFacts({ plugins }));
+  return at === PASSES ? 'fits' : explanation({ length: at + 1, [at]: 1 }, needs);
+}
+
+const offer = (parts: Partial<HostOffer> = {}): readonly Plugin[] =>
+  hostOfferPlugins({
+    devices: ['dri', 'net/tun'],
+    drivers: new Map(),
+    cpus: '0-3,8',
+    isRemapped: false,
+    ...parts,
+  });
+
+test('[PL80] host access needs a node that implements it; added capabilities do not', () => {
+  for (const keys of ['privileged: true', 'ipc: private', 'network_mode: none', 'cpuset: "0"']) {
+    assert.match(reason(keys, []), /^host access needs a current Skein worker/);
+    assert.equal(reason(keys, offer()), 'fits');
+  }
+  assert.equal(reason('cap_add: [SYS_ADMIN]', []), 'fits');
+});
+
+test('[PL80] devices and CPUs must exist', () => {
+  assert.equal(reason('devices: [/dev/dri/, "/dev/net/tun:/x:r"]', offer()), 'fits');
+  assert.equal(reason('devices: [/dev/sdb]', offer()), 'device /dev/sdb missing on 1 node');
+  assert.match(reason('devices: [/dev/sdb, /dev/dri]', offer()), /^one of the devices .* missing/);
+  assert.equal(reason('devices: [/dev/sdb]', offer({ devices: 'unknown' })), 'fits');
+  assert.equal(reason('devices: [/dev/tty1, /srv/node]', offer()), 'fits');
+  assert.equal(reason('cpuset: "1-3,8"', offer()), 'fits');
+  assert.equal(reason('cpuset: 3-8', offer()), 'cpuset 3-8 not available on 1 node');
+  assert.notEqual(reason('cpuset: "0"', offer({ cpus: '' })), 'fits');
+  assert.match(reason('pid: host', offer({ isRemapped: true })), /requires userns_mode: host/);
+  assert.equal(reason('pid: host, userns_mode: host', offer({ isRemapped: true })), 'fits');
+  assert.notEqual(compiled('devices: [/dev/a]').poolKey, compiled('devices: [/dev/b]').poolKey);
+});
+
+test('[PL80] GPUs must exist, with the driver that is asked for', () => {
+  const drivers = new Map([
+    ['nvidia', ['0', '1', 'GPU-a', 'GPU-b']],
+    ['cdi', ['a.com/b=c']],
+  ]);
+  for (const [keys, fits] of [
+    ['gpus: all', true],
+    ['gpus: [{ count: 2, driver: nvidia }]', true],
+    ['gpus: [{ count: 3 }]', false],
+    ['gpus: [{ driver: amd }]', false],
+    ['gpus: [{ device_ids: ["1", GPU-a, MIG-x] }]', true],
+    ['gpus: [{ device_ids: ["2"] }]', false],
+    ['gpus: [{ device_ids: [GPU-c] }]', false],
+    ['gpus: [{ driver: cdi, device_ids: [a.com/b=c] }]', true],
+    ['devices: [a.com/b=c]', true],
+    ['devices: [a.com/b=d]', false],
+  ] as const) {
+    assert.equal(reason(keys, offer({ drivers })) === 'fits', fits, keys);
+    assert.match(reason(keys, offer()), /missing on 1 node$/, keys);
+  }
+  assert.notEqual(reason('gpus: all', offer({ drivers: new Map([['nvidia', []]]) })), 'fits');
+});
+
+test('[PL81] a node that refuses privileged tasks or devices gets none, in any spelling', () => {
+  const noPrivileged = [...offer(), refusalPlugin('privileged')];
+  const noDevices = [...offer(), refusalPlugin('devices')];
+  for (const keys of [
+    'privileged: true',
+    'pid: host',
+    'ipc: host',
+    'userns_mode: host',
+    'cap_add: [ALL]',
+    'cap_add: [chown, sys_admin]',
+    'security_opt: ["seccomp:unconfined"]',
+    'security_opt: ["apparmor:unconfined"]',
+    'security_opt: ["label:type:spc_t"]',
+  ]) {
+    assert.equal(reason(keys, noPrivileged), 'privileged tasks refused on 1 node', keys);
+  }
+  for (const keys of ['privileged: true', 'devices: [/dev/dri]', 'gpus: all']) {
+    assert.equal(reason(keys, noDevices), 'access to devices refused on 1 node', keys);
+  }
+  const ordinary = 'cap_add: [chown, IPC_LOCK], security_opt: [no-new-privileges], cpuset: "0"';
+  assert.equal(reason(ordinary, [...noPrivileged, ...noDevices]), 'fits');
+});
