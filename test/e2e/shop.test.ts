@@ -41,13 +41,15 @@ function databaseReplaced(shop: Shop, containerId: string): Promise<boolean> {
 }
 
 async function assertNoOrderFails({ customers }: Shop, action: () => Promise<void>): Promise<void> {
-  const before = customers.failures.length;
-  await action();
-  assert.deepEqual(customers.failures.slice(before), []);
+  assert.deepEqual(await customers.failuresDuring(action), []);
 }
 
 async function updateWeb(shop: Shop): Promise<void> {
+  const proxies = async (): Promise<string[]> =>
+    (await shop.hosts.containers()).filter((line) => line.includes('shop_proxy'));
+  const before = await proxies();
   await shop.hosts.skein('service', 'update', '--force', '--timeout=5m', 'shop_web');
+  assert.deepEqual(await proxies(), before, 'nginx has not resolved the name again');
   const nodes = (await shop.tasks('shop_web')).filter(isServing).map(({ node }) => node);
   assert.ok(nodes.includes(shop.hosts.manager.name), 'the manager runs a replica too');
 }
@@ -150,19 +152,22 @@ test('the shop loses no order in its first week', { skip: whyNoShop() ?? false }
   const { host: home } = await shop.database();
   const otherWorker = hosts.workers.find((host) => host !== home) ?? assert.fail();
 
-  await shop.step(t, 'nginx follows a rolling update, and no order fails', () =>
+  await shop.step(t, 'nginx resolves once, and no order fails in a rolling update', () =>
     assertNoOrderFails(shop, () => updateWeb(shop)),
   );
   await shop.step(t, 'Postgres is killed, and restarts on its node', () => killPostgres(shop));
   await shop.quietStep(t, 'the worker with Postgres restarts slowly, and no container does', () =>
     restartNode(shop, home, WORKER_RESTART_MS),
   );
-  await shop.quietStep(t, 'the other worker restarts, and no container does', () =>
-    restartNode(shop, otherWorker, 0),
-  );
-  await shop.quietStep(t, 'the manager restarts, and no container does', () =>
-    restartNode(shop, manager, 0),
-  );
+  for (const [role, host] of [
+    ['the worker with Postgres', home],
+    ['the other worker', otherWorker],
+    ['the manager', manager],
+  ] as const) {
+    await shop.quietStep(t, `${role} restarts: no container does, and no order fails`, () =>
+      assertNoOrderFails(shop, () => restartNode(shop, host, 0)),
+    );
+  }
   await shop.step(t, 'dockerd restarts under Postgres, which returns on its node', () =>
     restartDockerd(shop),
   );

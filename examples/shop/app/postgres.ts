@@ -3,6 +3,7 @@
  * It opens a connection for each query. A real application would use a driver with a pool.
  */
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
+import { lookup } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 
@@ -10,6 +11,9 @@ const { PGHOST = 'db', PGUSER = 'shop', PGDATABASE = 'shop', PGPASSWORD_FILE = '
 const PASSWORD = readFileSync(PGPASSWORD_FILE, 'utf8').trimEnd();
 const PROTOCOL_3 = 3 << 16;
 const TIMEOUT_MS = 5000;
+
+/** The database's virtual IP. It never changes, so queries do not depend on DNS. */
+let address: string | undefined;
 
 type Message = { readonly type: string; readonly body: Buffer };
 type Row = (string | null)[];
@@ -86,7 +90,8 @@ function decodeRow(body: Buffer): Row {
 
 /** Runs one statement with parameters `$1`, `$2`, ... and resolves after it is committed. */
 export async function query(sql: string, ...parameters: readonly string[]): Promise<Row[]> {
-  const socket = connect({ host: PGHOST, port: 5432, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  address ??= (await lookup(PGHOST)).address;
+  const socket = connect({ host: address, port: 5432, signal: AbortSignal.timeout(TIMEOUT_MS) });
   try {
     const incoming = messages(socket);
     await logIn(socket, incoming);
