@@ -180,7 +180,7 @@ describe('names of containers', { skip: whyNoEngine() ?? false }, () => {
     const address = there?.networks[0]?.addresses[0]?.split('/')[0] ?? assert.fail('it has one');
     const container = containerOf(here ?? assert.fail('it runs'));
     const finds = async (): Promise<boolean> =>
-      (await engine.try('exec', container, 'nslookup', 'asked')).stdout.includes(address);
+      (await engine.try('exec', container, 'nslookup', 'tasks.asked')).stdout.includes(address);
     await until('the name is known', PATIENCE_MS, finds);
     await Promise.all(workers.map((worker) => worker.kill()));
     assert.equal(await finds(), false, 'nobody is there to answer');
