@@ -54,6 +54,12 @@ export class VirtualIpTable {
     return [...(this.#services.get(networkId)?.values() ?? [])];
   }
 
+  /** Undefined also while this host has no address on the network, because it cannot serve it then. */
+  addressOf(networkId: string, serviceId: string): string | undefined {
+    const hasAttachment = this.local(networkId).findLast(isAttachment) !== undefined;
+    return hasAttachment ? this.#services.get(networkId)?.get(serviceId)?.address : undefined;
+  }
+
   /** The tasks and attachments of this host. */
   local(networkId: string): readonly NeighbourTask[] {
     return this.#local.get(networkId)?.tasks ?? [];

@@ -32,12 +32,12 @@ async function ipBatch(lines: readonly string[]): Promise<void> {
   }
 }
 
-const PROTOCOLS = ['udp', 'tcp'] as const;
+/** Established TCP connections stay with their task until it closes them. */
 const MOVABLE = { udp: ['-p', 'udp'], tcp: ['-p', 'tcp', '--state', 'SYN_SENT'] } as const;
 
 /** Conntrack entries that lead from a virtual IP to a task. */
 export type Flow = {
-  readonly protocol: (typeof PROTOCOLS)[number];
+  readonly protocol: keyof typeof MOVABLE;
   readonly virtualIp: string;
   readonly task: string;
 };
@@ -81,14 +81,10 @@ export const kernel = {
     await ipBatch(ports.map((port) => `link set dev ${port} type bridge_slave hairpin on`));
   },
 
-  /** Established TCP connections are left out: they stay with their task until it closes them. */
-  async movableFlows(): Promise<readonly Flow[]> {
-    const lists = PROTOCOLS.map(async (protocol) => {
-      const text = await run('conntrack', ['-L', '-f', 'ipv4', ...MOVABLE[protocol], '--dst-nat']);
-      const rows = text.matchAll(/ dst=([\d.]+) .*? src=([\d.]+) /g);
-      return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
-    });
-    return (await Promise.all(lists)).flat();
+  async movableFlows(protocol: Flow['protocol']): Promise<readonly Flow[]> {
+    const text = await run('conntrack', ['-L', '-f', 'ipv4', ...MOVABLE[protocol], '--dst-nat']);
+    const rows = text.matchAll(/ dst=([\d.]+) .*? src=([\d.]+) /g);
+    return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
   },
 
   async deleteFlows({ protocol, virtualIp, task }: Flow): Promise<void> {

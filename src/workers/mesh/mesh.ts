@@ -98,7 +98,7 @@ export class Mesh {
     this.#tunnels.close();
     this.#peers.end();
     (await this.#server)?.close();
-    await this.#virtualIps.close();
+    await this.#virtualIps.close(this.#stopReason === 'leave');
     await this.#nftables.close();
   }
 
@@ -190,6 +190,8 @@ export class Mesh {
   async #bridge({ request, bridge }: Extract<ToMesh, { t: 'bridge' }>): Promise<void> {
     this.#tunnels.join(bridge.networkId, bridge.tunnel);
     this.#othersChanged();
+    // Until this is known, DNS would answer with task addresses.
+    await this.#virtualIps.problem;
     const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
     await this.#rules.bridge(bridge.networkId, problem === '' ? bridge.gateway : '');
     await this.#virtualIps.join(bridge);

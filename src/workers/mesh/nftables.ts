@@ -101,8 +101,9 @@ export class Nftables {
 
   /** The family and name of every table in the kernel. */
   async list(): Promise<readonly string[]> {
-    const listed = await this.#run(['list', 'tables']);
-    return Array.from(listed.matchAll(/^table (.+)$/gm), ([, name = '']) => name);
+    // `list tables` loads every rule and set first: with 1,000 services it takes ten times as long.
+    const listed = await this.#run(['list', 'chains']);
+    return Array.from(listed.matchAll(/^table (\S+ \S+)/gm), ([, name = '']) => name);
   }
 
   /** Deletes a table, if it exists. */

@@ -1,7 +1,7 @@
 /** Keeps the kernel's state for the virtual IPs of one bridge in line with a plan (SPEC.md, rules VIP4 to VIP6). */
 import { whyOf } from '../../shared/kit/why.ts';
 import { macOf } from '../../shared/model/tunnels.ts';
-import type { Kernel } from './bridge-device.ts';
+import type { Flow, Kernel } from './bridge-device.ts';
 import type { VirtualIpPlan } from './core/virtual-ip-plan.ts';
 import { hasLostBackend, tableChanges, tableContent } from './core/virtual-ip-rules.ts';
 import { type Nftables, type NftTable, tableName } from './nftables.ts';
@@ -127,7 +127,9 @@ export class VirtualIpBridge {
     // The rules come first: without them, the host's own ports would answer at a new address.
     if (!(await this.#table.write())) return;
     if (!this.#isAdopted) await this.#setAddresses(plan, before);
-    if (before === undefined || hasLostBackend(before, plan)) await this.#deleteFlows(plan, before);
+    if (before === undefined || hasLostBackend(before, plan)) await this.#deleteFlows('udp', plan);
+    // A task that is only draining still answers a SYN.
+    if (before?.taken.isSubsetOf(plan.taken) === false) await this.#deleteFlows('tcp', plan);
     this.#applied = plan;
   }
 
@@ -177,12 +179,12 @@ export class VirtualIpBridge {
   }
 
   /** Conntrack would keep sending a UDP flow, or the retries of an unanswered SYN, to a task that has left. */
-  async #deleteFlows(plan: VirtualIpPlan, before: VirtualIpPlan | undefined): Promise<void> {
+  async #deleteFlows(protocol: Flow['protocol'], plan: VirtualIpPlan): Promise<void> {
     const { kernel } = this.#parts;
     try {
-      const stale = (await kernel.movableFlows()).filter(({ virtualIp, task }) => {
+      const stale = (await kernel.movableFlows(protocol)).filter(({ virtualIp, task }) => {
         const backends = plan.backends.get(virtualIp);
-        if (backends === undefined) return before?.backends.has(virtualIp) === true;
+        if (backends === undefined) return this.#applied?.backends.has(virtualIp) === true;
         // With adopted rules, a task that the state directory lacks may well be healthy.
         const isKnown = !this.#isAdopted || plan.taken.has(task);
         return isKnown && !backends.includes(task);

@@ -71,7 +71,7 @@ class FakeKernel implements Kernel {
   devices = async () => this.links;
   addresses = async () => new Set(this.present);
   enableHairpin = async () => undefined;
-  movableFlows = async () => this.flows;
+  movableFlows = async (protocol: string) => this.flows.filter((one) => one.protocol === protocol);
   setMac = async (_device: string, mac: string) => {
     this.mac = mac;
     return '';
@@ -130,14 +130,17 @@ test('[VIP1] a virtual IP leads to the healthy tasks of all hosts', async (t) =>
 test('[VIP2] a local task leaves without the leader, and its flows are deleted', async (t) => {
   const { kernel, virtualIps, receive } = await serving(t);
   const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '172.17.0.2' };
-  kernel.flows = [flow('10.0.0.10'), flow('10.0.0.20'), foreign];
+  const syn: Flow = { ...flow('10.0.0.10'), protocol: 'tcp' };
+  kernel.flows = [flow('10.0.0.10'), flow('10.0.0.20'), foreign, syn];
   virtualIps.drain(['t10']);
   await virtualIps.applied();
   assert.deepEqual(kernel.web, [20]);
-  assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign]);
+  assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign, syn]);
   virtualIps.gone(['t10']);
   await receive(fromLeader([task(10)], [task(20)]));
   assert.deepEqual(kernel.web, [20], 'a late message does not bring it back');
+  await receive(fromLeader([], [task(20)]));
+  assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign]);
 });
 
 test('[VIP3] under an older leader, known virtual IPs follow their tasks, and DNS stops using them', async (t) => {
@@ -187,10 +190,11 @@ test('[VIP5] a table from the state directory does not replace rules that are in
   const { kernel, virtualIps, receive } = setUp(t);
   kernel.present.add('10.0.0.101').add('10.0.0.9');
   await receive(fromLeader([task(10), task(11)], [task(20)]), true);
+  await virtualIps.problem;
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
   virtualIps.setTasks([own(task(10))]);
   await virtualIps.join(BRIDGE);
   assert.deepEqual([kernel.batches, kernel.present.size], [[], 2]);
-  assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
   virtualIps.gone(['t10']);
   await virtualIps.applied();
   assert.deepEqual(kernel.web, [11, 20]);
@@ -210,6 +214,19 @@ test('[VIP6] rules go with the last task of the network, and with the bridge', a
   kernel.tables = [TABLE, 'ip skein_vip_br_2', 'ip nat'];
   await virtualIps.close();
   assert.deepEqual(kernel.batches, [deletion('ip skein_vip_br_2')]);
+});
+
+test('[VIP6] rules stay when the process stops, and go when the node leaves', async (t) => {
+  const { kernel, virtualIps } = await serving(t);
+  kernel.batches = [];
+  await virtualIps.close();
+  assert.deepEqual([kernel.batches, kernel.present.size], [[], 3]);
+  virtualIps.setNeighbours([own(task(11))]);
+  await virtualIps.close(true);
+  assert.equal(kernel.present.size, 3, 'another worker uses the bridge');
+  virtualIps.setNeighbours([]);
+  await virtualIps.close(true);
+  assert.deepEqual([kernel.batches, kernel.present.size], [[deletion(TABLE)], 0]);
 });
 
 test('[VIP7] without root, no name resolves to a virtual IP, and the log says why once', async (t) => {

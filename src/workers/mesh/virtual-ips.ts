@@ -46,22 +46,29 @@ export class VirtualIps {
   #neighbours: readonly NamedTask[] = [];
   #isRestored = false;
   #hasRoutes = true;
+  #canServe = false;
   #hasWarned = false;
 
   /** Call `tableChanged` after each change of `table`. */
   constructor(table: MachineTable, parts: BridgeParts) {
     this.#table = table;
     this.#parts = parts;
-    this.problem = parts.nftables.probe(PROBE, 'ip');
+    this.problem = parts.nftables.probe(PROBE, 'ip').then((problem) => {
+      this.#canServe = problem === '';
+      return problem;
+    });
     void this.#sweep();
   }
 
-  /** The virtual IP of a service, if this node serves it. */
+  /**
+   * The virtual IP of a service, if this host serves it. That includes bridges that this process has not joined:
+   * their rules are from before its restart, or from another worker of the same Docker Engine.
+   */
   virtualIpOf(networkId: string, serviceId: string): string | undefined {
-    const network = this.#networks.get(networkId);
-    if (network === undefined || network.bridge.isFailing) return undefined;
-    if (!this.#hasRoutes || !this.#table.virtualIps.isCurrent) return undefined;
-    return this.#target(networkId)?.plan.virtualIps.get(serviceId);
+    const { virtualIps } = this.#table;
+    if (!this.#canServe || !this.#hasRoutes || !virtualIps.isCurrent) return undefined;
+    if (this.#networks.get(networkId)?.bridge.isFailing === true) return undefined;
+    return virtualIps.addressOf(networkId, serviceId);
   }
 
   /**
@@ -134,10 +141,13 @@ export class VirtualIps {
     await Promise.all([...this.#networks.values()].map(({ bridge }) => bridge.update()));
   }
 
-  /** The rules stay in the kernel, except those of bridges that no longer exist. */
-  async close(): Promise<void> {
+  /** The rules stay in the kernel, unless their bridge is gone or this node is the last to leave it. */
+  async close(isLeaving = false): Promise<void> {
     clearInterval(this.#sweeping);
     await Promise.all([...this.#networks.values()].map(({ bridge }) => bridge.close()));
+    for (const [networkId, { bridge }] of isLeaving ? this.#networks : []) {
+      if (membersOn(networkId, this.#neighbours).length === 0) await bridge.clear();
+    }
     await this.#sweep();
   }
 

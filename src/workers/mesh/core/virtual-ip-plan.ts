@@ -33,10 +33,8 @@ export type VirtualIpPlan = {
   readonly source: string;
   /** This host's addresses on the network, `source` among them. */
   readonly attachments: readonly string[];
-  /** By virtual IP: the addresses of its healthy tasks, sorted. */
+  /** By virtual IP: the addresses of its healthy tasks. */
   readonly backends: ReadonlyMap<string, readonly string[]>;
-  /** By service ID. */
-  readonly virtualIps: ReadonlyMap<string, string>;
   /** The healthy tasks of this host, by ID. */
   readonly localTasks: ReadonlySet<string>;
   /** Addresses of tasks and of other hosts. */
@@ -52,14 +50,19 @@ function memberOf({ id, healthy, places: [place] }: NeighbourTask): Member {
   return { taskId: id, serviceId, names, address, isHealthy: healthy };
 }
 
-const tasksIn = (tasks: readonly NeighbourTask[]): Member[] =>
-  tasks.filter((task) => !isAttachment(task)).map(memberOf);
+type Host = { readonly members: readonly Member[]; readonly attachments: readonly string[] };
 
-const attachmentsIn = (tasks: readonly NeighbourTask[]): string[] =>
-  tasks.filter(isAttachment).flatMap((task) => memberOf(task).address || []);
+/** A message replaces the tasks of one host, so the others need not be read again. */
+const hosts = new WeakMap<readonly NeighbourTask[], Host>();
+
+const hostOf = (tasks: readonly NeighbourTask[]): Host =>
+  hosts.getOrInsertComputed(tasks, () => ({
+    members: tasks.filter((task) => !isAttachment(task)).map(memberOf),
+    attachments: tasks.filter(isAttachment).flatMap((task) => memberOf(task).address || []),
+  }));
 
 function localMembers({ local, neighbours, own, stopped }: PlanInput): readonly Member[] {
-  const all = [...neighbours, ...tasksIn(local), ...own];
+  const all = [...neighbours, ...hostOf(local).members, ...own];
   const members = new Map(all.map((member) => [member.taskId, member]));
   return [...members.values()].map((member) =>
     stopped.has(member.taskId) ? { ...member, isHealthy: false } : member,
@@ -68,16 +71,17 @@ function localMembers({ local, neighbours, own, stopped }: PlanInput): readonly 
 
 /** Undefined while this host has no address on the network. */
 export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
-  const attachments = attachmentsIn(input.local);
+  const { attachments } = hostOf(input.local);
   const [source] = attachments;
   if (source === undefined) return undefined;
   const local = localMembers(input);
-  const taken = new Set(input.remote.flatMap(attachmentsIn));
+  const remote = input.remote.map(hostOf);
+  const taken = new Set(remote.flatMap((host) => host.attachments));
   const members = [...local];
-  for (const tasks of input.remote) {
+  for (const host of remote) {
     // A host that joined under an older leader has no route back to this one.
-    const canReply = input.isCurrent || tasks.some(isAttachment);
-    for (const member of tasksIn(tasks)) {
+    const canReply = input.isCurrent || host.attachments.length > 0;
+    for (const member of host.members) {
       members.push(canReply ? member : { ...member, isHealthy: false });
     }
   }
@@ -85,13 +89,13 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   // An outdated table can list a virtual IP that now belongs to a task.
   const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
   const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
-  return { source, attachments, localTasks, taken, ...assign(services, members) };
+  return { source, attachments, localTasks, taken, backends: backendsOf(services, members) };
 }
 
-function assign(
+function backendsOf(
   services: readonly VirtualIp[],
   members: readonly Member[],
-): Pick<VirtualIpPlan, 'backends' | 'virtualIps'> {
+): VirtualIpPlan['backends'] {
   const byId = new Map(services.map(({ serviceId, address }) => [serviceId, address]));
   const byName = new Map(services.map(({ name, address }) => [`tasks.${name}`, address]));
   const backends = new Map(services.map(({ address }): [string, string[]] => [address, []]));
@@ -103,6 +107,5 @@ function assign(
     if (virtualIp !== undefined && address !== '' && isHealthy)
       backends.get(virtualIp)?.push(address);
   }
-  for (const addresses of backends.values()) addresses.sort();
-  return { backends, virtualIps: byId };
+  return backends;
 }
