@@ -136,7 +136,7 @@ export class NodeMesh {
     const { gateway } = bridge;
     if (problem === '' || gateway === '') return problem === '';
     const text =
-      'names lead to all containers, healthy or not: port 53 of the bridge is not to be had';
+      "cannot listen on the bridge's port 53; using Docker's DNS, which knows only this host and ignores health";
     this.#options.log.warn({ gateway, problem }, text);
     return false;
   }
