@@ -7,14 +7,21 @@ import type { MeshThread } from './mesh.ts';
 
 const CALL_TIMEOUT_MS = SYNC_TIMEOUT_MS + 1000;
 
-type Session = { readonly routes: ServiceClient<'Routes'>; readonly signal: AbortSignal };
+export type NetworkRoutes = Pick<
+  ServiceClient<'Routes'>,
+  'WatchNetworks' | 'SyncNetworks' | 'ConfirmNetworks'
+>;
+
+type Thread = Pick<MeshThread, 'networks' | 'networksOf' | 'applied'>;
+
+type Session = { readonly routes: NetworkRoutes; readonly signal: AbortSignal };
 
 export class NetworkStream {
-  readonly #thread: MeshThread;
+  readonly #thread: Thread;
   readonly #log: Log;
   #session: Session | undefined;
 
-  constructor(thread: MeshThread, log: Log) {
+  constructor(thread: Thread, log: Log) {
     this.#thread = thread;
     this.#log = log;
   }
