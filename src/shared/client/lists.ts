@@ -73,12 +73,13 @@ export async function serviceRows(
 }
 
 function haltOf(service: Service): Diagnosis | undefined {
+  if (service.updateStatus === undefined) return undefined;
   const diagnosis = diagnoseUpdate(service);
   return diagnosis?.code === 'update-rolled-back' ? undefined : diagnosis;
 }
 
 const mayBeDone = (service: Service, status: Status | undefined): boolean =>
-  isOneOff(service) && status !== undefined && status.runningTasks < status.desiredTasks;
+  status !== undefined && status.runningTasks < status.desiredTasks && isOneOff(service);
 
 const isWaiting = ({ status }: Task): boolean =>
   status.state === TaskState.READY && status.err !== '';
