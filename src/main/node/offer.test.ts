@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GenericResource, NodeDescription } from '../../shared/wire/gen/types.ts';
-import { described } from './offer.ts';
+import { described, withRefusals } from './offer.ts';
 
 const machine = NodeDescription.create({
   hostname: 'h',
@@ -27,4 +27,12 @@ test('a node that has no engine gets the offer all the same', () => {
   const offered = described(NodeDescription.create(), { labels: { a: 'x' }, generic: [gpu] });
   assert.deepEqual(offered.engine?.labels, { a: 'x' });
   assert.deepEqual(offered.resources?.generic, [gpu]);
+});
+
+test('refusals reach the executor, and one that cannot enforce them does not start', () => {
+  const offer = { labels: {}, generic: [], refused: ['devices'] } as const;
+  const processes = { kind: 'process', stateDir: '/state' } as const;
+  assert.deepEqual(withRefusals({ kind: 'simulated', seed: 1 }, offer).refused, ['devices']);
+  assert.throws(() => withRefusals(processes, offer), /cannot enforce --refuse/);
+  assert.equal(withRefusals(processes, { ...offer, refused: [] }), processes);
 });

@@ -21,11 +21,11 @@ const wishOf = (stack: UsualStack): ClusterWish => read(stack, Buffer.from(textO
 
 /** Keys that a cluster cannot honour, and other warnings, by stack. */
 const TOLD: Readonly<Record<string, readonly string[]>> = {
-  monitoring: ['pid', 'privileged', 'devices', 'driver'],
+  monitoring: ['driver'],
   queue: ['variable c is not set'],
   'git-server': [':Z'],
   mail: ['domainname'],
-  media: ['devices', 'network_mode', 'devices'],
+  media: ['network_mode'],
   'cloud-files': [':z'],
   shop: ['build', 'restart'],
 };

@@ -162,6 +162,7 @@ describe('process', () => {
     for (const [container, init, message] of [
       [{ image: 'x' }, {}, /the process runtime needs a command/],
       [{ command, mounts: [{}] }, {}, /cannot provide: mounts$/],
+      [{ command, labels: { 'com.skein.host.cpuset': '0' } }, {}, /host access settings$/],
       [{ command, tty: true, readOnly: true }, {}, /a terminal, a read-only root$/],
       [{ command, capabilityAdd: ['X'], sysctls: { a: 'b' } }, {}, /capabilities, sysctls$/],
       [
