@@ -41,3 +41,18 @@ test('[TKO5] loose volumes and the features that stop under Docker are named', a
     assert.deepEqual(others, []);
   });
 });
+
+test('[TKO5] services with host access are named before the way back', async () => {
+  await using socket = await openControlSocket();
+  const value = { labels: { 'com.skein.host.privileged': 'true' } };
+  const spec = {
+    annotations: { name: 'agent' },
+    task: { runtime: { case: 'container', value } },
+  } as const;
+  await socket.store.update((tx) => tx.services.create(Service.create({ id: 'agent', spec })));
+  const notes = await withCluster(socket.path, ({ control }) => lostFeatureNotes(control));
+  assert.match(
+    notes.join('\n'),
+    /host access .*, used by agent: tasks run only on Skein's workers/,
+  );
+});
