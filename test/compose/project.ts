@@ -193,8 +193,7 @@ class Generator {
     const variables = [...NAMES, ...INCLUDED_NAMES];
     const there = dice.pick(FOLDERS);
     const path = this.#newPath(there);
-    // Compose resolves these two keys from the working directory in nested includes.
-    const isLong = depth === 1 && dice.chance(0.4);
+    const isLong = dice.chance(0.4);
     const directory = isLong && dice.chance(0.4) ? dice.pick(FOLDERS) : there;
     const before = new Set(this.#defined);
     const file = this.#file(directory, variables, depth);
@@ -203,7 +202,8 @@ class Generator {
       ...file,
       ...objects(this.#scope(variables, '', false), false),
     });
-    if (!isLong) return from(folder, path);
+    const here = (target: string): string => from(folder, target) || '.';
+    if (!isLong) return here(path);
     const paths = [path];
     if (dice.chance(0.5)) {
       const second = this.#newPath(there);
@@ -211,10 +211,11 @@ class Generator {
       paths.push(second);
     }
     return {
-      path: paths.length === 1 && dice.chance(0.5) ? path : paths,
-      ...(directory !== there && { project_directory: directory }),
+      path: paths.length === 1 && dice.chance(0.5) ? here(path) : paths.map(here),
+      ...(directory !== there && { project_directory: here(directory) }),
       ...dice.keys(0.4, {
-        env_file: () => dice.pick(['include.env', ['sub/include.env', 'other/include.env']]),
+        env_file: () =>
+          dice.pick(['include.env', ['sub/include.env', 'other/include.env'].map(here)]),
       }),
     };
   }

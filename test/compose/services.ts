@@ -284,10 +284,11 @@ function settings(scope: Scope): Makers {
     oom_score_adj: () => typed(scope, -500, 100),
     security_opt: () => dice.some(['no-new-privileges:true', 'apparmor=unconfined']),
     pull_policy: () => dice.pick(['always', 'missing', 'if_not_present']),
+    // Values differ, because Compose picks the middle one of three layers if the outer two agree.
     sysctls: () =>
       dice.pick([
-        { 'net.core.somaxconn': typed(scope, 1024, 512) },
-        ['net.core.somaxconn=64'],
+        { 'net.core.somaxconn': typed(scope, dice.between(1, 60_000)) },
+        [`net.core.somaxconn=${dice.between(1, 60_000)}`],
         ['net.ipv4.ip_forward=1'],
       ]),
   };
@@ -358,7 +359,7 @@ export function serviceKeys(scope: Scope): Mapping {
     ...part(scope, dice.pick([0.05, 0.3]), {
       ...settings(scope),
       ...nestedSettings(scope),
-      label_file: () => dice.times(1, 2, () => scope.file('labels')),
+      label_file: () => [...new Set(dice.times(1, 2, () => scope.file('labels')))],
       'x-note': () => ({ any: word(dice) }),
     }),
   };

@@ -20,7 +20,7 @@ const WORDS = [
   'a+b',
   '%s',
 ];
-const DOLLARS = ['$$', '$$A', '$${A}', '$(date)', '$1', '$ ', '$-', '$/'];
+const DOLLARS = ['$$', '$$Z', '$${Z}', '$(date)', '$1', '$ ', '$-', '$/'];
 const OPERATORS = [':-', ':-', '-', ':+', '+'];
 
 export const word = (dice: Dice): string => dice.pick(WORDS);
@@ -56,12 +56,12 @@ const ESCAPES = [
   '\\t',
   '\\"',
   '\\\\',
-  '\\$A',
+  '\\$Z',
   '\\q',
   QUOTED_BREAK,
   ' # ',
   "'",
-  '\\0101',
+  '\\0132',
   '\\r',
   ' ',
 ];

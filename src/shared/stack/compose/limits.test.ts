@@ -48,6 +48,14 @@ const REFUSED: readonly (readonly [
     String.raw`1.yaml:\d+`,
     VALUES,
   ],
+  [
+    'mounts of a volume',
+    `${service(`volumes: [${'v:/a, '.repeat(600)}]`)}\nvolumes: { v: { labels: {${lines(2000, (at) => ` l${at}: a,`)} } } }`,
+    {},
+    '1.yaml:1',
+    VALUES,
+  ],
+  ['open brackets', `\nx-a: ${'['.repeat(1_000_000)}`, {}, '1.yaml:2', 'limit of 100 levels'],
   ['port ranges', service(`ports: [${'1-65535, '.repeat(16)}]`), {}, '1.yaml:1', VALUES],
   [
     'uses of a file',

@@ -4,7 +4,7 @@
  */
 import { PULL_LABEL, type PullPolicy } from '../../model/pull-policy.ts';
 import { IMAGE_LABEL } from '../labels.ts';
-import type { Budget } from '../source/limits.ts';
+import { type Budget, sizeOf } from '../source/limits.ts';
 import { colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
@@ -324,6 +324,7 @@ class Lowering {
         const aliases = itemsOf(entriesOf(entry.value).get('aliases')?.value);
         const others = this.#otherNames(name);
         const all = listAt(entry.place, [...aliases, textAt(entry.place, name), ...others]);
+        this.#budget.spend(entry.place, sizeOf(all));
         const value = entriesAt(entry.place, [
           ...parts,
           ['aliases', { place: entry.place, value: all }],
@@ -343,7 +344,9 @@ class Lowering {
         }
         const name = this.#objects.reference('volumes', key, item.place);
         const source = ['source', { place: item.place, value: textAt(item.place, name) }] as const;
-        const brought = entriesOf(this.#objects.volumes.get(key)?.value);
+        const volume = this.#objects.volumes.get(key)?.value;
+        if (volume !== undefined) this.#budget.spend(item.place, sizeOf(volume));
+        const brought = entriesOf(volume);
         return [source, ...[...brought].filter(([part]) => part !== 'external')];
       },
     });

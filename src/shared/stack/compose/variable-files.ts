@@ -58,10 +58,12 @@ function inlined(
     SERVICE.parts[from].read(files.value, { name: from, place, problems }),
   );
   if (problems.length > 0) return service;
+  // Compose reads a repeated `env_file` once, and a repeated `label_file` each time.
+  const distinct = new Map(list.map((each) => [each.path, each])).values();
   const found = new Map<string, string>();
   const scope = scopeOf((name) => found.get(name));
   try {
-    for (const file of new Map(list.map((each) => [each.path, each])).values()) {
+    for (const file of from === 'env_file' ? distinct : list) {
       for (const [name, value] of outside.variablesIn(file, place, scope)) found.set(name, value);
     }
   } catch (error) {

@@ -109,11 +109,14 @@ test('a variable that is required or malformed is an error under every key', () 
 });
 
 test('stack config reads env_file into the environment, and returns what a deploy would report', () => {
-  const { text, warnings } = printed(service('env_file: a.env, user: $NO, prots: []'), {
-    'a.env': 'A=" \\n"',
-  });
+  const { text, warnings } = printed(
+    service('env_file: a.env, user: $NO, prots: [], command: null'),
+    {
+      'a.env': 'A=" \\n"',
+    },
+  );
   assert.match(text, /environment:\n +A: " \\n"\n/);
-  assert.doesNotMatch(text, /env_file/);
+  assert.doesNotMatch(text, /env_file|command/);
   assert.match(
     problemLines(warnings).join('\n'),
     /the variable NO is not set.*\n.*unknown key "prots"/,

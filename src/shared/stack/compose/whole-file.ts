@@ -11,7 +11,16 @@ import { fileKind } from './kind.ts';
 import { movedTo } from './paths.ts';
 import { yamlOf } from './print.ts';
 import type { ProjectOptions, Source } from './project.ts';
-import { entriesAt, entriesOf, listAt, textAt, textOf, withEach, withEntries } from './trees.ts';
+import {
+  entriesAt,
+  entriesOf,
+  listAt,
+  textAt,
+  textOf,
+  withEach,
+  withEntries,
+  without,
+} from './trees.ts';
 import { isAside } from './value-errors.ts';
 
 export type Printed = {
@@ -36,7 +45,9 @@ export function wholeFile(
   const { problems, notes } = loaded.said;
   if (problems.length > 0) throw new ConfigError([...problems, ...notes]);
   const absolute = movedTo(resolve(dirname(first.path)), withoutAsides(loaded.tree));
-  const whole = withEach(absolute, 'services', withShortNeeds);
+  const whole = withEach(absolute, 'services', (service) =>
+    withShortNeeds(withoutNullCommands(service)),
+  );
   if (options.keepsVariables === true) return { text: yamlOf(whole), warnings: [] };
   let warnings: readonly Problem[];
   try {
@@ -47,6 +58,12 @@ export function wholeFile(
   }
   return { text: yamlOf(withDollars(whole)), warnings };
 }
+
+/** A null `command` only clears that of an earlier file, and Docker's client refuses it. */
+const withoutNullCommands = (service: Tree): Tree =>
+  ['command', 'entrypoint']
+    .filter((key) => entriesOf(service).get(key)?.value.kind === 'nothing')
+    .reduce((rest, key) => without(rest, key), service);
 
 /** Writes `depends_on` as a list where possible: Docker's client reads only that form. */
 function withShortNeeds(service: Tree): Tree {

@@ -75,18 +75,27 @@ const refused = (problem: Problem): Parsed => ({
   problems: [problem],
 });
 
+/** A shorter text cannot keep the parser busy, and is not scanned twice. */
+const UNCHECKED_MAX = 100_000;
+
 /** A limit that has to be checked before the parser builds anything. */
 function excessIn(text: string, file: string): Problem | undefined {
   if (text.length > FILE_BYTES_MAX) return { file, line: 1, column: 1, text: FILE_TOO_LARGE };
-  // The lexer adds up to two markers for each token of the text.
-  if (text.length * 3 <= FILE_TOKENS_MAX) return undefined;
-  let [tokens, line] = [0, 1];
+  if (text.length <= UNCHECKED_MAX) return undefined;
+  let [tokens, line, brackets] = [0, 1, 0];
+  const here = (problem: string): Problem => ({ file, line, column: 1, text: problem });
   for (const token of new Lexer().lex(text)) {
     tokens += 1;
+    if (token === '[' || token === '{') brackets += 1;
+    else if (token === ']' || token === '}') brackets = Math.max(0, brackets - 1);
     for (let at = token.indexOf('\n'); at !== -1; at = token.indexOf('\n', at + 1)) line += 1;
-    if (tokens <= FILE_TOKENS_MAX) continue;
-    const limit = `the file exceeds the limit of ${countText(FILE_TOKENS_MAX)} YAML tokens here`;
-    return { file, line, column: 1, text: `${limit}; split it with include` };
+    if (brackets > NESTING_MAX) {
+      return here(`the file exceeds the limit of ${NESTING_MAX} levels of nesting here`);
+    }
+    if (tokens > FILE_TOKENS_MAX) {
+      const limit = `the file exceeds the limit of ${countText(FILE_TOKENS_MAX)} YAML tokens here`;
+      return here(`${limit}; split it with include`);
+    }
   }
   return undefined;
 }
