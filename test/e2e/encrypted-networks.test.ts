@@ -19,9 +19,10 @@ import { run, tryRun } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
 
+const SKEIN = join(import.meta.dirname, '../../bin/skein.ts');
 const PATIENCE_MS = 90_000;
 /** The byte that fills the pings on each network. */
-const FILL = { secret: '53', plain: '50' } as const;
+const FILL = { secret: '53', plain: '50', early: '45' } as const;
 const SERVE =
   'mkdir /www; head -c 300000 /dev/zero | tr "\\0" S > /www/large; ' +
   "httpd -p 80 -h /www; trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
@@ -128,12 +129,27 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
       ),
     );
 
+  async function nodePorts(): Promise<string> {
+    const own = [`--state-dir=${lab.folder('one')}`, `--socket=${join(lab.folder('one'), 'none')}`];
+    const doctor = [SKEIN, 'doctor', ...own, `--engine-addr=unix://${one.engine.socketPath}`];
+    const { stdout } = await tryRun(
+      'nsenter',
+      ...one.namespace.prefix.slice(1),
+      process.execPath,
+      ...doctor,
+    );
+    return /^node ports.*/m.exec(stdout)?.[0] ?? stdout;
+  }
+
   before(async () => {
     lab = new Lab();
     await lab.startManager();
-    const [first, second] = await Promise.all([startHost('one', 1500), startHost('two', 1400)]);
+    const first = await startHost('one', 1500);
+    const early = await createNetwork('early', {});
+    const second = await startHost('two', 1400);
     await capture(first.namespace);
     const ids = [
+      early,
       await createNetwork('secret', { encrypted: '' }),
       await createNetwork('plain', {}),
     ];
@@ -162,12 +178,45 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
         '-c',
         'cat /sys/class/net/eth*/mtu',
       );
-      assert.deepEqual(mtus.split('\n').toSorted(), ['1270', '1350']);
+      assert.deepEqual(mtus.split('\n').toSorted(), ['1270', '1350', '1450']);
     }
     await reaches(one, two, 'secret', '-s3000');
     await reaches(one, two, 'plain', '-s3000');
     const download = `timeout 60 wget -qO- http://${addressOf(one, 'secret')}/large | wc -c`;
     assert.equal(await two.engine.inside(containerOf(two.task), 'sh', '-c', download), '300000');
+  });
+
+  test('a host that joined with too small an MTU for a network limits TCP segments', async () => {
+    await reaches(two, one, 'early');
+    await two.engine.inside(
+      containerOf(two.task),
+      'timeout',
+      '60',
+      'wget',
+      '-qO/dev/null',
+      `http://${addressOf(one, 'early')}/large`,
+    );
+    const read = ['-Z', 'root', '-T', 'vxlan', '-nr', captureFile(), 'udp port 7947'];
+    const syn = await until(
+      'the SYN is in the capture',
+      PATIENCE_MS,
+      async () => /Flags \[S\].*/.exec((await tryRun('tcpdump', ...read)).stdout)?.[0],
+    );
+    assert.match(syn, /mss 1310,/);
+  });
+
+  test('doctor names the ports that a firewall blocks', async () => {
+    const nft = (commands: string): string =>
+      run('nsenter', ...two.namespace.prefix.slice(1), 'nft', commands);
+    await until('doctor finds all ports open', PATIENCE_MS, async () =>
+      (await nodePorts()).endsWith('open: TCP 7947, UDP 7947, UDP 7948'),
+    );
+    nft(
+      'table ip closed { chain input { type filter hook input priority 0; udp dport 7948 drop; }; }',
+    );
+    const blocked = await nodePorts();
+    nft('delete table ip closed');
+    assert.match(blocked, new RegExp(`no answer: .*UDP 7948 of ${two.namespace.address}`));
   });
 
   test('[WG3] traffic continues without the worker, which restores what a host restart loses', async () => {

@@ -30,9 +30,9 @@ test('a network gets the largest MTU that fits every worker', () => {
 
 test('every host uses the chosen MTU; a network without one keeps that of older versions', () => {
   const chosen = Network.create({ driverState: { options: { [CHOSEN_MTU_OPTION]: '1350' } } });
-  assert.deepEqual(bridgeMtu(chosen, 1500), { mtu: 1350, fits: true });
-  assert.deepEqual(bridgeMtu(chosen, 1380), { mtu: 1350, fits: false });
-  assert.deepEqual(bridgeMtu(Network.create({}), 1400), { mtu: 1350, fits: true });
+  assert.deepEqual(bridgeMtu(chosen, 1500), { mtu: 1350, fitting: 1450 });
+  assert.deepEqual(bridgeMtu(chosen, 1380), { mtu: 1350, fitting: 1330 });
+  assert.deepEqual(bridgeMtu(Network.create({}), 1400), { mtu: 1350, fitting: 1350 });
   const encrypted = Network.create({ spec: spec({ encrypted: '' }) });
-  assert.deepEqual(bridgeMtu(encrypted, 1500), { mtu: 1450, fits: false });
+  assert.deepEqual(bridgeMtu(encrypted, 1500), { mtu: 1450, fitting: 1370 });
 });

@@ -33,14 +33,14 @@ export function chooseMtu(spec: NetworkSpec, nodes: Iterable<Node>): number | un
 }
 
 /**
- * The MTU of a network's bridge on a host, and whether full packets fit the host's own MTU. Without a choice by
+ * The MTU of a network's bridge on a host, and the largest one that would fit that host. Without a choice by
  * the leader, it is the MTU that older versions gave, which the network's other bridges may still have.
  */
 export function bridgeMtu(
   { spec, driverState }: Network,
   hostMtu: number,
-): { readonly mtu: number; readonly fits: boolean } {
+): { readonly mtu: number; readonly fitting: number } {
   const plain = hostMtu - VXLAN_BYTES;
   const mtu = Number(driverState?.options[CHOSEN_MTU_OPTION]) || atMostAsked(spec, plain);
-  return { mtu, fits: mtu <= plain - (isEncrypted(spec) ? WIREGUARD_BYTES : 0) };
+  return { mtu, fitting: plain - (isEncrypted(spec) ? WIREGUARD_BYTES : 0) };
 }

@@ -30,7 +30,11 @@ export const runNft: RunNft = (args, input = '') => {
  * A table's family and name, as nft commands take them. `ownerId` is a node or network ID, so that nodes
  * in one network namespace do not overwrite each other's tables.
  */
-export function tableName(family: 'ip' | 'inet', purpose: string, ownerId: string): string {
+export function tableName(
+  family: 'ip' | 'inet' | 'bridge',
+  purpose: string,
+  ownerId: string,
+): string {
   if (!/^\w+$/.test(ownerId)) throw new Error(`invalid ID ${JSON.stringify(ownerId)}`);
   return `${family} skein_${purpose}_${ownerId}`;
 }
@@ -64,7 +68,7 @@ type Table = TableSource & {
 };
 
 /** Deleting a table that does not exist is an error, so it is added first. */
-const deletion = (name: string): string => `add table ${name}\ndelete table ${name}\n`;
+export const deletion = (name: string): string => `add table ${name}\ndelete table ${name}\n`;
 
 export class Nftables {
   readonly #run: RunNft;
@@ -81,7 +85,7 @@ export class Nftables {
    * Resolves with why this process cannot use nftables, or with '' if it can. `content` is a table body
    * with the expressions that the caller needs from the kernel. Changes nothing.
    */
-  async probe(content = '', family: 'ip' | 'inet' = 'inet'): Promise<string> {
+  async probe(content = '', family: 'ip' | 'inet' | 'bridge' = 'inet'): Promise<string> {
     try {
       await this.#run(['--check', '-f', '-'], `table ${family} skein_probe {\n${content}\n}\n`);
       return '';

@@ -4,7 +4,7 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readlinkSync } from 'node:fs';
+import { readlinkSync, statSync } from 'node:fs';
 import { whyOf } from '../../shared/kit/why.ts';
 import { wireGuardNames } from '../../shared/model/tunnels.ts';
 
@@ -37,7 +37,9 @@ export class HostWireGuardDevice implements WireGuardDevice {
   readonly #names = wireGuardNames(readlinkSync('/proc/self/ns/net'));
 
   hasNamespace(): boolean {
-    return existsSync(this.#names.path);
+    const { path } = this.#names;
+    // A file without a namespace mounted on it is on another device.
+    return statSync(path, { throwIfNoEntry: false })?.dev === statSync('/proc/self/ns/net').dev;
   }
 
   async exists(): Promise<boolean> {

@@ -5,7 +5,9 @@ import type { MachineTable } from '../../shared/model/machine-table.ts';
 import { distinctPeers, wireGuardConfig } from './core/wireguard-config.ts';
 import { HostWireGuardDevice, type WireGuardDevice } from './wireguard-device.ts';
 
-/** How often a failed update is retried, and a deleted interface is noticed. */
+/** How often a failed update is retried. */
+const RETRY_PERIOD_MS = 2000;
+/** How often a deleted interface is noticed. */
 const CHECK_PERIOD_MS = 10_000;
 
 export type WireGuardOptions = {
@@ -26,7 +28,12 @@ export class WireGuard {
   #settled = Promise.resolve();
   #isQueued = false;
   #mustCheck = false;
-  readonly #timer = setInterval(() => void this.check(), CHECK_PERIOD_MS).unref();
+  readonly #timers = [
+    setInterval(() => void this.check(), CHECK_PERIOD_MS).unref(),
+    setInterval(() => {
+      if (this.#problem !== '') void this.update();
+    }, RETRY_PERIOD_MS).unref(),
+  ];
 
   constructor(options: WireGuardOptions) {
     this.#options = options;
@@ -53,7 +60,7 @@ export class WireGuard {
 
   /** The interface stays, so that traffic continues without this process. */
   close(): void {
-    clearInterval(this.#timer);
+    for (const timer of this.#timers) clearInterval(timer);
   }
 
   async #updateAfter(earlier: Promise<void>): Promise<void> {

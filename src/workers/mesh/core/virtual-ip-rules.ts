@@ -35,6 +35,8 @@ export function tableContent(device: string, { source, attachments, backends }: 
     `  ct status dnat ct original ip daddr @addresses snat to ${source}; }`,
     'chain input { type filter hook input priority -10;',
     `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,
+    // Replies to the host's own connections, such as those of `skein doctor`.
+    '  ip daddr @addresses ct direction reply accept;',
     '  ip daddr @addresses drop; }',
   ].join('\n');
 }

@@ -25,15 +25,15 @@ const succeeds = (command: string, ...args: readonly string[]): Promise<boolean>
     () => false,
   );
 
-let isAvailable = false;
+let probed: Promise<boolean> | undefined;
 
 /**
- * Whether this host has `wg` and WireGuard, and this process may create network namespaces. Only a yes is
- * remembered, so installing WireGuard needs no restart.
+ * Whether this host has `wg` and WireGuard, and this process may create network namespaces. The answer holds until
+ * the worker restarts, which is when existing bridges get their tunnels.
  */
-export async function canEncrypt(): Promise<boolean> {
-  if (!isAvailable && (await probe())) isAvailable = true;
-  return isAvailable;
+export function canEncrypt(): Promise<boolean> {
+  probed ??= probe();
+  return probed;
 }
 
 async function probe(): Promise<boolean> {
@@ -58,6 +58,13 @@ async function lock(): Promise<Server> {
   }
 }
 
+/** The tunnels whose socket is in another network namespace. */
+async function encryptedTunnels(): Promise<readonly string[]> {
+  const { stdout } = await run('ip', ['-o', 'link', 'show', 'type', 'vxlan']);
+  const tunnel = new RegExp(`^\\d+: (${TUNNEL_PREFIX}\\w+).* link-netns`, 'gm');
+  return Array.from(stdout.matchAll(tunnel), ([, name = '']) => name);
+}
+
 /**
  * Creates the interface on the host, unless it exists.
  *
@@ -66,13 +73,14 @@ async function lock(): Promise<Server> {
 export async function addEncryptedTunnel(name: string, type: readonly string[]): Promise<void> {
   await using held = new AsyncDisposableStack();
   held.use(await lock());
-  if (await succeeds('ip', 'link', 'show', name)) return;
   const { namespace, path } = names();
   if (!(await succeeds('nsenter', `--net=${path}`, 'true'))) {
-    // In a restarted container the file is left without its namespace.
+    // An earlier worker with a mount namespace of its own, as in a container, has left a namespace that is out of reach.
+    for (const tunnel of await encryptedTunnels()) await succeeds('ip', 'link', 'del', tunnel);
     if (existsSync(path)) await run('ip', ['netns', 'del', namespace]);
     await run('ip', ['netns', 'add', namespace]);
   }
+  if (await succeeds('ip', 'link', 'show', name)) return;
   const add = ['ip', 'link', 'add', name, 'netns', String(process.pid), ...type];
   await run('nsenter', [`--net=${path}`, ...add]);
 }
@@ -83,9 +91,7 @@ export async function removeUnusedNamespace(): Promise<void> {
   await using held = new AsyncDisposableStack();
   held.use(await lock());
   const { device, namespace, path } = names();
-  const { stdout } = await run('ip', ['-o', 'link', 'show', 'type', 'vxlan']);
-  const isUsed = new RegExp(`^\\d+: ${TUNNEL_PREFIX}.* link-netns`, 'm').test(stdout);
-  if (isUsed || !existsSync(path)) return;
+  if ((await encryptedTunnels()).length > 0 || !existsSync(path)) return;
   // Frees the UDP port at once. A host without peers has no such interface.
   await succeeds('nsenter', `--net=${path}`, 'ip', 'link', 'del', device);
   await run('ip', ['netns', 'del', namespace]);

@@ -26,7 +26,7 @@ import {
   networkSettings,
 } from './network-settings.ts';
 import { bridgeInterface, hasBridgesHere, hasInterface } from './reach.ts';
-import { canTunnel, closeTunnel, openTunnel, sizeOptions } from './tunnel.ts';
+import { canTunnel, closeTunnel, fitToHost, openTunnel, sizeOptions } from './tunnel.ts';
 
 type Inspected = Pick<Docker.NetworkInspectInfo, 'Id' | 'IPAM' | 'Labels' | 'Options'>;
 
@@ -277,6 +277,7 @@ export class EngineNetworks {
   async #tunnel({ network }: NetworkAttachment, bridge: string): Promise<string> {
     if (network === undefined || !(await this.canTunnel())) return '';
     const { name, problem } = await openTunnel(network, bridge);
+    await fitToHost(network, this.#parts.log);
     const fields = { network: network.spec.annotations.name, problem };
     if (problem !== '') this.#parts.log.warn(fields, 'a network ends at this machine');
     return name;

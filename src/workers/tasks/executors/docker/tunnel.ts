@@ -17,6 +17,7 @@ import { TUNNEL_PORT, TUNNEL_PREFIX, tunnelName } from '../../../../shared/model
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
 import type { ExecutorLog } from '../executor.ts';
 import { addEncryptedTunnel, canEncrypt, removeUnusedNamespace } from './encrypted-tunnel.ts';
+import { clampMss, removeMssClamp } from './mss-clamp.ts';
 
 /** Below all that networks are given. */
 const PROBE_ID = 4095;
@@ -71,22 +72,23 @@ export async function openTunnel(
 export async function closeTunnel(networkId: string): Promise<void> {
   await ip('link', 'del', tunnelName(networkId));
   await removeUnusedNamespace();
+  await removeMssClamp(networkId);
 }
 
 /** The engine's option for the MTU of the network's bridge. */
-export async function sizeOptions(
-  network: Network,
-  log?: ExecutorLog,
-): Promise<Record<string, string>> {
-  const host = await hostMtu();
-  const { mtu, fits } = bridgeMtu(network, host);
-  if (!fits) {
-    log?.warn(
-      { network: network.spec.annotations.name, mtu, hostMtu: host },
-      "the network's MTU is too large for this host, so full packets are fragmented; recreate the network",
-    );
-  }
-  return { [MTU_OPTION]: String(mtu) };
+export async function sizeOptions(network: Network): Promise<Record<string, string>> {
+  return { [MTU_OPTION]: String(bridgeMtu(network, await hostMtu()).mtu) };
+}
+
+/** Makes TCP work on a network whose MTU is too large for this host, and warns about other protocols. */
+export async function fitToHost(network: Network, log: ExecutorLog): Promise<void> {
+  const { mtu, fitting } = bridgeMtu(network, await hostMtu());
+  if (mtu <= fitting) return;
+  const problem = await clampMss(network, fitting).then(() => undefined, whyOf);
+  log.warn(
+    { network: network.spec.annotations.name, mtu, fitting, ...(problem && { problem }) },
+    `the network's MTU is too large for this host, so full ${problem ? '' : 'UDP '}packets depend on fragmentation; recreate the network`,
+  );
 }
 
 /** The plugins with which a node describes its tunnels. */
