@@ -24,7 +24,7 @@ const PATIENCE_MS = 90_000;
 /** The byte that fills the pings on each network. */
 const FILL = { secret: '53', plain: '50', early: '45' } as const;
 const SERVE =
-  'mkdir /www; head -c 300000 /dev/zero | tr "\\0" S > /www/large; ' +
+  'mkdir /www; echo hello > /www/public; head -c 300000 /dev/zero | tr "\\0" S > /www/large; ' +
   "httpd -p 80 -h /www; trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
 
 type Network = keyof typeof FILL;
@@ -194,7 +194,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
       '60',
       'wget',
       '-qO/dev/null',
-      `http://${addressOf(one, 'early')}/large`,
+      `http://${addressOf(one, 'early')}/public`,
     );
     const read = ['-Z', 'root', '-T', 'vxlan', '-nr', captureFile(), 'udp port 7947'];
     const syn = await until(
