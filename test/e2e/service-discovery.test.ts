@@ -11,6 +11,7 @@ import { after, before, describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { taskName } from '../../src/shared/model/names.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
+import { defaultEngineVersion } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
 import { missingCommands, run } from '../support/run.ts';
@@ -193,6 +194,8 @@ async function answersOf(
     await engine.inside(valueOf(`id:${client}.1`), ...command),
   );
   const notation = (answer: string): string => {
+    // Docker 20.10 passes the worker's REFUSED on, where Docker 28 turns it into SERVFAIL.
+    if (answer === 'EREFUSED' && defaultEngineVersion() !== '28') return 'ESERVFAIL';
     for (const [key, value] of values) {
       if (key.startsWith('ip:') && answer === value) return key.slice('ip:'.length);
       if (key.startsWith('name:') && answer.startsWith(value))
