@@ -42,7 +42,7 @@ export type RolloutEvent = { readonly service: RolloutTarget } & (
 /**
  * ```ts
  * for await (const event of followRollout(cluster, services, { timeoutMs: 60_000 })) {
- *   if (event.type === 'failed') console.error(event.error.message, event.diagnosis?.command);
+ *   if (event.type === 'failed') report(event.error.message, event.diagnosis?.command);
  * }
  * ```
  *
