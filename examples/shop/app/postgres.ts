@@ -12,7 +12,7 @@ const PASSWORD = readFileSync(PGPASSWORD_FILE, 'utf8').trimEnd();
 const PROTOCOL_3 = 3 << 16;
 const TIMEOUT_MS = 5000;
 
-/** The database's virtual IP. It never changes, so queries do not depend on DNS. */
+/** The database's address, which is resolved again only after a query has failed. */
 let address: string | undefined;
 
 type Message = { readonly type: string; readonly body: Buffer };
@@ -106,6 +106,9 @@ export async function query(sql: string, ...parameters: readonly string[]): Prom
       if (type === 'D') rows.push(decodeRow(body));
       if (type === 'Z') return rows;
     }
+  } catch (error) {
+    address = undefined;
+    throw error;
   } finally {
     socket.destroy();
   }
