@@ -23,6 +23,7 @@ const NETWORKS = NetworkChanges.create({
   complete: true,
   networks: ['n', 'alone'],
   machines: [{ networkId: 'n', id: 'm', address: '192.0.2.1', tasks: [TASK] }],
+  virtualIps: {},
 });
 
 function setUp(t: TestContext) {

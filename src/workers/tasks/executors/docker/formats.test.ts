@@ -141,7 +141,13 @@ test('[DOC12] a container is reached at its own address, or where the engine bri
     serviceAnnotations: { labels: { 'com.skein.port.8080/tcp': 'address=::1 proxy-protocol' } },
     endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] },
   });
-  const options = { address: '::1', proxyProtocol: true, localFirst: false, holdSeconds: 0 };
+  const options = {
+    address: '::1',
+    otherAddresses: [],
+    proxyProtocol: true,
+    localFirst: false,
+    holdSeconds: 0,
+  };
   const brought = { '80/tcp': [{ HostIp: '127.0.0.1', HostPort: '32768' }] };
   for (const [found, host, port] of [
     [inspected('default', {}, '172.17.0.2'), '172.17.0.2', 80],
