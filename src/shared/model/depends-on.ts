@@ -89,7 +89,7 @@ function namesOn(last: Way): readonly string[] {
 }
 
 /** Those of the services that stand in a circle or wait for one, by name: what is left when all start that can. */
-export function stuckAmong(services: readonly Annotated[]): ReadonlyMap<string, Annotated> {
+function stuckAmong(services: readonly Annotated[]): ReadonlyMap<string, Annotated> {
   const stuck = new Map(services.map((service) => [service.name, service]));
   const waits = services.map(({ name, labels }) => {
     const needed = needsOf(labels).map((need) => need.name);
@@ -105,6 +105,30 @@ export function stuckAmong(services: readonly Annotated[]): ReadonlyMap<string, 
     }
   }
   return stuck;
+}
+
+/**
+ * Cycles that have no service in common, each from a service back to it; at least one if there is any.
+ * Visits each service once, and compares names exactly.
+ */
+export function* circlesAmong(
+  services: readonly Annotated[],
+): Generator<readonly [string, ...string[]], void> {
+  const stuck = stuckAmong(services);
+  const visited = new Set<string>();
+  for (const start of stuck.keys()) {
+    // Every stuck service waits for another stuck one, so the walk ends at a visited service.
+    const path: string[] = [];
+    let name = start;
+    while (!visited.has(name)) {
+      visited.add(name);
+      path.push(name);
+      const needs = needsOf(stuck.get(name)?.labels ?? {});
+      name = needs.find((need) => stuck.has(need.name))?.name ?? name;
+    }
+    const at = path.indexOf(name);
+    if (at !== -1) yield [name, ...path.slice(at + 1), name];
+  }
 }
 
 /** `a waits for b, b waits for a`. */

@@ -6,7 +6,7 @@
  */
 import { ipv6OnlyProblem, networkProblems } from '../model/checks/network-checks.ts';
 import { serviceProblems } from '../model/checks/service-checks.ts';
-import { circleOf, circleText, stuckAmong } from '../model/depends-on.ts';
+import { circlesAmong, circleText } from '../model/depends-on.ts';
 import { NetworkSpec, type ServiceSpec } from '../wire/gen/specs.ts';
 import { Driver } from '../wire/gen/types.ts';
 import { containerOf, withContainer } from '../spec/edit.ts';
@@ -446,16 +446,9 @@ class Reader {
 
   /** Tells of services that wait for each other, each circle once. */
   #circles(services: readonly ServiceSpec[]): void {
-    const told = new Set<string>();
-    const byName = stuckAmong(services.map(({ annotations }) => annotations));
-    for (const [name, annotations] of byName) {
-      const circle = told.has(name)
-        ? undefined
-        : circleOf(annotations, (other) => byName.get(other));
-      if (circle === undefined) continue;
-      for (const each of circle) told.add(each);
+    for (const circle of circlesAmong(services.map(({ annotations }) => annotations))) {
       const text = `none of these services could ever start: ${circleText(circle)}`;
-      this.#problem(['services', name, 'depends_on'], text);
+      this.#problem(['services', circle[0], 'depends_on'], text);
     }
   }
 

@@ -6,7 +6,7 @@ import {
   portProblems,
 } from '../../model/checks/conflict-checks.ts';
 import { serviceProblems } from '../../model/checks/service-checks.ts';
-import { circleOf, needsOf, stuckAmong, withNeeds } from '../../model/depends-on.ts';
+import { circlesAmong, needsOf, withNeeds } from '../../model/depends-on.ts';
 import { featureRefusal, serviceNeeds } from '../../model/features.ts';
 import { isIngressNetwork } from '../../model/networks.ts';
 import { SCHEDULE_LABEL } from '../../model/schedule.ts';
@@ -67,27 +67,18 @@ function checkSpec(draft: Draft, transition: Transition): void {
 /** Refuses each circle once. Removed services count, because they are removed last. */
 function checkCircles(draft: Draft, transitions: readonly Transition[]): void {
   const byName = new Map(transitions.map((each) => [nameOf(each.after).toLowerCase(), each]));
-  const stuck = stuckAmong(
+  const circles = circlesAmong(
     Array.from(byName, ([name, { after }]) => {
       const needs = needsOf(after.spec.annotations.labels);
       const lower = needs.map((need) => ({ ...need, name: need.name.toLowerCase() }));
       return { name, labels: withNeeds({}, lower) };
     }),
   );
-  const visited = new Map<string, string>();
-  for (const start of stuck.keys()) {
-    // Every stuck service waits for another stuck one, so this walk ends in a circle.
-    let name = start;
-    while (!visited.has(name)) {
-      visited.set(name, start);
-      name =
-        needsOf(stuck.get(name)?.labels ?? {}).find((need) => stuck.has(need.name))?.name ?? name;
-    }
-    const member = visited.get(name) === start ? byName.get(name) : undefined;
-    if (member === undefined) continue;
-    const find = (other: string) => byName.get(other.toLowerCase())?.after.spec.annotations;
-    const circle = circleOf(member.after.spec.annotations, find);
-    if (circle !== undefined)
+  for (const lowerCase of circles) {
+    const members = lowerCase.flatMap((name) => byName.get(name) ?? []);
+    const [member] = members;
+    const circle = members.map(({ after }) => nameOf(after));
+    if (member !== undefined)
       draft.refuse('conflict', subjectOf(member), circleProblem(circle).text);
   }
 }

@@ -202,3 +202,10 @@ const workOfDoubling = (depth: number): number => {
 test('a file that is included twice at each level is loaded once', () => {
   assert.ok(workOfDoubling(50) < 11 * workOfDoubling(5));
 });
+
+test('a syntax error on a line of 200,000 quotes is reported', () => {
+  assert.throws(
+    () => readCompose([`"${'""'.repeat(100_000)}x\n a: b: c\n`], withFiles({})),
+    /1\.yaml:1:3: text follows the closing quote/,
+  );
+});

@@ -73,7 +73,7 @@ const UNSEEN = [
   ],
   [/^ *```/m, 'take out the lines with ```, which are Markdown'],
   [
-    /^"(?:\s|(?:[^"\n]|"")*"").*"[,;]*\r?$/m,
+    /^"(?:\s|[^"\n]*"").*"[,;]*\r?$/m,
     'a spreadsheet has put this line in quotes; save the file as plain text',
   ],
   [/^.*[,;]{2}\r?$/m, 'a spreadsheet has added columns to this line; save the file as plain text'],
