@@ -80,6 +80,9 @@ const ISOLATIONS = {
 
 const countOf = (text: string): number => integerOf(text, 0, 2 ** 32 - 1);
 
+/** Docker accepts -1 for no limit, which is stored as 0. */
+const pidsOf = (text: string): number => (text === '-1' ? 0 : integerOf(text));
+
 function ratioOf(text: string): number {
   const ratio = /^\d*\.?\d+$/.test(text) ? Number(text) : Number.NaN;
   if (!(ratio >= 0 && ratio <= 1)) {
@@ -190,7 +193,7 @@ export const VALUES = {
     startPeriod: health('startPeriod', durationOf),
     startInterval: health('startInterval', durationOf),
   },
-  limits: { ...resources('limits'), pids: container('pidsLimit', integerOf) },
+  limits: { ...resources('limits'), pids: container('pidsLimit', pidsOf) },
   reservations: resources('reservations'),
   /** To be set after the limit of memory. */
   memoryAndSwap: field((text) => (text === '-1' ? UNLIMITED : bytesOf(text)), withMemoryAndSwap),

@@ -103,3 +103,8 @@ test('a change replaces the tasks, and needs managers that implement it', () => 
     { feature: 'host-access', of: 'leader' },
   ]);
 });
+
+test('pids_limit: -1 means no limit, as it does to Docker', () => {
+  assert.deepEqual(specOf('pids_limit: -1'), specOf(''));
+  assert.throws(() => read('pids_limit: -2'), /"-2" is not a whole number/);
+});

@@ -33,7 +33,8 @@ const PLAIN: ScalarTag = {
   stringify: ({ value }) => (value instanceof Plain ? value.text : String(value)),
 };
 
-const isTyped = (text: string): boolean => /^(?:[-+]?\d+(?:\.\d+)?|true|false)$/.test(text);
+const isTyped = (text: string): boolean =>
+  /^(?:[-+]?\d+(?:\.\d+)?|0o[0-7]+|true|false)$/.test(text);
 
 /**
  * Whether a text of several lines is printed in quotes: the library's block form loses a line that is only

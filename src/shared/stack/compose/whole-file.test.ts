@@ -157,3 +157,9 @@ test('Compose files are printed as one that means the same, to Docker too', () =
   assert.deepEqual(readCompose([text], around), readCompose([COMPOSE], around));
   assert.match(printed(COMPOSE, undefined, true), /D: \$\{TAG\}/);
 });
+
+test('a file mode such as 0o440 is printed as a number: Docker Compose refuses it in quotes', () => {
+  const secret = 'secrets: [{ source: key, mode: 0o440 }]';
+  const text = `services: { a: { image: a, ${secret} } }\nsecrets: { key: { file: key.txt } }`;
+  assert.match(printed(text), /mode: 0o440$/m);
+});
