@@ -56,7 +56,7 @@ function look(tasks: readonly Seen[], options: Look = {}): Observation {
         slot,
         nodeId: `node${slot}`,
         serviceAnnotations: { name: 'web' },
-        status: { state, err },
+        status: { state, err, timestamp: timestampOf(madeMs) },
         desiredState: desired,
       }),
     ),
@@ -427,4 +427,14 @@ test('the task whose output is shown failed in this version or this update, not 
   assert.equal(blamed(rolledBack([{ ...earlier, id: 'tried', madeMs: 6000 }, earlier])), 'tried');
   const rejected = { ...earlier, id: 'tried', state: REJECTED, madeMs: 6000 };
   assert.equal(blamed(rolledBack([rejected, { ...exited, id: 'crash' }])), undefined);
+});
+
+test('of two errors within one second the later is reported, in any order of the tasks', () => {
+  const tasks: readonly Seen[] = [
+    { id: 'a', state: FAILED, desired: SHUTDOWN, err: 'refused', madeMs: 1100 },
+    { id: 'b', state: PENDING, err: 'no suitable node', madeMs: 1200 },
+  ];
+  for (const listed of [tasks, tasks.toReversed()]) {
+    assert.equal(judged(look(listed, { replicas: 1 })).diagnosis?.code, 'no-suitable-node');
+  }
 });

@@ -347,8 +347,8 @@ function newestWithError(current: readonly Task[]): Task | undefined {
   for (const task of current) {
     const { state, err } = task.status;
     if (err === '' || state === TaskState.RUNNING || state === TaskState.COMPLETE) continue;
-    const at = task.status.timestamp?.seconds ?? 0;
-    if (newest === undefined || at >= (newest.status.timestamp?.seconds ?? 0)) newest = task;
+    const at = millisOf(task.status.timestamp);
+    if (newest === undefined || at >= millisOf(newest.status.timestamp)) newest = task;
   }
   return newest;
 }
