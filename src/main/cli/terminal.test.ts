@@ -26,3 +26,16 @@ test('errors show control characters as text', () => {
   const stderr = stderrOf(skein, 'volume', 'update', '--mode', SETS_TITLE, 'data');
   assert.ok(stderr.startsWith('Error: ') && stderr.includes(AS_TEXT), stderr);
 });
+
+test('a terminal that reports 0 columns has no known width', () => {
+  const script = `
+    import { processTerminal } from ${JSON.stringify(import.meta.resolve('./terminal.ts'))};
+    for (const width of [0, 120]) {
+      for (const stream of [process.stdout, process.stderr]) {
+        Object.assign(stream, { isTTY: true, columns: width });
+      }
+      const { columns, progressColumns, err } = processTerminal();
+      err(columns + ' ' + progressColumns + ';');
+    }`;
+  assert.equal(stderrOf('--input-type=module', '-e', script), 'undefined undefined;120 120;');
+});

@@ -55,6 +55,10 @@ async function pour(to: 'out' | 'err', line: Buffer): Promise<void> {
 /** Moves the cursor up by so many lines, and clears the screen from there. */
 export const erase = (lines: number): string => (lines === 0 ? '' : `\u001B[${lines}A\u001B[0J`);
 
+/** A terminal whose size was never set, such as a serial console, reports 0 columns. */
+const widthOf = ({ isTTY, columns }: NodeJS.WriteStream): number | undefined =>
+  isTTY && columns > 0 ? columns : undefined;
+
 /** This process's own; colours only on a terminal, and never when NO_COLOR is set (https://no-color.org). */
 export function processTerminal(): Terminal {
   const noColor = (process.env['NO_COLOR'] ?? '') !== '';
@@ -65,9 +69,9 @@ export function processTerminal(): Terminal {
     pour,
     live: process.stderr.isTTY && process.env['TERM'] !== 'dumb',
     color: process.stderr.isTTY && !noColor && process.env['TERM'] !== 'dumb',
-    columns: process.stdout.isTTY ? process.stdout.columns : undefined,
+    columns: widthOf(process.stdout),
     get progressColumns() {
-      return process.stderr.isTTY ? process.stderr.columns : undefined;
+      return widthOf(process.stderr);
     },
     read: readAll,
   };
