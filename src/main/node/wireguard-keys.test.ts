@@ -14,6 +14,15 @@ test('the WireGuard key depends on the TLS key, and not on its encoding', () => 
   assert.notEqual(renewed.publicKey, keys.publicKey);
 });
 
+test('the private key is clamped, so the kernel recognizes it as unchanged', () => {
+  for (let round = 0; round < 8; round++) {
+    const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+    const derived = wireGuardKeys(privateKey.export({ type: 'pkcs8', format: 'pem' }));
+    const key = Buffer.from(derived.privateKey, 'base64');
+    assert.deepEqual([key.readUInt8(0) & 0x07, key.readUInt8(31) & 0xc0], [0, 0x40]);
+  }
+});
+
 const hasNoWg = spawnSync('wg', ['--version']).error !== undefined;
 
 test('wg computes the same public key', { skip: hasNoWg && 'wg is not installed' }, () => {
