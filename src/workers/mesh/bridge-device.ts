@@ -81,8 +81,13 @@ export const kernel = {
     await ipBatch(ports.map((port) => `link set dev ${port} type bridge_slave hairpin on`));
   },
 
-  async movableFlows(protocol: Flow['protocol']): Promise<readonly Flow[]> {
-    const text = await run('conntrack', ['-L', '-f', 'ipv4', ...MOVABLE[protocol], '--dst-nat']);
+  /** `withUntranslated` adds the flows without destination NAT, whose `task` is their destination. */
+  async movableFlows(
+    protocol: Flow['protocol'],
+    withUntranslated: boolean,
+  ): Promise<readonly Flow[]> {
+    const filter = [...MOVABLE[protocol], ...(withUntranslated ? [] : ['--dst-nat'])];
+    const text = await run('conntrack', ['-L', '-f', 'ipv4', ...filter]);
     const rows = text.matchAll(/ dst=([\d.]+) .*? src=([\d.]+) /g);
     return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
   },

@@ -49,6 +49,8 @@ export type TableSource = {
   readonly changes?: () => string | undefined;
   /** An earlier process wrote the table: the first write uses `changes` too. */
   readonly exists?: boolean;
+  /** Called after the table has been written again because it was missing or a write had failed. */
+  readonly onRepaired?: () => void;
   /** Called with the error when writes start to fail, and with '' when they succeed again. */
   readonly onProblem: (problem: string) => void;
 };
@@ -143,6 +145,7 @@ export class Nftables {
       const update = isIncremental ? changes() : undefined;
       const batch = update ?? `${deletion(name)}table ${name} {\n${content()}\n}\n`;
       if (batch !== '') await this.#run(['-f', '-'], batch);
+      if (table.state === 'outdated') table.onRepaired?.();
       table.state = 'written';
       report(table, '');
       return true;

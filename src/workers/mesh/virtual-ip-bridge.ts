@@ -127,7 +127,8 @@ export class VirtualIpBridge {
     // The rules come first: without them, the host's own ports would answer at a new address.
     if (!(await this.#table.write())) return;
     if (!this.#isAdopted) await this.#setAddresses(plan, before);
-    if (before === undefined || hasLostBackend(before, plan)) await this.#deleteFlows('udp', plan);
+    if (before === undefined) await this.#deleteFlows('udp', plan, true);
+    else if (hasLostBackend(before, plan)) await this.#deleteFlows('udp', plan);
     // A task that is only draining still answers a SYN.
     if (before?.taken.isSubsetOf(plan.taken) === false) await this.#deleteFlows('tcp', plan);
     this.#applied = plan;
@@ -149,6 +150,9 @@ export class VirtualIpBridge {
         const [before, after] = [this.#written, this.#wanted];
         this.#written = after;
         return before && after && tableChanges(name, before, after);
+      },
+      onRepaired: () => {
+        this.#queue = this.#queue.then(() => this.#deleteUntranslatedFlows());
       },
       onProblem: (problem) => this.#report('rules', problem),
     });
@@ -178,15 +182,25 @@ export class VirtualIpBridge {
     this.#addresses = wanted;
   }
 
+  /** NAT is decided by a flow's first packet, so a UDP flow that began without the rules would never get it. */
+  async #deleteUntranslatedFlows(): Promise<void> {
+    if (this.#applied !== undefined) await this.#deleteFlows('udp', this.#applied, true);
+  }
+
   /** Conntrack would keep sending a UDP flow, or the retries of an unanswered SYN, to a task that has left. */
-  async #deleteFlows(protocol: Flow['protocol'], plan: VirtualIpPlan): Promise<void> {
+  async #deleteFlows(
+    protocol: Flow['protocol'],
+    plan: VirtualIpPlan,
+    withUntranslated = false,
+  ): Promise<void> {
     const { kernel } = this.#parts;
     try {
-      const stale = (await kernel.movableFlows(protocol)).filter(({ virtualIp, task }) => {
+      const flows = await kernel.movableFlows(protocol, withUntranslated);
+      const stale = flows.filter(({ virtualIp, task }) => {
         const backends = plan.backends.get(virtualIp);
         if (backends === undefined) return this.#applied?.backends.has(virtualIp) === true;
         // With adopted rules, a task that the state directory lacks may well be healthy.
-        const isKnown = !this.#isAdopted || plan.taken.has(task);
+        const isKnown = !this.#isAdopted || plan.taken.has(task) || task === virtualIp;
         return isKnown && !backends.includes(task);
       });
       const distinct = new Map(stale.map((flow) => [JSON.stringify(flow), flow]));

@@ -71,7 +71,10 @@ class FakeKernel implements Kernel {
   devices = async () => this.links;
   addresses = async () => new Set(this.present);
   enableHairpin = async () => undefined;
-  movableFlows = async (protocol: string) => this.flows.filter((one) => one.protocol === protocol);
+  movableFlows = async (protocol: string, withUntranslated: boolean) =>
+    this.flows.filter(
+      (one) => one.protocol === protocol && (withUntranslated || one.task !== one.virtualIp),
+    );
   setMac = async (_device: string, mac: string) => {
     this.mac = mac;
     return '';
@@ -140,6 +143,18 @@ test('[VIP2] a local task leaves without the leader, and its flows are deleted',
   await receive(fromLeader([task(10)], [task(20)]));
   assert.deepEqual(kernel.web, [20], 'a late message does not bring it back');
   await receive(fromLeader([], [task(20)]));
+  assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign]);
+});
+
+test('[VIP8] a UDP flow that began while the rules were missing is deleted when they are back', async (t) => {
+  const { kernel, virtualIps } = await serving(t);
+  const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '192.0.2.9' };
+  kernel.flows = [flow('10.0.0.2'), flow('10.0.0.20'), foreign];
+  kernel.batches = [];
+  t.mock.timers.tick(3000);
+  while (kernel.batches.length === 0) await nextTurn();
+  await nextTurn();
+  await virtualIps.applied();
   assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign]);
 });
 
