@@ -28,6 +28,12 @@ test('a network gets the largest MTU that fits every worker', () => {
   assert.equal(chooseMtu(spec(), [Node.create({})]), undefined);
 });
 
+test('an MTU option that no interface can have is ignored', () => {
+  for (const text of ['67', '-1', '1200.5', 'large']) {
+    assert.equal(chooseMtu(spec({ [MTU_OPTION]: text }), nodes('1500')), 1450);
+  }
+});
+
 test('every host uses the chosen MTU; a network without one keeps that of older versions', () => {
   const chosen = Network.create({ driverState: { options: { [CHOSEN_MTU_OPTION]: '1350' } } });
   assert.deepEqual(bridgeMtu(chosen, 1500), { mtu: 1350, fitting: 1450 });

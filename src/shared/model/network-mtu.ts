@@ -16,8 +16,13 @@ const VXLAN_BYTES = 50;
 const WIREGUARD_BYTES = 80;
 const MTU_MIN = { ipv4: 576, ipv6: 1280 } as const;
 
-const atMostAsked = (spec: NetworkSpec, mtu: number): number =>
-  Math.min(Number(spec.driverConfig?.options[MTU_OPTION]) || mtu, mtu);
+/** The kernel refuses a smaller one on an Ethernet interface. */
+const KERNEL_MTU_MIN = 68;
+
+function atMostAsked(spec: NetworkSpec, mtu: number): number {
+  const asked = Number(spec.driverConfig?.options[MTU_OPTION]);
+  return Number.isInteger(asked) && asked >= KERNEL_MTU_MIN ? Math.min(asked, mtu) : mtu;
+}
 
 /** The largest MTU that fits all these nodes; undefined if none has reported its own. */
 export function chooseMtu(spec: NetworkSpec, nodes: Iterable<Node>): number | undefined {

@@ -17,6 +17,7 @@ test('a missing program is named with its package and its consequence', () => {
     advice,
     /^apt-get install nftables wireguard-tools \(without nft, there are no virtual IPs.*encrypted/,
   );
+  assert.match(advice, /containers can reach the tunnel ports/);
   assert.match(user(without('root')).advice, /no virtual IPs, names resolve to task addresses/);
   assert.equal(wireGuard(without()).state, 'good');
   assert.match(wireGuard(without('wireguard')).text, /^wireguard-go/);
