@@ -25,6 +25,7 @@ export const DIAGNOSIS_CODES = [
   'update-paused',
   'update-stalled',
   'update-rolled-back',
+  'update-superseded',
   'port-not-served',
   'port-at-limit',
   'network-split',

@@ -1,7 +1,10 @@
 /** The errors for services whose rollout did not succeed. */
+import type { Service } from '../wire/gen/objects.ts';
 import type { Judgement } from './convergence.ts';
-import { type Diagnosis, skeinCommand } from './diagnosis.ts';
+import { diagnoseUpdate } from './diagnose-update.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 import { ClientError } from './errors.ts';
+import { specDigest } from './spec-digest.ts';
 
 /** Undefined if the service has converged. A service that is still waiting has timed out. */
 export function failureOf(name: string, judgement: Judgement): ClientError | undefined {
@@ -10,6 +13,9 @@ export function failureOf(name: string, judgement: Judgement): ClientError | und
   const kept = older === 0 ? '' : `, ${older} of the version before run on`;
   const count = `${ready} of ${wanted} tasks are ready${kept}${because}`;
   if (outcome === 'converged') return undefined;
+  if (diagnosis?.code === 'update-superseded') {
+    return new ClientError('failed', `service ${name} does not run as deployed${because}`);
+  }
   if (outcome === 'failed') {
     const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';
     return new ClientError('failed', `service ${name} ${state}, ${count}`);
@@ -24,6 +30,25 @@ export function failureOf(name: string, judgement: Judgement): ClientError | und
     return new ClientError('rolled-back', `service ${name} was rolled back${because}`);
   }
   return new ClientError('timeout', `service ${name} did not converge in time, ${count}`);
+}
+
+/** A service that has converged to another spec than the deployed one, which has this digest, is no success. */
+export function unlessSuperseded(
+  judgement: Judgement,
+  service: Service,
+  digest: string | undefined,
+): Judgement {
+  if (judgement.outcome !== 'converged' || digest === undefined) return judgement;
+  if (specDigest(service.spec) === digest) return judgement;
+  const update = diagnoseUpdate(service);
+  if (update?.code === 'update-rolled-back') {
+    return { ...judgement, outcome: 'rolled-back', problem: update.message, diagnosis: update };
+  }
+  const object = serviceObject(service);
+  const message = 'another deploy or update has changed it meanwhile';
+  const command = skeinCommand('service', 'inspect', '--pretty', object.name);
+  const diagnosis: Diagnosis = { code: 'update-superseded', object, message, command };
+  return { ...judgement, outcome: 'failed', problem: message, diagnosis };
 }
 
 /**

@@ -8,7 +8,7 @@ import { ClientError } from './errors.ts';
 import { type LastLines, lastLines } from './last-lines.ts';
 import { observeServices } from './observe.ts';
 import { isGone, Outage } from './outage.ts';
-import { blockedBy, failureOf } from './rollout-failure.ts';
+import { blockedBy, failureOf, unlessSuperseded } from './rollout-failure.ts';
 
 export type RolloutTarget = {
   readonly id: string;
@@ -17,6 +17,8 @@ export type RolloutTarget = {
   readonly acceptsRollback?: boolean;
   /** Whether a scheduled job was started by hand, so that its run is waited for. */
   readonly followsRun?: boolean;
+  /** The `specDigest` that was deployed. The rollout fails if the service converges to another. */
+  readonly digest?: string;
 };
 
 export type RolloutOptions = {
@@ -147,11 +149,14 @@ class Rollout {
       const followed = this.#open.get(id);
       if (followed === undefined) continue;
       if (seen !== undefined) {
-        const progress = followed.convergence.observe(seen, clock.nowMs());
+        const judgement = followed.convergence.observe(seen, clock.nowMs());
+        const progress = unlessSuperseded(judgement, seen.service, followed.service.digest);
         judged.push([followed, progress]);
         if (followed.isTarget) yield { type: 'progress', service: followed.service, progress };
-      } else if (followed.isTarget) throw new ClientError('not-found', `service ${id} not found`);
-      else this.#open.delete(id);
+      } else if (followed.isTarget) {
+        const message = `service ${followed.service.name} not found: it was removed during the wait`;
+        throw new ClientError('not-found', message);
+      } else this.#open.delete(id);
     }
     const isLate = clock.nowMs() >= this.#deadlineMs;
     const { ended, waiting } = this.#withDependents(judged);

@@ -5,11 +5,13 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { POLL_MS } from '../../../shared/client/changes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { deployStack } from '../../../shared/client/deploy/testing/deploy.ts';
 import { diagnoseServices } from '../../../shared/client/diagnose.ts';
 import { DIAGNOSIS_CODES } from '../../../shared/client/diagnosis.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { followRollout, type RolloutEvent } from '../../../shared/client/rollout.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
+import { readStack } from '../../../shared/stack/in-memory.ts';
 import { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
 import { Node, type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type TaskSpec } from '../../../shared/wire/gen/specs.ts';
@@ -290,4 +292,34 @@ test('the manual has one row for each diagnosis code', async () => {
   );
   const codes = [...page.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, code = '']) => code);
   assert.deepEqual(codes.toSorted(), DIAGNOSIS_CODES.toSorted());
+});
+
+test('a deploy fails if its service ends with another spec, but not if it is only scaled', async () => {
+  await using lab = await setUp();
+  const deploy = (tag: number, replicas = 0) => {
+    const text = `services: { web: { image: "web:${tag}", deploy: { replicas: ${replicas} } } }`;
+    return deployStack(lab.cluster, readStack({ name: 'shop', files: { 'compose.yaml': text } }));
+  };
+  const endOf = async ({ services }: Awaited<ReturnType<typeof deploy>>) => {
+    const events = followRollout(lab.cluster, services, { timeoutMs: TIMEOUT_MS });
+    const last = (await Array.fromAsync(events)).at(-1);
+    return last?.type === 'failed' ? `${last.error.code} ${last.diagnosis?.code}` : last?.type;
+  };
+  const first = await deploy(1, 2);
+  await deploy(1);
+  assert.equal(await endOf(first), 'converged');
+  const second = await deploy(2);
+  assert.equal(await endOf(first), 'failed update-superseded');
+  assert.equal(await endOf(second), 'converged');
+
+  // A deploy that finds the update already stored must not accept its rollback.
+  const repeated = await deploy(2);
+  await deploy(1);
+  const id = repeated.services[0]?.id ?? assert.fail();
+  const updateStatus = UpdateStatus.create({ state: UpdateStatusUpdateState.ROLLBACK_COMPLETED });
+  await lab.store.update((tx) =>
+    tx.services.update({ ...(tx.services.get(id) ?? assert.fail()), updateStatus }),
+  );
+  assert.equal(await endOf(repeated), 'rolled-back update-rolled-back');
+  assert.equal(await endOf(await deploy(1)), 'converged');
 });

@@ -6,6 +6,7 @@ import type { Cluster } from '../cluster.ts';
 import { portsHaveToBeFree, tasksHaveToEnd } from './waits.ts';
 import { ClientError } from '../errors.ts';
 import { withIds } from '../references.ts';
+import { specDigest } from '../spec-digest.ts';
 import { byLowerName } from './draft.ts';
 import { planDeploy } from './plan.ts';
 import { isOutOfSequence } from './state.ts';
@@ -21,7 +22,7 @@ import { DIGEST_LABEL, digestOf } from './versions.ts';
 
 export type Applied = {
   readonly changes: readonly Change[];
-  /** Every service of the files, with its real ID. */
+  /** Every service of the files, with its real ID and the digest of its stored spec. */
   readonly services: readonly PlannedService[];
 };
 
@@ -47,7 +48,7 @@ export function requireAccepted({ refusals }: Plan): void {
 export async function apply(cluster: Cluster, plan: Plan): Promise<Applied> {
   requireAccepted(plan);
   const execution = new Execution(cluster);
-  await execution.prepare(plan.steps);
+  await execution.prepare(plan);
   for (const [done, step] of plan.steps.entries()) {
     try {
       await execution.run(step);
@@ -61,7 +62,7 @@ export async function apply(cluster: Cluster, plan: Plan): Promise<Applied> {
         ? { ...change, action: 'kept', details: ['tasks that are being replaced still use it'] }
         : change,
     ),
-    services: plan.services.map((service) => ({ ...service, id: execution.idOf(service.id) })),
+    services: plan.services.map((service) => execution.stored(service)),
   };
 }
 
@@ -129,9 +130,14 @@ class Execution {
 
   readonly idOf = (id: string): string => this.#ids.get(id) ?? id;
 
+  stored(planned: PlannedService): PlannedService {
+    const id = this.idOf(planned.id);
+    const service = this.#services.get(id);
+    return { ...planned, id, ...(service && { digest: specDigest(service.spec) }) };
+  }
+
   /** @throws ClientError if a service of the plan is not as the plan found it */
-  async prepare(steps: readonly Step[]): Promise<void> {
-    if (steps.length === 0) return;
+  async prepare({ steps, services: planned }: Plan): Promise<void> {
     const { services } = await this.#cluster.control.ListServices({});
     this.#services = new Map(services.map((service) => [service.id, service]));
     const byName = byLowerName(services);
@@ -140,6 +146,11 @@ class Execution {
         ? specVersionOf(this.#services.get(step.id)) !== step.specVersion
         : step.op === 'create' && step.kind === 'service' && byName.has(step.name.toLowerCase());
       if (isOutdated) throw outdated(step.name);
+    }
+    for (const { id, name, digest } of [...planned, ...steps.filter((s) => s.op === 'remove')]) {
+      if (digest === undefined) continue;
+      const service = this.#services.get(id);
+      if (service === undefined || specDigest(service.spec) !== digest) throw outdated(name);
     }
   }
 
@@ -180,7 +191,9 @@ class Execution {
     if (kind === 'config') {
       return (await control.CreateConfig({ spec: decodeSpec(ConfigSpec, spec) })).config;
     }
-    return (await control.CreateService({ spec: this.#serviceSpec(spec) })).service;
+    const { service } = await control.CreateService({ spec: this.#serviceSpec(spec) });
+    if (service !== undefined) this.#services.set(service.id, service);
+    return service;
   }
 
   async #relabel({ kind, id, version: index, spec: text }: StepOf<'relabel'>): Promise<void> {

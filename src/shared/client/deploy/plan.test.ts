@@ -354,3 +354,16 @@ test('a plan of 5,000 services costs about as much as 20 plans of 250', (t) => {
   t.diagnostic(`${small} and ${large} microseconds of CPU`);
   assert.ok(large < 4 * small);
 });
+
+test('a plan is refused when a service that it leaves alone or removes has changed since', () =>
+  inCluster(async (cluster, store) => {
+    await deployStack(cluster, pair(1));
+    const leaves = await planDeploy(cluster, pair(1));
+    const prunes = await planDeploy(cluster, compose('services: {}'), { prune: true });
+    await deployStack(cluster, pair(2));
+    const before = everything(store);
+    for (const outdated of [leaves, prunes]) {
+      await assert.rejects(apply(cluster, outdated), { code: 'refused', message: /has changed/ });
+    }
+    assert.deepEqual(everything(store), before);
+  }));

@@ -7,6 +7,7 @@ import { Service } from '../../wire/gen/objects.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import { withNetworkTargets } from '../references.ts';
+import { specDigest } from '../spec-digest.ts';
 import { differencesOf } from './differences.ts';
 import { byLowerName, type Draft, nameOf } from './draft.ts';
 import { type Move, orderOf, type Transition } from './order.ts';
@@ -137,7 +138,7 @@ class ServiceSteps {
   remove({ id, spec }: Service): void {
     if (!this.services.delete(id)) return;
     const target = { kind: 'service', name: spec.annotations.name, id } as const;
-    this.#draft.steps.push({ op: 'remove', ...target });
+    this.#draft.steps.push({ op: 'remove', ...target, digest: specDigest(spec) });
     this.#draft.record('removed', target);
   }
 
@@ -156,9 +157,14 @@ class ServiceSteps {
       details.push('resume the paused update');
     }
     const subject = { kind: 'service', name: nameOf(before) } as const;
-    if (isChanged || resumes) this.#draft.record('updated', subject, details);
-    else this.#draft.record('unchanged', subject);
-    this.planned.push({ id, name: subject.name, acceptsRollback: !isChanged && !resumes });
+    const { name } = subject;
+    if (isChanged || resumes) {
+      this.#draft.record('updated', subject, details);
+      this.planned.push({ id, name, acceptsRollback: false });
+    } else {
+      this.#draft.record('unchanged', subject);
+      this.planned.push({ id, name, acceptsRollback: true, digest: specDigest(before.spec) });
+    }
   }
 
   #store(op: 'update' | 'release-ports' | 'resume', before: Service, spec: ServiceSpec): Service {

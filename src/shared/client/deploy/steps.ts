@@ -81,11 +81,18 @@ export type Step =
       readonly kind: 'service';
       readonly ports: readonly string[];
     })
-  | (Target & { readonly op: 'remove'; readonly kind: PayloadKind | 'network' | 'service' });
+  | (Target & {
+      readonly op: 'remove';
+      readonly kind: PayloadKind | 'network' | 'service';
+      /** The `specDigest` of a service as the plan found it. */
+      readonly digest?: string;
+    });
 
 export type PlannedService = Target & {
   /** The plan does not touch it, so a rollback that it has behind it is no failure of this deploy. */
   readonly acceptsRollback: boolean;
+  /** The `specDigest` of its stored spec. A plan has it for the services that it does not touch. */
+  readonly digest?: string;
 };
 
 export type Plan = {
