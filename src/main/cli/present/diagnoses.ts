@@ -8,6 +8,7 @@ import type { TaskRow } from '../../../shared/client/lists.ts';
 import { portTexts, unservedPorts } from '../../../shared/client/published-ports.ts';
 import { isOver } from '../../../shared/client/task-order.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { advice } from '../advice.ts';
 
 export const noteLines = (diagnoses: readonly Diagnosis[]): string =>
   diagnoses.map(({ object, message }) => `${object.name}: ${message}\n`).join('');
@@ -56,10 +57,10 @@ export function lastLinesText(task: string, { lines, error }: LastLines): string
  * Waits for the published ports of these services to open. Returns a warning for each service with one that does
  * not, and a warning about nodes without virtual IPs.
  */
-export async function meshWarnings(
-  cluster: Cluster,
-  serviceIds: readonly string[],
-): Promise<string> {
+export const meshWarnings = (cluster: Cluster, serviceIds: readonly string[]): Promise<string> =>
+  advice('ports and virtual IPs', readMeshWarnings(cluster, serviceIds));
+
+async function readMeshWarnings(cluster: Cluster, serviceIds: readonly string[]): Promise<string> {
   const unserved = await unservedPorts(cluster, serviceIds);
   const lines = Map.groupBy(unserved, ({ service }) => service)
     .entries()

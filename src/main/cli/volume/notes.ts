@@ -6,6 +6,7 @@ import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { advice } from '../advice.ts';
 
 type Clients = Pick<Cluster, 'volumes'>;
 type Note = (volume: NamedVolume, spec: ServiceSpec) => string | undefined;
@@ -97,10 +98,10 @@ const startFirst: Note = ({ name, record }, spec) => {
 
 /** After services were created or updated. */
 export const deployNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
-  notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]);
+  advice('volumes', notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]));
 
 export const scaleNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
-  notesOn(clients, specs, [scaledPastOne]);
+  advice('volumes', notesOn(clients, specs, [scaledPastOne]));
 
 /** Beside a list of tasks. */
 export const taskNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
