@@ -78,6 +78,9 @@ function show(event: RolloutEvent, progress: Progress): void {
   const { name } = event.service;
   if (event.type === 'progress') progress.update(name, event.progress);
   if (event.type === 'task-failed') progress.note(lastLinesText(event.task.name, event.output));
+  if (event.type === 'converged' && event.warning !== undefined) {
+    progress.note(`Warning: ${name}: ${event.warning.message}\n`);
+  }
   if (event.type === 'failed' && event.diagnosis !== undefined && !isConsequence(event)) {
     progress.note(hintLine(name, event.diagnosis));
   }

@@ -13,10 +13,17 @@ import {
 import { engineOutageOf } from '../model/engine-outage.ts';
 import { HOST_ACCESS_CONSTRAINT } from '../model/host-access.ts';
 import { hasPlugin, pluginsNeededBy } from '../model/plugins.ts';
-import type { Node, Task } from '../wire/gen/objects.ts';
+import type { Node, Service, Task } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../wire/gen/specs.ts';
-import { NodeStatusState } from '../wire/gen/types.ts';
-import { type DiagnosisCode, nodeName, nodeNames, skeinCommand } from './diagnosis.ts';
+import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import {
+  type Diagnosis,
+  type DiagnosisCode,
+  nodeName,
+  nodeNames,
+  serviceObject,
+  skeinCommand,
+} from './diagnosis.ts';
 
 export type PlacementCause = {
   readonly code: DiagnosisCode;
@@ -38,6 +45,28 @@ export function placementCause(task: Task, nodes: readonly Node[]): PlacementCau
   const usable = workers.filter((node) => outageOf(node) === undefined);
   const cause = usable.length === 0 ? unavailable(workers, nodes) : missingPlugin(task, usable);
   return cause ?? schedulerCause(task, workers.length === 0 ? matching : []);
+}
+
+const isWantedOrDone = ({ desiredState, status }: Task): boolean =>
+  desiredState <= TaskState.RUNNING || status.state === TaskState.COMPLETE;
+
+/** A global service that no node fits gets no task, so there is no error of the scheduler to show. */
+export function diagnoseEmptyGlobal(
+  service: Service,
+  tasks: readonly Task[],
+): Diagnosis | undefined {
+  if (service.spec.mode?.case !== 'global') return undefined;
+  if (tasks.some(isWantedOrDone)) return undefined;
+  const needs = (service.spec.task.placement?.constraints ?? []).map((each) =>
+    each === HOST_ACCESS_CONSTRAINT ? 'host access (a current Skein worker with Docker)' : each,
+  );
+  const which = needs.length === 0 ? 'can run it' : `satisfies ${needs.join(' and ')}`;
+  return {
+    code: 'no-suitable-node',
+    object: serviceObject(service),
+    message: `the global service has no task, because no active node ${which}`,
+    command: skeinCommand('node', 'ls'),
+  };
 }
 
 /** The scheduler's error explains the constraint that host access adds, and it cannot be removed. */

@@ -3,6 +3,7 @@ import { TaskState } from '../wire/gen/types.ts';
 import { Changes, POLL_MS } from './changes.ts';
 import type { Cluster } from './cluster.ts';
 import { Convergence, CONVERGENCE_DEFAULTS, type Judgement } from './convergence.ts';
+import { diagnoseEmptyGlobal } from './diagnose-placement.ts';
 import { type DiagnosedObject, type Diagnosis, taskObject } from './diagnosis.ts';
 import { ClientError } from './errors.ts';
 import { type LastLines, lastLines } from './last-lines.ts';
@@ -32,7 +33,7 @@ export type RolloutEvent = { readonly service: RolloutTarget } & (
   /** For the first failed task of a service, and for the one that ends its rollout if its output differs. */
   | { readonly type: 'task-failed'; readonly task: DiagnosedObject; readonly output: LastLines }
   /** The last event of a service that runs as specified. */
-  | { readonly type: 'converged' }
+  | { readonly type: 'converged'; readonly warning?: Diagnosis }
   /** The last event of any other service. The error is not thrown, because the other services go on. */
   | {
       readonly type: 'failed';
@@ -78,6 +79,8 @@ type Followed = {
   readonly convergence: Convergence;
   /** The failed task whose output was reported last. */
   reported?: { readonly taskId: string; readonly text: string };
+  /** Why it runs nothing, even if it converges. */
+  warning?: Diagnosis | undefined;
 };
 
 type Judged = readonly [followed: Followed, judgement: Judgement];
@@ -151,6 +154,7 @@ class Rollout {
       if (seen !== undefined) {
         const judgement = followed.convergence.observe(seen, clock.nowMs());
         const progress = unlessSuperseded(judgement, seen.service, followed.service.digest);
+        followed.warning = diagnoseEmptyGlobal(seen.service, seen.tasks);
         judged.push([followed, progress]);
         if (followed.isTarget) yield { type: 'progress', service: followed.service, progress };
       } else if (followed.isTarget) {
@@ -231,12 +235,12 @@ class Rollout {
     }
   }
 
-  *#end([{ service, isTarget }, judgement]: Judged): Generator<RolloutEvent, void> {
+  *#end([{ service, isTarget, warning }, judgement]: Judged): Generator<RolloutEvent, void> {
     this.#open.delete(service.id);
     if (!isTarget) return;
     const error = failureOf(service.name, judgement);
     yield error === undefined
-      ? { type: 'converged', service }
+      ? { type: 'converged', service, ...(warning && { warning }) }
       : { type: 'failed', service, error, diagnosis: judgement.diagnosis };
   }
 }

@@ -323,3 +323,26 @@ test('a deploy fails if its service ends with another spec, but not if it is onl
   assert.equal(await endOf(repeated), 'rolled-back update-rolled-back');
   assert.equal(await endOf(await deploy(1)), 'converged');
 });
+
+test('a global service that no node fits converges with a warning', async () => {
+  await using lab = await setUp();
+  const { service = assert.fail() } = await lab.cluster.control.CreateService({
+    spec: {
+      annotations: { name: 'agent' },
+      task: {
+        runtime: { case: 'container', value: { image: 'agent' } },
+        placement: { constraints: ['node.labels.gpu==yes'] },
+      },
+      mode: { case: 'global', value: {} },
+    },
+  });
+  const stderr = async (): Promise<string> => {
+    const terminal = new FakeTerminal();
+    const options = { timeoutMs: TIMEOUT_MS, progress: progressOn(terminal, true) };
+    await waitForServices(lab.cluster, targets(service), options);
+    return terminal.stderr;
+  };
+  assert.match(await stderr(), /^Warning: agent: .*no task.*node\.labels\.gpu==yes\n$/);
+  await lab.addTask(service, RUNNING);
+  assert.equal(await stderr(), '');
+});
