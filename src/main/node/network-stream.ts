@@ -47,7 +47,7 @@ export class NetworkStream {
     const { routes, signal } = this.#session;
     try {
       const options = { signal, timeoutMs: CALL_TIMEOUT_MS };
-      const { lateNodes } = await routes.SyncNetworks({ networkIds }, options);
+      const { lateNodes } = await routes.SyncNetworks({ networkIds, taskId }, options);
       if (lateNodes.length === 0) return;
       const text = 'stopping a task that some nodes may still have in its virtual IP';
       this.#log.warn({ taskId, nodes: lateNodes }, text);

@@ -14,6 +14,7 @@ import { Encoded } from '../../shared/rpc/service.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Store } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
 import { RouteBook } from './core/book.ts';
 import { type Known, MachineBook } from './core/machines.ts';
 import { NeighbourBook } from './core/neighbours.ts';
@@ -53,7 +54,10 @@ export class Routes {
       WatchNeighbours: (_request, { nodeId }, sink) => this.#watchNeighbours(nodeId, sink),
       WatchNetworks: ({ virtualIps }, { nodeId }, sink) =>
         this.#watchNetworks(nodeId, virtualIps, sink),
-      SyncNetworks: ({ networkIds }) => this.#syncNetworks(networkIds),
+      SyncNetworks: ({ networkIds, taskId }, { nodeId }) => {
+        this.#editMachines((machines, view) => machines.withdraw(nodeId, taskId, view));
+        return this.#syncNetworks(networkIds);
+      },
       ConfirmNetworks: ({ token }, { nodeId }) => {
         this.#sync.confirm(nodeId, token);
         return {};
@@ -138,6 +142,7 @@ export class Routes {
       hasNetwork: (id) => served?.has(id) === true,
       wake: () => mark.set(),
     };
+    this.#editMachines((machines, view) => machines.reinstate(nodeId, view));
     this.#sync.add(stream);
     this.#networkStreams.add(mark);
     try {
@@ -161,6 +166,15 @@ export class Routes {
       this.#networkStreams.delete(mark);
       this.#sync.remove(stream);
     }
+  }
+
+  #editMachines(edit: (machines: MachineBook, view: View) => boolean): void {
+    const machines = this.#machines;
+    if (machines === undefined) return;
+    tell(
+      this.#networkStreams,
+      this.#store.view((view) => edit(machines, view)),
+    );
   }
 
   async #syncNetworks(networkIds: readonly string[]): Promise<{ lateNodes: readonly string[] }> {

@@ -260,3 +260,31 @@ test('two workers of one host use one key: that of a worker that responds', asyn
   assert.equal(seenBy('n2').own, keyOf(2));
   assert.deepEqual(seenBy('n3').peers, [`10.9.0.1 ${keyOf(2)}`]);
 });
+
+test('a task that its own node withdraws is unhealthy for other hosts until that node reconnects', async () => {
+  const { store } = openMemoryStore(realEnv);
+  await store.update((tx) => {
+    for (const id of ['n1', 'n3']) tx.nodes.create(nodeOf(id));
+    tx.tasks.create(taskOn(1, 'n1', ['a']));
+    tx.tasks.create(taskOn(2, 'n3', ['a']));
+  });
+  await store.update((tx) => tx.tasks.patch('t2', { state: TaskState.RUNNING }));
+  const book = store.view((view) => new MachineBook(view));
+  store.watch(({ changes }) => store.view((view) => book.commit(changes, view)));
+  const follower = new Follower('n1');
+  const seen = (): string[] | undefined => {
+    follower.hear(book);
+    return heard(follower.table, ['a'])['a'];
+  };
+  const withdraw = (nodeId: string): boolean =>
+    store.view((view) => book.withdraw(nodeId, 't2', view));
+
+  assert.equal(withdraw('n1'), false);
+  assert.deepEqual(seen(), ['t2 true']);
+  assert.equal(withdraw('n3'), true);
+  assert.deepEqual(seen(), ['t2 false']);
+  await store.update((tx) => tx.tasks.patch('t2', { state: TaskState.RUNNING }));
+  assert.deepEqual(seen(), ['t2 false']);
+  assert.ok(store.view((view) => book.reinstate('n3', view)));
+  assert.deepEqual(seen(), ['t2 true']);
+});

@@ -49,6 +49,8 @@ export class MachineBook {
   readonly #networks = new Map<string, Set<string>>();
   readonly #keys = new HostKeys();
   readonly #attachments = new HostAttachments();
+  /** Tasks that their nodes are stopping, whatever their desired state. */
+  readonly #withdrawn = new Set<string>();
   #edition = 1;
 
   constructor(view: View) {
@@ -69,6 +71,28 @@ export class MachineBook {
       if (kind === 'node') this.#node(object.id, action === 'remove' ? undefined : object, view);
     }
     this.#publishKeys();
+    return this.#edition !== before;
+  }
+
+  /** Takes a task that its node is about to stop out of DNS and its virtual IPs. Returns whether that is a change. */
+  withdraw(nodeId: string, taskId: string, view: View): boolean {
+    const seat = this.#seats.get(nodeId);
+    const row = view.tasks.get(taskId);
+    if (seat === undefined || row?.nodeId !== nodeId || !row.attached) return false;
+    const before = this.#edition;
+    this.#withdrawn.add(taskId);
+    this.#task(seat, row, false);
+    return this.#edition !== before;
+  }
+
+  /** Undoes `withdraw` for a node that reconnects: it may have crashed before it stopped its tasks. */
+  reinstate(nodeId: string, view: View): boolean {
+    const seat = this.#seats.get(nodeId);
+    if (seat === undefined) return false;
+    const before = this.#edition;
+    for (const row of view.tasks.byNode(nodeId)) {
+      if (this.#withdrawn.delete(row.id)) this.#task(seat, row, false);
+    }
     return this.#edition !== before;
   }
 
@@ -164,11 +188,12 @@ export class MachineBook {
   #task(seat: Seat, row: TaskRow, isGone: boolean): void {
     const { id, state, desiredState } = row;
     const isThere = !isGone && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
-    const healthy =
-      state === TaskState.RUNNING && desiredState === TaskState.RUNNING && !seat.isUnresponsive;
+    const isWanted = desiredState === TaskState.RUNNING && !this.#withdrawn.has(id);
+    const healthy = state === TaskState.RUNNING && isWanted && !seat.isUnresponsive;
     const networks = this.#networks.get(seat.host) ?? new Set<string>();
     const known = [...networks].filter((network) => this.#site(network, seat).tasks.has(id));
     if (!isThere) {
+      this.#withdrawn.delete(id);
       this.#keys.delete(seat, id);
       for (const network of known) this.#change(network, seat, (tasks) => tasks.delete(id));
       return;

@@ -1640,7 +1640,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 2, 'string', 'optional'],
     ['address', 'address', 3, 'string', 'optional'],
   ],
-  'skein.v1.SyncNetworksRequest': [['network_ids', 'networkIds', 1, 'string', 'repeated']],
+  'skein.v1.SyncNetworksRequest': [
+    ['network_ids', 'networkIds', 1, 'string', 'repeated'],
+    ['task_id', 'taskId', 2, 'string', 'optional'],
+  ],
   'skein.v1.SyncNetworksResponse': [['late_nodes', 'lateNodes', 1, 'string', 'repeated']],
   'skein.v1.ConfirmNetworksRequest': [['token', 'token', 1, 'uint64', 'optional']],
   'skein.v1.ConfirmNetworksResponse': [],

@@ -1321,19 +1321,25 @@ export const VirtualIp: Codec<VirtualIp> = {
 
 export type SyncNetworksRequest = {
   readonly networkIds: readonly string[];
+  readonly taskId: string;
 };
 
-const KNOWN_SyncNetworksRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_SyncNetworksRequest: ReadonlySet<number> = new Set([1, 2]);
 export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
   name: 'skein.v1.SyncNetworksRequest',
   create(init: Init<SyncNetworksRequest> = {}): SyncNetworksRequest {
     return {
       networkIds: [...(init.networkIds ?? [])],
+      taskId: init.taskId ?? '',
     };
   },
   encode: (message) => encodeWith(SyncNetworksRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.SyncNetworksRequest', SyncNetworksRequest.read, bytes),
   write(w: Writer, m: SyncNetworksRequest): void {
+    if (m.taskId !== '') {
+      w.string(m.taskId);
+      w.varint(18);
+    }
     for (let i = m.networkIds.length - 1; i >= 0; i -= 1) {
       w.string(m.networkIds[i]!);
       w.varint(10);
@@ -1341,11 +1347,15 @@ export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
   },
   read(r: Reader, end: number): SyncNetworksRequest {
     const _networkIds: string[] = [];
+    let _taskId: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _networkIds.push(r.string());
+          break;
+        case 18:
+          _taskId = r.string();
           break;
         default:
           r.skip(tag, KNOWN_SyncNetworksRequest);
@@ -1353,6 +1363,7 @@ export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
     }
     return {
       networkIds: _networkIds,
+      taskId: _taskId,
     };
   },
 };
