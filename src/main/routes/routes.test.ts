@@ -156,7 +156,7 @@ test('workers of one engine hear of each other’s tasks, and of no others', asy
       usesHostDns: true,
     }),
   ];
-  assert.deepEqual(told('n2'), [{ id: '1', healthy: true, places }]);
+  assert.deepEqual(told('n2'), [{ id: '1', healthy: true, lastResort: false, places }]);
   assert.deepEqual(
     told('n1').map(({ id, healthy }) => [id, healthy]),
     [['2', false]],

@@ -130,6 +130,16 @@ test('[VIP1] a virtual IP leads to the healthy tasks of all hosts', async (t) =>
   assert.equal(virtualIps.virtualIpOf('net', 'dnsrr'), undefined);
 });
 
+test('[VIP1] a task whose Docker Engine is down is used only if no other task is healthy', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  const remote = [{ ...task(20), lastResort: true }];
+  await receive(fromLeader([task(10)], remote));
+  assert.deepEqual(kernel.web, [10]);
+  virtualIps.drain(['t10']);
+  await virtualIps.applied();
+  assert.deepEqual(kernel.web, [20]);
+});
+
 test('[VIP2] a local task leaves without the leader, and its flows are deleted', async (t) => {
   const { kernel, virtualIps, receive } = await serving(t);
   const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '172.17.0.2' };

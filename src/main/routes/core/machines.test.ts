@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { TUNNEL_PLUGIN, WIREGUARD_KEY_PLUGIN } from '../../../shared/model/engines.ts';
+import { withEngineOutage } from '../../../shared/model/engine-outage.ts';
 import { MachineTable } from '../../../shared/model/machine-table.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { Network, NetworkAttachment, Node, Task } from '../../../shared/wire/gen/objects.ts';
@@ -287,4 +288,30 @@ test('a task that its own node withdraws is unhealthy for other hosts until that
   assert.deepEqual(seen(), ['t2 false']);
   assert.ok(store.view((view) => book.reinstate('n3', view)));
   assert.deepEqual(seen(), ['t2 true']);
+});
+
+test('tasks are a last resort while their Docker Engine is down', async () => {
+  const { store } = openMemoryStore(realEnv);
+  await store.update((tx) => {
+    for (const id of ['n1', 'n3']) tx.nodes.create(nodeOf(id));
+    tx.tasks.create(taskOn(1, 'n1', ['a']));
+    tx.tasks.create(taskOn(2, 'n3', ['a']));
+  });
+  await store.update((tx) => tx.tasks.patch('t2', { state: TaskState.RUNNING }));
+  const book = store.view((view) => new MachineBook(view));
+  store.watch(({ changes }) => store.view((view) => void book.commit(changes, view)));
+  const follower = new Follower('n1');
+  const up = nodeOf('n3').description ?? assert.fail();
+  const down = withEngineOutage(up, { reason: 'no socket', isLost: false });
+  for (const description of [up, down, up]) {
+    await store.update((tx) =>
+      tx.nodes.update({ ...(tx.nodes.get('n3') ?? assert.fail()), description }),
+    );
+    follower.hear(book);
+    const tasks = follower.table.machines('a').flatMap((machine) => machine.tasks);
+    assert.deepEqual(
+      tasks.map(({ healthy, lastResort }) => ({ healthy, lastResort })),
+      [{ healthy: true, lastResort: description === down }],
+    );
+  }
 });

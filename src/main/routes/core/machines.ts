@@ -4,6 +4,7 @@
  * workers cost a look at each change. Pure.
  */
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { tunnelAddress, wireGuardKey } from '../../../shared/model/engines.ts';
 import { namedPlaces, reportedIdentity } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
@@ -25,6 +26,8 @@ type Seat = {
   readonly key: string | undefined;
   /** It or its engine does not respond: its tasks may be kept, but DNS does not return them. */
   readonly isUnresponsive: boolean;
+  /** Its Docker Engine is down, so nobody knows whether its containers still run. */
+  readonly isEngineDown: boolean;
   /** For templates in the hostnames of its tasks. */
   readonly node: Node;
 };
@@ -166,7 +169,9 @@ export class MachineBook {
     this.#attach(id, now?.host, node);
     const hasMoved =
       before?.host !== now?.host || before?.address !== now?.address || before?.key !== now?.key;
-    if (!hasMoved && before?.isUnresponsive === now?.isUnresponsive) return;
+    const isAsHealthy =
+      before?.isUnresponsive === now?.isUnresponsive && before?.isEngineDown === now?.isEngineDown;
+    if (!hasMoved && isAsHealthy) return;
     const rows = view.tasks.byNode(id).filter(({ attached }) => attached);
     if (before !== undefined && hasMoved) for (const row of rows) this.#task(before, row, true);
     if (now === undefined) this.#seats.delete(id);
@@ -198,14 +203,17 @@ export class MachineBook {
       for (const network of known) this.#change(network, seat, (tasks) => tasks.delete(id));
       return;
     }
-    const isCurrent = (network: string): boolean =>
-      this.#site(network, seat).tasks.get(id)?.healthy === healthy;
+    const lastResort = seat.isEngineDown;
+    const isCurrent = (network: string): boolean => {
+      const sent = this.#site(network, seat).tasks.get(id);
+      return sent?.healthy === healthy && sent.lastResort === lastResort;
+    };
     if (known.length > 0 && known.every(isCurrent)) return;
     // Read again when its health changes: by then it has a container ID, which is one of its names.
     const task = row.toTask();
     if (known.length === 0) this.#keys.add(seat, id, encryptedNetworks(task));
     for (const place of placesBetween(task, seat)) {
-      const told = { id, healthy, places: [place] };
+      const told = { id, healthy, lastResort, places: [place] };
       this.#change(place.networkId, seat, (tasks) => tasks.set(id, told));
     }
   }
@@ -250,6 +258,7 @@ function seatOf(node: Node): Seat | undefined {
         address,
         key: wireGuardKey(node),
         isUnresponsive: isUnresponsive(node),
+        isEngineDown: engineOutageOf(node.description) !== undefined,
         node,
       };
 }

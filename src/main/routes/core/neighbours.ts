@@ -72,5 +72,10 @@ function told(row: TaskRow, node: Node | undefined): NeighbourTask {
   const { id, state, desiredState } = row;
   const healthy = state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
   const task = row.toTask();
-  return { id, healthy, places: namedPlaces(task, reportedIdentity(task, node)) };
+  return {
+    id,
+    healthy,
+    lastResort: false,
+    places: namedPlaces(task, reportedIdentity(task, node)),
+  };
 }

@@ -121,7 +121,7 @@ export class VirtualIpBook {
     }
     for (const place of isThere && !isKnown ? placesOf(row) : []) {
       const site = sites.getOrInsert(place.networkId, { tasks: new Map(), edition: 0 });
-      site.tasks.set(id, { id, healthy, places: [place] });
+      site.tasks.set(id, { id, healthy, lastResort: false, places: [place] });
       site.edition = this.#nextEdition();
     }
     if (sites.size === 0) this.#sites.delete(host);

@@ -1604,6 +1604,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['id', 'id', 1, 'string', 'optional'],
     ['healthy', 'healthy', 2, 'bool', 'optional'],
     ['places', 'places', 3, 'skein.v1.NeighbourPlace', 'repeated'],
+    ['last_resort', 'lastResort', 4, 'bool', 'optional'],
   ],
   'skein.v1.NeighbourPlace': [
     ['network_id', 'networkId', 1, 'string', 'optional'],

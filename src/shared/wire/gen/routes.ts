@@ -796,9 +796,10 @@ export type NeighbourTask = {
   readonly id: string;
   readonly healthy: boolean;
   readonly places: readonly NeighbourPlace[];
+  readonly lastResort: boolean;
 };
 
-const KNOWN_NeighbourTask: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_NeighbourTask: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const NeighbourTask: Codec<NeighbourTask> = {
   name: 'skein.v1.NeighbourTask',
   create(init: Init<NeighbourTask> = {}): NeighbourTask {
@@ -806,12 +807,17 @@ export const NeighbourTask: Codec<NeighbourTask> = {
       id: init.id ?? '',
       healthy: init.healthy ?? false,
       places: (init.places ?? []).map((v) => NeighbourPlace.create(v)),
+      lastResort: init.lastResort ?? false,
     };
   },
   encode: (message) => encodeWith(NeighbourTask.write, message),
   decode: (bytes) => decodeWith('skein.v1.NeighbourTask', NeighbourTask.read, bytes),
   write(w: Writer, m: NeighbourTask): void {
     let mark = 0;
+    if (m.lastResort !== false) {
+      w.bool(m.lastResort);
+      w.varint(32);
+    }
     for (let i = m.places.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       NeighbourPlace.write(w, m.places[i]!);
@@ -832,6 +838,7 @@ export const NeighbourTask: Codec<NeighbourTask> = {
     let _id: string = '';
     let _healthy: boolean = false;
     const _places: NeighbourPlace[] = [];
+    let _lastResort: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -845,6 +852,9 @@ export const NeighbourTask: Codec<NeighbourTask> = {
           _places.push(NeighbourPlace.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 32:
+          _lastResort = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_NeighbourTask);
       }
@@ -853,6 +863,7 @@ export const NeighbourTask: Codec<NeighbourTask> = {
       id: _id,
       healthy: _healthy,
       places: _places,
+      lastResort: _lastResort,
     };
   },
 };

@@ -10,6 +10,8 @@ export type Member = {
   readonly names: readonly string[];
   readonly address: string;
   readonly isHealthy: boolean;
+  /** Its Docker Engine is down: it is used only if the service has no other healthy task. */
+  readonly isLastResort?: boolean;
 };
 
 export type PlanInput = {
@@ -44,10 +46,10 @@ export type VirtualIpPlan = {
 /** Addresses are written into nft and ip commands, so nothing else may pass. */
 export const isIpv4 = (text: string): boolean => /^(?:\d{1,3}\.){3}\d{1,3}$/.test(text);
 
-function memberOf({ id, healthy, places: [place] }: NeighbourTask): Member {
+function memberOf({ id, healthy, lastResort, places: [place] }: NeighbourTask): Member {
   const address = place?.addresses.find(isIpv4) ?? '';
   const { serviceId = '', names = [] } = place ?? {};
-  return { taskId: id, serviceId, names, address, isHealthy: healthy };
+  return { taskId: id, serviceId, names, address, isHealthy: healthy, isLastResort: lastResort };
 }
 
 type Host = { readonly members: readonly Member[]; readonly attachments: readonly string[] };
@@ -99,13 +101,17 @@ function backendsOf(
   const byId = new Map(services.map(({ serviceId, address }) => [serviceId, address]));
   const byName = new Map(services.map(({ name, address }) => [`tasks.${name}`, address]));
   const backends = new Map(services.map(({ address }): [string, string[]] => [address, []]));
-  for (const { serviceId, names, address, isHealthy } of members) {
+  const spare = new Map<string, string[]>();
+  for (const { serviceId, names, address, isHealthy, isLastResort = false } of members) {
     const virtualIp =
       serviceId === ''
         ? names.map((name) => byName.get(name)).find((found) => found !== undefined)
         : byId.get(serviceId);
-    if (virtualIp !== undefined && address !== '' && isHealthy)
-      backends.get(virtualIp)?.push(address);
+    if (virtualIp === undefined || address === '' || !isHealthy) continue;
+    (isLastResort ? spare.getOrInsert(virtualIp, []) : backends.get(virtualIp))?.push(address);
+  }
+  for (const [virtualIp, addresses] of spare) {
+    if (backends.get(virtualIp)?.length === 0) backends.set(virtualIp, addresses);
   }
   return backends;
 }
