@@ -10,6 +10,7 @@ import { type LastLines, lastLines } from './last-lines.ts';
 import { observeServices } from './observe.ts';
 import { isGone, Outage } from './outage.ts';
 import { blockedBy, failureOf, unlessSuperseded } from './rollout-failure.ts';
+import { unlessUnanswered } from './unanswered.ts';
 
 export type RolloutTarget = {
   readonly id: string;
@@ -60,12 +61,23 @@ export async function* followRollout(
   options: RolloutOptions = {},
 ): AsyncGenerator<RolloutEvent, void> {
   if (services.length === 0) return;
+  const ended = new AbortController();
+  const signal = AbortSignal.any([ended.signal, ...(options.signal ? [options.signal] : [])]);
+  const rollout = new Rollout(cluster, services, { ...options, signal });
+  const events = rollout.events();
   try {
-    yield* new Rollout(cluster, services, options).events();
+    for (;;) {
+      const next = await unlessUnanswered(events.next(), rollout.leftMs(), options.signal);
+      if (next.done === true) return;
+      yield next.value;
+    }
   } catch (error) {
     if (options.signal?.aborted !== true) throw error;
     const message = 'the wait was interrupted; the services go on by themselves';
     throw new ClientError('interrupted', message, { cause: error });
+  } finally {
+    // Closes the watch, also if `events` is stuck in a call.
+    ended.abort();
   }
 }
 
@@ -108,6 +120,10 @@ class Rollout {
     this.#signal = signal;
     this.#deadlineMs = timeoutMs > 0 ? cluster.clock.nowMs() + timeoutMs : Infinity;
     for (const service of services) this.#follow(service, true);
+  }
+
+  leftMs(): number {
+    return this.#deadlineMs - this.#cluster.clock.nowMs();
   }
 
   async *events(): AsyncGenerator<RolloutEvent, void> {

@@ -10,6 +10,7 @@ import { diagnoseServices } from '../../../shared/client/diagnose.ts';
 import { DIAGNOSIS_CODES } from '../../../shared/client/diagnosis.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { followRollout, type RolloutEvent } from '../../../shared/client/rollout.ts';
+import { GRACE_MS } from '../../../shared/client/unanswered.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
 import { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
@@ -345,4 +346,22 @@ test('a global service that no node fits converges with a warning', async () => 
   assert.match(await stderr(), /^Warning: agent: .*no task.*node\.labels\.gpu==yes\n$/);
   await lab.addTask(service, RUNNING);
   assert.equal(await stderr(), '');
+});
+
+test('a wait on a manager that hangs ends after its timeout, and when it is aborted', async (t) => {
+  await using lab = await setUp();
+  const web = targets(await lab.addService('web'));
+  const { promise: never } = Promise.withResolvers<never>();
+  const Watch = () => ({ [Symbol.asyncIterator]: () => ({ next: () => never }) });
+  const hanging: Cluster = { ...lab.cluster, watch: { Watch } };
+  const stop = new AbortController();
+  const aborted = followRollout(hanging, web, { signal: stop.signal }).next();
+  stop.abort();
+  await assert.rejects(aborted, { code: 'interrupted' });
+
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const late = followRollout(hanging, web, { timeoutMs: 1000 }).next();
+  t.mock.timers.tick(1000 + GRACE_MS);
+  t.mock.timers.reset();
+  await assert.rejects(late, { code: 'unavailable', message: /stopped answering/ });
 });
