@@ -129,8 +129,10 @@ export class VirtualIpBridge {
     if (!this.#isAdopted) await this.#setAddresses(plan, before);
     if (before === undefined) await this.#deleteFlows('udp', plan, true);
     else if (hasLostBackend(before, plan)) await this.#deleteFlows('udp', plan);
-    // A task that is only draining still answers a SYN.
-    if (before?.taken.isSubsetOf(plan.taken) === false) await this.#deleteFlows('tcp', plan);
+    // Only when a task is gone or out of reach: one that is draining still answers a SYN.
+    const keepsAll =
+      before?.answering.isSubsetOf(plan.answering) && before.taken.isSubsetOf(plan.taken);
+    if (keepsAll === false) await this.#deleteFlows('tcp', plan);
     this.#applied = plan;
   }
 

@@ -133,8 +133,10 @@ test('[VIP1] a virtual IP leads to the healthy tasks of all hosts', async (t) =>
 test('[VIP1] a task whose Docker Engine is down is used only if no other task is healthy', async (t) => {
   const { kernel, virtualIps, receive } = await serving(t);
   const remote = [{ ...task(20), lastResort: true }];
-  await receive(fromLeader([task(10)], remote));
+  kernel.flows = [{ ...flow('10.0.0.20'), protocol: 'tcp' }];
+  await receive(fromLeader([task(10)], [...remote, task(21, false)]));
   assert.deepEqual(kernel.web, [10]);
+  assert.deepEqual(kernel.flows, [], 'an unanswered SYN is retried with another task');
   virtualIps.drain(['t10']);
   await virtualIps.applied();
   assert.deepEqual(kernel.web, [20]);

@@ -197,8 +197,10 @@ test('[LIVE9] a task that is kept on a node that timed out is not healthy until 
       book.newsFor('n1', undefined)?.message ?? assert.fail(),
     );
     assert.deepEqual(
-      machines.flatMap(({ tasks }) => tasks.map(({ healthy }) => healthy)),
-      [isHealthy],
+      machines.flatMap(({ tasks }) =>
+        tasks.map(({ healthy, lastResort }) => [healthy, lastResort]),
+      ),
+      [[isHealthy, !isHealthy]],
     );
   }
 });

@@ -203,7 +203,7 @@ export class MachineBook {
       for (const network of known) this.#change(network, seat, (tasks) => tasks.delete(id));
       return;
     }
-    const lastResort = seat.isEngineDown;
+    const lastResort = seat.isEngineDown || seat.isUnresponsive;
     const isCurrent = (network: string): boolean => {
       const sent = this.#site(network, seat).tasks.get(id);
       return sent?.healthy === healthy && sent.lastResort === lastResort;

@@ -10,7 +10,7 @@ export type Member = {
   readonly names: readonly string[];
   readonly address: string;
   readonly isHealthy: boolean;
-  /** Its Docker Engine is down: it is used only if the service has no other healthy task. */
+  /** Its node or Docker Engine is down: it is used only if the service has no other healthy task. */
   readonly isLastResort?: boolean;
 };
 
@@ -41,6 +41,8 @@ export type VirtualIpPlan = {
   readonly localTasks: ReadonlySet<string>;
   /** Addresses of tasks and of other hosts. */
   readonly taken: ReadonlySet<string>;
+  /** Addresses of tasks that are expected to answer a SYN, which includes those that are draining. */
+  readonly answering: ReadonlySet<string>;
 };
 
 /** Addresses are written into nft and ip commands, so nothing else may pass. */
@@ -91,7 +93,11 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   // An outdated table can list a virtual IP that now belongs to a task.
   const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
   const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
-  return { source, attachments, localTasks, taken, backends: backendsOf(services, members) };
+  const answering = new Set(
+    members.flatMap((one) => (one.isLastResort === true ? [] : one.address)),
+  );
+  const backends = backendsOf(services, members);
+  return { source, attachments, localTasks, taken, answering, backends };
 }
 
 function backendsOf(
