@@ -97,7 +97,7 @@ const STAGES: readonly Stage[] = [
       install() ||
       nodeTests(
         globSync('test/e2e/*.test.ts').filter((file) => !RUN_ALONE.includes(file)),
-        ['--test-concurrency=2'],
+        ['--test-concurrency=3'],
       ) ||
       nodeTests(RUN_ALONE, ['--test-concurrency=1']),
   },
