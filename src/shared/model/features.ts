@@ -55,6 +55,12 @@ const TABLE = {
     // Any other leader runs a job at every update, which only a forced update asks for.
     governsUpdate: (from, to) => from.task.forceUpdate === to.task.forceUpdate,
   },
+  'schedule-steps': {
+    title: 'schedule steps that start at a value, such as 5/15',
+    without: 'such jobs no longer run on their schedule',
+    inService: (spec) =>
+      (scheduleOf(spec) ?? '').split(/[\s,]/).filter((part) => /^(?:\d+|[a-z]{3})\/\d/i.test(part)),
+  },
   'port-options': {
     title: 'port options (address, proxy-protocol, balance, hold)',
     without: 'the options are ignored, and Docker Engines publish the port on every address',
