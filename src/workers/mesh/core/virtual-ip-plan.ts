@@ -89,13 +89,14 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
       members.push(canReply ? member : { ...member, isHealthy: false });
     }
   }
-  for (const { address } of members) taken.add(address);
+  const answering = new Set<string>();
+  for (const { address, isLastResort = false } of members) {
+    taken.add(address);
+    if (!isLastResort) answering.add(address);
+  }
   // An outdated table can list a virtual IP that now belongs to a task.
   const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
   const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
-  const answering = new Set(
-    members.flatMap((one) => (one.isLastResort === true ? [] : one.address)),
-  );
   const backends = backendsOf(services, members);
   return { source, attachments, localTasks, taken, answering, backends };
 }
