@@ -9,7 +9,10 @@ const WARNING_MS = 60_000;
 /** How much of the ephemeral port range may be published, TCP and UDP together. */
 const EPHEMERAL_SHARE = 0.75;
 /** Some sandboxes hide the file. */
-const PORT_RANGE = { file: '/proc/sys/net/ipv4/ip_local_port_range', usual: '32768 60999' } as const;
+const PORT_RANGE = {
+  file: '/proc/sys/net/ipv4/ip_local_port_range',
+  usual: '32768 60999',
+} as const;
 
 export type HostLimits = Capacity & {
   /** The ports that the kernel uses for outgoing connections. */
@@ -19,7 +22,9 @@ export type HostLimits = Capacity & {
 export function hostLimits(): HostLimits {
   const limits = readFileSync('/proc/self/limits', 'utf8');
   const descriptors = Number(/^Max open files\s+(\d+)/m.exec(limits)?.[1] ?? Infinity);
-  const range = existsSync(PORT_RANGE.file) ? readFileSync(PORT_RANGE.file, 'utf8') : PORT_RANGE.usual;
+  const range = existsSync(PORT_RANGE.file)
+    ? readFileSync(PORT_RANGE.file, 'utf8')
+    : PORT_RANGE.usual;
   const [first = 0, last = 0] = range.trim().split(/\s+/).map(Number);
   return { ...capacityFor(descriptors), ephemeral: { first, last } };
 }
