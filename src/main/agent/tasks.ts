@@ -71,7 +71,7 @@ type BridgeRequest = Extract<FromTasks, { t: 'bridge' }>;
 const BATCH = 64;
 
 export class TaskThreads implements AsyncDisposable {
-  /** The engine's volumes, by way of the first thread. Only the Docker executor has any. */
+  /** The engine's volumes, through the first thread. Only the Docker executor has any. */
   readonly volumes = new ThreadVolumes((message) => this.#send(0, message));
   readonly #options: TaskThreadsOptions;
   readonly #engine: Threads<ToTasks>;

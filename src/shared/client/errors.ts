@@ -15,7 +15,7 @@ export type ClientErrorCode =
   | 'paused'
   /** The update was rolled back. */
   | 'rolled-back'
-  /** The caller aborted the wait; the cluster goes on. */
+  /** The caller aborted the wait; the rollout continues in the cluster. */
   | 'interrupted'
   | 'failed';
 

@@ -35,7 +35,7 @@ export type RolloutEvent = { readonly service: RolloutTarget } & (
   | { readonly type: 'task-failed'; readonly task: DiagnosedObject; readonly output: LastLines }
   /** The last event of a service that runs as specified. */
   | { readonly type: 'converged'; readonly warning?: Diagnosis }
-  /** The last event of any other service. The error is not thrown, because the other services go on. */
+  /** The last event of any other service. The error is not thrown, because the other services continue. */
   | {
       readonly type: 'failed';
       readonly error: ClientError;
@@ -73,7 +73,7 @@ export async function* followRollout(
     }
   } catch (error) {
     if (options.signal?.aborted !== true) throw error;
-    const message = 'the wait was interrupted; the services go on by themselves';
+    const message = 'the wait was interrupted; the rollout continues in the cluster';
     throw new ClientError('interrupted', message, { cause: error });
   } finally {
     // Closes the watch, also if `events` is stuck in a call.

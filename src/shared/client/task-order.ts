@@ -11,7 +11,7 @@ export function slotName(task: Task): string {
   return name.endsWith(`.${task.id}`) ? name.slice(0, -task.id.length - 1) : name;
 }
 
-/** What says where a task stands in a list. */
+/** The fields that decide a task's position in a list. */
 export type Place = Pick<Task, 'slot' | 'nodeId' | 'desiredState'> & {
   /** Needed only in slot 0. */
   readonly annotations?: Pick<Task['annotations'], 'name'> | undefined;

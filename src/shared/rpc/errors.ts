@@ -22,7 +22,7 @@ export const Code = {
 } as const;
 export type Code = (typeof Code)[keyof typeof Code];
 
-/** Go's names of the codes, as they stand in texts that quote another status. */
+/** Go's names of the codes, as they appear in messages that quote another status. */
 const GO_NAMES: Readonly<Record<Code, string>> = {
   0: 'OK',
   1: 'Canceled',

@@ -18,7 +18,7 @@ export type Method = {
 export type RequestOf<M> = M extends { readonly request: Codec<infer T> } ? T : never;
 export type ResponseOf<M> = M extends { readonly response: Codec<infer T> } ? T : never;
 
-/** A message that was encoded before: it is written as it stands. */
+/** A message that was encoded before: it is written unchanged. */
 export class Encoded {
   readonly bytes: Uint8Array;
 

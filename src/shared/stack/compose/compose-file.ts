@@ -124,7 +124,7 @@ const builtImagesIn = (file: Tree): readonly string[] =>
     .filter(({ value }) => entriesOf(value).has('build'))
     .flatMap(({ value }) => textOf(value, 'image') ?? []);
 
-/** A note may well tell why something is wrong: a variable that is not set leaves a gap. */
+/** A note can explain an error: an unset variable leaves an empty value. */
 function wishOrNotes<T>(wish: () => T, notes: readonly Problem[]): T {
   try {
     return wish();

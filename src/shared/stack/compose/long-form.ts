@@ -2,7 +2,7 @@
 import type { Entry, Place, Tree } from '../source/tree.ts';
 import { entriesAt, itemsOf, listAt, textAt, textsAt, wordOf } from './trees.ts';
 
-/** `[A=1, B]` as `{ A: 1, B: }`; what is wrong with an item is told where the pairs are read. */
+/** `[A=1, B]` as `{ A: 1, B: }`; an invalid item is reported where the pairs are read. */
 export function pairsOf(tree: Tree): Tree {
   if (tree.kind !== 'list') return tree;
   return entriesAt(

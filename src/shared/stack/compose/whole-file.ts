@@ -91,7 +91,7 @@ function withDollars(tree: Tree): Tree {
   );
 }
 
-/** Aliases stand for what was there already; only Skein reads one of these keys. */
+/** Aliases repeat earlier content; only Skein reads one of these keys. */
 const withoutAsides = (tree: Tree): Tree =>
   tree.kind === 'entries'
     ? entriesAt(
