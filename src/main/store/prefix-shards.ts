@@ -5,7 +5,7 @@
  */
 import { codeUnit } from '../../shared/kit/code-unit.ts';
 
-/** First characters are told apart up to here; all others share a place, as do keys that end before. */
+/** Each ASCII character has its own place. Place 0 is for keys that end before; NUL and the rest share the last. */
 const CODES = 128;
 const OTHERS = CODES - 1;
 
@@ -13,7 +13,7 @@ const OTHERS = CODES - 1;
 function place(key: string, index: number): number {
   if (index >= key.length) return 0;
   const code = codeUnit(key, index);
-  return code < OTHERS ? code : OTHERS;
+  return code > 0 && code < OTHERS ? code : OTHERS;
 }
 
 /** Whether the key's shard may hold keys that begin differently. */
