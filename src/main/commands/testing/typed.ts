@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before } from 'node:test';
+import { after, afterEach, before, beforeEach } from 'node:test';
 import { Config } from '@oclif/core';
 import { Cluster, Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { BackupHeader, StatusResponse } from '../../../shared/wire/gen/operations.ts';
@@ -63,13 +63,15 @@ export let socket: ControlSocket;
 export let config: Config;
 export let directory: string;
 
-/** For the tests of the suite that calls it. */
+/** Gives each test of the calling suite a cluster of its own, so that their order cannot matter. */
 export function useCluster(): void {
   before(async () => {
     // Commands must not ask this host's engine, and so a public registry, about the tests' images.
     process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
     directory = await mkdtemp(join(tmpdir(), 'skein-commands-'));
     config = await Config.load(join(import.meta.dirname, '../../../..'));
+  });
+  beforeEach(async () => {
     socket = await openControlSocket({
       cluster: CLUSTER,
       nodes: NODES,
@@ -103,9 +105,9 @@ export function useCluster(): void {
       },
     });
   });
-  before(stuckService);
+  beforeEach(stuckService);
   after(() => rm(directory, { recursive: true }));
-  after(() => socket[Symbol.asyncDispose]());
+  afterEach(() => socket[Symbol.asyncDispose]());
 }
 
 export const WHY_STUCK = `no suitable node (${'insufficient resources on 2 nodes; '.repeat(5)})`;
