@@ -74,3 +74,11 @@ test('only --keep-going runs the stages after a failure, and the summary has the
   assert.match(stdout, /Failed:\n {2}crashes\/a.test.ts\n {2}test\/sim\/a.test.ts\n/);
   assert.equal(npmTest(['--keep-going', 'e2e']).status, 0);
 });
+
+test('the seed is fixed, unless a flag selects another', () => {
+  const seedOf = (...flags: string[]) =>
+    /^Seed: (\d+)$/m.exec(npmTest(['skips', ...flags]).stdout)?.[1];
+  assert.deepEqual([seedOf(), seedOf('--seed', '7')], ['1', '7']);
+  assert.match(seedOf('--seed', 'random') ?? '', /^\d+$/);
+  assert.equal(npmTest(['skips', '--seed', 'x']).status, 2);
+});

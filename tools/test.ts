@@ -4,6 +4,7 @@
  * anything on the system. See docs/contributing/testing.md.
  */
 import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Results, seconds, section } from './test-runner/results.ts';
@@ -191,9 +192,21 @@ async function runPlan(plan: readonly Step[], keepsGoing: boolean): Promise<stri
   return isCi && results.hasSkips ? 'tests were skipped, which CI does not allow' : undefined;
 }
 
+/** Removes `--seed N` from the arguments and returns the seed. The default is fixed, so a commit has one result. */
+function takeSeed(args: string[]): string {
+  const at = args.indexOf('--seed');
+  const [, seed = ''] =
+    at === -1 ? ['', process.env['SKEIN_TEST_SEED'] ?? '1'] : args.splice(at, 2);
+  if (seed === 'random') return String(randomInt(2 ** 31));
+  if (/^\d{1,10}$/.test(seed) && Number(seed) < 2 ** 32) return seed;
+  throw new UsageError(`cannot use the seed "${seed}": expected a number below 2^32, or "random"`);
+}
+
 async function main(words: readonly string[]): Promise<boolean> {
   const args = words.filter((word) => word !== '--keep-going');
   const keepsGoing = args.length < words.length;
+  const seed = takeSeed(args);
+  process.env['SKEIN_TEST_SEED'] = seed;
   const files = testFiles();
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(args, files, process.env['INIT_CWD'] ?? process.cwd());
@@ -206,6 +219,7 @@ async function main(words: readonly string[]): Promise<boolean> {
     ...results.summary(),
     ...section('Not run (use "npm test -- --all"):', notRun),
     '',
+    `Seed: ${seed}`,
     `${problem === undefined ? passed : `FAILED: ${problem}`} (${seconds(performance.now())})`,
   ];
   print(`${lines.join('\n')}\n`);

@@ -9,6 +9,7 @@ import net from 'node:net';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, test } from 'node:test';
 import tls from 'node:tls';
+import { TEST_SEED } from '../support/seed.ts';
 import { fetchRoot, joinApproach, requestCertificate } from '../../src/main/ca/join.ts';
 import { testCluster } from '../../src/main/ca/testing/identities.ts';
 import { newJoinToken } from '../../src/main/ca/tokens.ts';
@@ -74,7 +75,7 @@ const ROWS = Object.values(SERVICES).flatMap((rows) => Object.values(rows));
 
 describe('bad input', () => {
   const undo = new Undo();
-  const random = new Random(BigInt(process.env['SKEIN_SEED'] ?? 1));
+  const random = new Random(TEST_SEED);
   let cluster: Cluster;
   let rootPem: string;
   let token: string;

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../support/seed.ts';
 import { chaosRun } from '../chaos/run.ts';
 import { whyNoCuts } from '../support/cuts.ts';
 import { Undo } from '../support/undo.ts';
@@ -11,7 +12,7 @@ import { Undo } from '../support/undo.ts';
 const KILLS = 3;
 
 test('managers that are killed and cut off lose, repeat and forget nothing', async (t) => {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   const noCuts = whyNoCuts();
   if (noCuts !== undefined) t.diagnostic(`no network is cut: ${noCuts}`);

@@ -8,6 +8,7 @@ import { X509Certificate } from 'node:crypto';
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
+import { TEST_SEED } from '../support/seed.ts';
 import { Channel } from '../../src/main/rpc/client.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import { Cluster, freePort, TIMEOUT_MS } from '../support/cluster.ts';
@@ -96,7 +97,7 @@ class Copies {
 }
 
 test('[NODE19] a damaged file of a state directory is named, or nothing is missing', async (t) => {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   using undo = new Undo();
   const cluster = await Cluster.start({ undo, executor: 'simulated' });

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TEST_SEED } from '../support/seed.ts';
 import { RpcError } from '../../src/shared/rpc/errors.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import type { Service, Task } from '../../src/shared/wire/gen/objects.ts';
@@ -28,7 +29,7 @@ const ROUND_MS = 900;
 const START_MS = 600;
 
 function seeded(t: TestContext): Random {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   return new Random(seed);
 }

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { TEST_SEED } from '../support/seed.ts';
 import { KeyFiles } from '../../src/main/ca/key-files.ts';
 import { dataKeysOf } from '../../src/main/node/data-key.ts';
 import { RpcError } from '../../src/shared/rpc/errors.ts';
@@ -39,7 +40,7 @@ const RAFT = {
 type Moment = { readonly description: string | undefined; readonly withinMs: number };
 
 function seeded(t: TestContext): Random {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   return new Random(seed);
 }

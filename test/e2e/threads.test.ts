@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { TEST_SEED } from '../support/seed.ts';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
 import type { Manager } from '../../src/main/manager/manager.ts';
@@ -263,7 +264,7 @@ async function usage(manager: Manager): Promise<Map<string, number>> {
 }
 
 function seeded(t: TestContext): Random {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   return new Random(seed);
 }

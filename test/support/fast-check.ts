@@ -1,7 +1,7 @@
-/** fast-check with the seed of `SKEIN_TEST_SEED`, which CI sets. Without it, each run has a new seed. */
+/** fast-check with the seed of the test run. */
 import fc from 'fast-check';
+import { TEST_SEED } from './seed.ts';
 
-const seed = process.env['SKEIN_TEST_SEED'];
-if (seed !== undefined) fc.configureGlobal({ seed: Number(seed) });
+fc.configureGlobal({ seed: Number(TEST_SEED) });
 
 export { fc };

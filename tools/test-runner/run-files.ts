@@ -24,7 +24,7 @@ const LOWEST_PRIORITY = 'data:text/javascript,import os from "node:os"; os.setPr
 
 export type RunOptions = {
   readonly concurrency: number;
-  /** Runs files and tests in a random order. The seed is printed, and `SKEIN_TEST_SEED` sets it. */
+  /** Runs files and tests in the random order that `SKEIN_TEST_SEED` selects. */
   readonly isRandom?: boolean;
   /** Uses only the CPU time that other tests leave. */
   readonly isBackground?: boolean;
@@ -39,14 +39,13 @@ export async function runFiles(
   write: (text: string) => void,
 ): Promise<boolean> {
   if (files.length === 0) return true;
-  const seed = process.env['SKEIN_TEST_SEED'];
   let hasPassed = true;
   const report = run({
     files,
     cwd: ROOT,
     concurrency,
     randomize: isRandom,
-    randomSeed: isRandom && seed !== undefined ? Number(seed) : undefined,
+    randomSeed: isRandom ? Number(process.env['SKEIN_TEST_SEED']) : undefined,
     execArgv: isBackground ? ['--import', LOWEST_PRIORITY] : [],
     env: { ...process.env, ...TEST_ENV, ...env },
   })

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../../test/support/seed.ts';
 import { Random } from '../../shared/kit/random.ts';
 import { AlertMessage } from '../../shared/wire/gen/alerts.ts';
 import { PAYLOADS } from './core/payload.ts';
@@ -8,7 +9,7 @@ import { clip } from './core/text.ts';
 const PIECES = ['<!channel>', '@everyone', '```', '`', '&', '\r\nX-Click: a', '😀', '\uD83D', 'ab'];
 
 test('[ALR10] any text stays text, within the limit of each service', (t) => {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   const random = new Random(seed);
   const text = (maxBytes: number): string => {

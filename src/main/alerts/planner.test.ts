@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../../test/support/seed.ts';
 import { Random } from '../../shared/kit/random.ts';
 import { durationOf, timestampOf } from '../../shared/model/time.ts';
 import { Alert, type AlertMessage, AlertState } from '../../shared/wire/gen/alerts.ts';
@@ -218,7 +219,7 @@ function disturb(world: World, random: Random): void {
 }
 
 test('[ALR1] [ALR4] [ALR5] under random faults, messages are true, alternate and converge', (t) => {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   const random = new Random(seed);
   let total = 0;

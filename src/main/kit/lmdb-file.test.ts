@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { open } from 'lmdb';
+import { TEST_SEED } from '../../../test/support/seed.ts';
 import { Random } from '../../shared/kit/random.ts';
 import { checkLmdbFile, LmdbFileError } from './lmdb-file.ts';
 
@@ -27,7 +28,7 @@ async function fill(path: string, random: Random, check: () => void): Promise<vo
 }
 
 test('what LMDB writes is sound after each commit; cut, or changed where it matters, it is not', async (t) => {
-  const seed = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`SKEIN_SEED=${seed}`);
   const random = new Random(seed);
   const directory = await mkdtemp(join(tmpdir(), 'skein-lmdb-'));

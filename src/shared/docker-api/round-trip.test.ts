@@ -1,6 +1,7 @@
 /** Properties of the translation, on random specs. `SKEIN_SEED` replays a run. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../../test/support/seed.ts';
 import { Random } from '../kit/random.ts';
 import { withContainer } from '../spec/edit.ts';
 import { MESSAGES } from '../wire/gen/descriptor.ts';
@@ -21,7 +22,7 @@ import { clusterJson, configJson, nodeJson, secretJson, serviceSpecJson } from '
 import { serviceUpdate } from './updates.ts';
 import { timeJson } from './write.ts';
 
-const SEED = BigInt(process.env['SKEIN_SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+const SEED = TEST_SEED;
 const RUNS = 100;
 const ROWS = compile(ServiceSpec.name, SERVICE_SPEC);
 

@@ -1,6 +1,7 @@
 /** The problems of services, under the real controllers in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
@@ -285,7 +286,7 @@ test('[PRB6] a service that suffers only from a down node names it', async () =>
 });
 
 test('[PRB7] after random faults the list equals one that is computed from scratch', async (t) => {
-  const seed = BigInt(process.env['SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+  const seed = TEST_SEED;
   t.diagnostic(`seed ${seed}`);
   const fleet = new Watched(seed);
   const pick = <T>(...items: readonly T[]): T => items[fleet.random.below(items.length)]!;

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
@@ -303,7 +304,7 @@ const anyStack = fc
 test('the control API accepts every step between any two arrangements of ports and dependencies', (t) =>
   inCluster(async (cluster, store) => {
     const { allocate, late } = withLateAllocator(cluster, store);
-    const seed = Number(process.env['SEED'] ?? 1);
+    const seed = Number(TEST_SEED);
     t.diagnostic(`seed ${seed}`);
     for (const services of fc.sample(anyStack, {
       seed,

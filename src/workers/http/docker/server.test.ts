@@ -5,6 +5,7 @@ import { PassThrough } from 'node:stream';
 import { text as textOf } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { rawExchange, serveDockerApi } from '../../../../test/support/docker-api.ts';
 import { until } from '../../../../test/support/until.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
@@ -302,7 +303,7 @@ test('[HTTP18] reads wait for a slot, which neither a failure nor a disconnect l
   assert.deepEqual(started, ['next', 'later']);
 });
 
-const seed = BigInt(process.env['SEED'] ?? process.env['SKEIN_TEST_SEED'] ?? Date.now());
+const seed = TEST_SEED;
 
 test(`[HTTP9] mutated requests succeed, or fail and change nothing (SEED=${seed})`, async () => {
   await using own = await openControlSocket();
