@@ -22,6 +22,7 @@ import {
 import { BACKUP_PACKAGES, BACKUP_PROGRAMS } from '../../test/support/backup-programs.ts';
 import { CLIENT_IMAGES, CLIENT_PACKAGES } from '../../test/support/client-images.ts';
 import { imagesDirectory } from '../../test/support/images.ts';
+import { suiteDirectory, SUITES } from '../../test/support/program-versions.ts';
 import { SSHD_DIRECTORY } from '../../test/support/ssh-hosts.ts';
 
 /** Each package, with the program that shows it is installed. Debian 12's `docker.io` is 20.10. */
@@ -102,6 +103,23 @@ function installBackupPrograms(): void {
   build(BACKUP_PROGRAMS, 'backup-programs.sh', ...BACKUP_PACKAGES);
 }
 
+function installResticAndNft(): void {
+  for (const suite of Object.values(SUITES)) {
+    const directory = suiteDirectory(suite);
+    if (existsSync(directory) || !isDebian()) continue;
+    process.stderr.write(`unpacking restic and nft of Debian ${suite} in ${directory} ...\n`);
+    execute('apt-get', 'update', '-qq');
+    execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring');
+    try {
+      build(directory, 'restic-and-nft.sh', suite);
+    } catch (error) {
+      // Debian removes old releases from its mirrors.
+      if (suite !== SUITES.old) throw error;
+      process.stderr.write(`cannot download Debian ${suite}'s programs; their tests are skipped\n`);
+    }
+  }
+}
+
 function installCli(cli: Cli): void {
   const directory = cliDirectory(cli);
   if (existsSync(directory) || !hasMicromamba()) return;
@@ -160,5 +178,6 @@ export function installTestDependencies(): void {
   installCompose();
   installClientImages();
   installBackupPrograms();
+  installResticAndNft();
   installCli(DEFAULT_CLI);
 }

@@ -12,12 +12,24 @@ const COMMAND_TIMEOUT_MS = 30_000;
 /** Runs `nft` and resolves with its output. Rejects with its error message. */
 export type RunNft = (args: readonly string[], input?: string) => Promise<string>;
 
+/**
+ * A child's standard input is a socket in Node, and some versions of nft (0.9.8, 1.0.9) read only a pipe or a file.
+ * A here-document is one of these. Unlike in a pipeline, nft replaces the shell, so the timeout stops nft itself.
+ */
+const WITH_INPUT = 'exec nft "$@" <<END\n$(cat)\nEND';
+/** Of the shell. */
+const EXIT_NOT_FOUND = 127;
+
 export const runNft: RunNft = (args, input = '') => {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
   const options = { maxBuffer: Infinity, timeout: COMMAND_TIMEOUT_MS };
-  const child = execFile('nft', args, options, (error, stdout, stderr) => {
+  const [program, before] = input === '' ? ['nft', []] : ['/bin/sh', ['-c', WITH_INPUT, 'nft']];
+  const child = execFile(program, [...before, ...args], options, (error, stdout, stderr) => {
     if (error === null) resolve(stdout);
-    else if (error.code === 'ENOENT') reject(new Error('nft is not installed (package nftables)'));
+    else if (error.code === 'ENOENT' || error.code === EXIT_NOT_FOUND)
+      reject(new Error('nft is not installed (package nftables)'));
+    else if (error.killed === true)
+      reject(new Error(`nft did not finish within ${COMMAND_TIMEOUT_MS / 1000} s`));
     else reject(new Error(stderr.trim().split('\n', 2).join(': ') || error.message));
   });
   // If nft exits before it has read its input, the callback above reports why.

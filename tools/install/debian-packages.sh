@@ -1,0 +1,28 @@
+#!/usr/bin/env bash
+# Usage: debian-packages.sh DIRECTORY SUITE PACKAGE...
+# Unpacks packages of another Debian release into an existing directory, from the mirror that apt already uses.
+# The system's packages and apt's own lists are not changed.
+set -euo pipefail
+
+target=$(realpath "${1:?usage: debian-packages.sh DIRECTORY SUITE PACKAGE...}")
+suite=$2
+shift 2
+mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+if [ -z "$mirror" ]; then
+  echo "cannot download $*: apt has no Debian mirror; run apt-get update" >&2
+  exit 1
+fi
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+mkdir -p lists/partial cache
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >sources.list
+options=(
+  -qq -o APT::Sandbox::User=root -o Acquire::Retries=3
+  -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=/dev/null
+  -o "Dir::State::lists=$work/lists" -o "Dir::Cache=$work/cache"
+)
+apt-get "${options[@]}" update
+apt-get "${options[@]}" download "${@/%//$suite}"
+for deb in ./*.deb; do dpkg-deb -x "$deb" "$target"; done
