@@ -81,6 +81,7 @@ function tracked(
     progress: undefined,
     backupAt: backupStateOf(view, id)?.lastAt,
     backupError: backupHealthOf(view, stored)?.failure?.error ?? '',
+    protectionWarnings: [],
   };
 }
 

@@ -106,6 +106,8 @@ export const shortBackupId = (id: string): string => id.slice(0, 8);
 
 /** Restic's host for all snapshots of a volume, which may move. A tag with this prefix names the node. */
 export const VOLUME_HOST = 'skein';
+/** The host for snapshots without data. Their retention is separate, so they displace no other snapshot. */
+export const EMPTY_VOLUME_HOST = 'skein-empty';
 export const NODE_TAG = 'node=';
 
 export const DEFAULT_RETENTION = { last: 3, hourly: 0, daily: 7, weekly: 4, monthly: 6, yearly: 0 };

@@ -163,6 +163,11 @@ const TABLE = {
     title: 'volume backups',
     without: 'no volume is backed up or restored; existing backups stay readable with restic',
   },
+  'backup-guards': {
+    title: 'a service for backup hooks, retries of after_restore and read-only backup targets',
+    without:
+      'hooks run in any container of their volume, and a restored cluster writes to its backup targets',
+  },
   tokens: {
     title: 'API tokens',
     without:

@@ -175,8 +175,12 @@ export class Repository {
     if (summary.id === '') throw new ResticError('other', 'restic reported no snapshot');
     const cause = unread?.find((text) => !isLive || !/no such file or directory/.test(text));
     if (unread === undefined || (isLive && cause === undefined)) return summary;
-    await this.#unlocking(() => this.#run({ args: ['forget', summary.id], limit: LONG }));
+    await this.remove(summary.id);
     throw new ResticError('other', printable(`restic cannot read every file: ${cause ?? ''}`));
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#unlocking(() => this.#run({ args: ['forget', id], limit: LONG }));
   }
 
   /** Removes the host's snapshots that the retention does not keep. `prune` frees their space. */
@@ -199,9 +203,10 @@ export class Repository {
     await this.#unlocking(() => this.#run({ args: ['prune', '--quiet'], limit: LONG }));
   }
 
-  /** Checks the structure, and all data or a random tenth of it. */
-  async check(data: 'all' | 'sample'): Promise<void> {
+  /** Checks the structure, and all data or a random tenth of it. Without a lock it writes nothing. */
+  async check(data: 'all' | 'sample', { locks = true } = {}): Promise<void> {
     const args = ['check', '--quiet', data === 'all' ? '--read-data' : '--read-data-subset=10%'];
+    if (!locks) args.push('--no-lock');
     await this.#unlocking(() => this.#run({ args, limit: LONG }));
   }
 

@@ -40,6 +40,8 @@ function backupProblem(backup: VolumeBackupSettings): string | undefined {
     return `a backup's schedule, hooks and patterns are limited to ${BACKUP_TEXT_MAX} characters`;
   if (text.includes('\0') || exclude.some((pattern) => /^\s*$|[\r\n]/.test(pattern)))
     return 'a hook or pattern of a backup is empty or contains a control character';
+  if (!/^(?:[a-z\d][\w.-]{0,127})?$/i.test(backup.service))
+    return 'the service for the hooks of a backup must be the name of a service';
   if (keep !== undefined && RETENTION_KEYS.every((key) => keep[key] === 0))
     return 'the retention must keep at least one backup';
   if (schedule === '') return timezone === '' ? undefined : 'a time zone needs a backup schedule';

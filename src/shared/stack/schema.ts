@@ -305,6 +305,7 @@ const backupKeys = keys(
     before: words,
     after: words,
     after_restore: words,
+    service: text(),
     pause: flag,
     exclude: texts,
   },

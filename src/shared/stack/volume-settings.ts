@@ -65,6 +65,7 @@ function backupOf({ backup }: VolumeShape): VolumeSettings['backup'] {
     before: wordsOf(backup.before),
     after: wordsOf(backup.after),
     afterRestore: wordsOf(backup.after_restore),
+    service: backup.service ?? '',
     noPause: backup.pause === false,
     exclude: wordsOf(backup.exclude),
   };

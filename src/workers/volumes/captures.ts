@@ -10,7 +10,7 @@ import { Locks } from './locks.ts';
 import { type Home, ownData } from './own-data.ts';
 import type { Pauses } from './pause.ts';
 import type { Baseline, Survey } from './survey.ts';
-import type { Capture, CaptureRequest, VolumeLog, VolumeRef } from './tools.ts';
+import type { Capture, CaptureRequest, HookPlace, VolumeLog, VolumeRef } from './tools.ts';
 
 const HOOK_MS_MAX = 3_600_000;
 /** A mirror takes the volume's size once more, so it is kept only while captures are frequent. */
@@ -59,9 +59,15 @@ export class Captures {
   }
 
   /** False if no container that mounts the volume runs. Prefers a task that writes to it. */
-  async exec(volume: string, command: readonly string[], signal: AbortSignal): Promise<boolean> {
+  async exec(
+    { volume, service }: HookPlace,
+    command: readonly string[],
+    signal: AbortSignal,
+  ): Promise<boolean> {
     const { engine } = this.#options;
-    const tasks = (await engine.users([volume])).filter(({ isTask }) => isTask);
+    const tasks = (await engine.users([volume])).filter(
+      (user) => user.isTask && (service === '' || user.service === service),
+    );
     const task = tasks.find(({ writes }) => writes) ?? tasks[0];
     if (task === undefined) return false;
     const limit = AbortSignal.timeout(HOOK_MS_MAX);
@@ -151,7 +157,8 @@ export class Captures {
     const [first] = request.volumes;
     if (first === undefined || request[key].length === 0) return;
     try {
-      await this.exec(first.name, request[key], signal);
+      const place = { volume: first.name, service: request.hookService ?? '' };
+      if (!(await this.exec(place, request[key], signal))) request.onHookSkipped?.();
     } catch (cause) {
       signal.throwIfAborted();
       throw new Error(`the ${key} command failed: ${whyOf(cause)}`, { cause });

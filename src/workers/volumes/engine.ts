@@ -27,6 +27,8 @@ export type VolumeUser = {
   readonly writes: boolean;
   readonly isPaused: boolean;
   readonly isTask: boolean;
+  /** The name of a task's service. */
+  readonly service?: string | undefined;
 };
 
 export type VolumeEngine = {
@@ -107,6 +109,7 @@ export class DockerVolumes implements VolumeEngine {
       writes: Mounts.some(({ Name = '', RW }) => RW && names.includes(Name)),
       isPaused: State === 'paused',
       isTask: TASK_ID_LABEL in labels,
+      service: labels['com.docker.swarm.service.name'],
     }));
   }
 

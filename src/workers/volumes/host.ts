@@ -53,7 +53,7 @@ export class VolumeHost {
     this.#server = new TransferServer(transferSocket);
     this.#tools = {
       capture: (request, signal) => captures.capture(request, signal),
-      exec: (volume, command, signal) => captures.exec(volume, command, signal),
+      exec: (place, command, signal) => captures.exec(place, command, signal),
       hostPath: (path) => join(hostRoot, path),
       directory,
       log,

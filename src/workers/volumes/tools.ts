@@ -13,6 +13,9 @@ export type CaptureRequest = {
   /** Commands for the running container of the first volume; empty for none. Skipped if no container runs. */
   readonly before: readonly string[];
   readonly after: readonly string[];
+  /** Only a container of this service runs them. */
+  readonly hookService?: string;
+  readonly onHookSkipped?: () => void;
   /** False: the directories are the volumes themselves, and `after` runs when the capture is disposed of. */
   readonly pause: boolean;
   /** Undefined for the default. */
@@ -27,13 +30,16 @@ export type Capture = AsyncDisposable & {
   readonly atMs: number;
 };
 
+/** With an empty `service`, any task's container will do, preferably a writer's. */
+export type HookPlace = { readonly volume: string; readonly service: string };
+
 export type VolumeLog = (level: 'info' | 'warn', text: string, fields?: object) => void;
 
 export type VolumeTools = {
   /** @throws if a volume is not the record's data, a hook fails, the pause is too long or the disk is full */
   capture(request: CaptureRequest, signal: AbortSignal): Promise<Capture>;
   /** Runs a command in the volume's running container. False if there is none. @throws if the command fails */
-  exec(volume: string, command: readonly string[], signal: AbortSignal): Promise<boolean>;
+  exec(place: HookPlace, command: readonly string[], signal: AbortSignal): Promise<boolean>;
   /** Where this process sees a path of the host. A companion runs in a container. */
   hostPath(path: string): string;
   /** A private directory in the node's state directory. */

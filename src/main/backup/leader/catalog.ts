@@ -1,6 +1,6 @@
 /** Finds a volume's repositories, and reads them on the leader, so that the volume's node may be down. */
 import { whyOf } from '../../../shared/kit/why.ts';
-import { NODE_TAG } from '../../../shared/model/backups.ts';
+import { EMPTY_VOLUME_HOST, NODE_TAG } from '../../../shared/model/backups.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { hasFailure, printable } from '../../../shared/restic/output.ts';
 import { addressOf } from '../../../shared/restic/repository.ts';
@@ -59,9 +59,17 @@ export async function listBackups(
   const errors: string[] = [];
   for (const { access, ...of } of term.store.view((view) => repositoriesOf(view, selector))) {
     try {
-      for (const { id, timeMs, tags } of await (await openRepository(access, signal)).snapshots()) {
+      for (const { id, timeMs, tags, host } of await (
+        await openRepository(access, signal)
+      ).snapshots()) {
         const node = tags.find((tag) => tag.startsWith(NODE_TAG))?.slice(NODE_TAG.length) ?? '';
-        backups.push({ ...of, id, createdAt: timestampOf(timeMs), node: printable(node) });
+        backups.push({
+          ...of,
+          id,
+          createdAt: timestampOf(timeMs),
+          node: printable(node),
+          isEmpty: host === EMPTY_VOLUME_HOST,
+        });
       }
     } catch (error) {
       signal.throwIfAborted();
@@ -73,7 +81,7 @@ export async function listBackups(
     }
   }
   backups.sort((a, b) => millisOf(a.createdAt) - millisOf(b.createdAt));
-  return { backups, errors };
+  return { backups, errors, warnings: [] };
 }
 
 /** Damage to the repository that a volume's regular backups go to is a problem until all its data is verified. */

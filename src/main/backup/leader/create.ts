@@ -57,5 +57,5 @@ export async function createBackups(
     const error = first && (await cluster.save([first, ...others], 'always', signal));
     if (error !== undefined) errors.push(error);
   }
-  return { backups, errors };
+  return { backups, errors, warnings: [] };
 }

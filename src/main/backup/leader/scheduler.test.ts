@@ -71,6 +71,7 @@ class World {
         if (this.isDamaged) throw new Error('repository contains errors');
         return {};
       },
+      CheckHookService: async () => ({}),
       RunHook: async () => (this.calls.push('hook'), this.#mayFail(), { ran: true }),
     }),
   };

@@ -127,7 +127,7 @@ const usersOf = (view: View, name: string): string[] =>
 
 export const listTargets = (view: View): BackupTargetStatus[] =>
   allTargets(view)
-    .map(({ target }) => ({ target, usedBy: usersOf(view, target.name) }))
+    .map(({ target }) => ({ target, usedBy: usersOf(view, target.name), isReadOnly: false }))
     .toSorted((a, b) => (a.target.name < b.target.name ? -1 : 1));
 
 export function removeTarget(tx: Transaction, { name, force }: RemoveBackupTargetRequest): void {

@@ -126,7 +126,7 @@ export async function backUpGroup(
       }
       record(succeeded(name, result, { startedMs, nowMs }));
       const of = { recordId: member.id, name, target: member.backup.to, node };
-      const backup = { ...of, id, createdAt: timestampOf(startedMs) };
+      const backup = { ...of, id, createdAt: timestampOf(startedMs), isEmpty: bytes === 0 };
       outcome.created.push({ backup, bytes, addedBytes });
     }
   });

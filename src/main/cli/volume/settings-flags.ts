@@ -39,6 +39,9 @@ export const settingsFlags = {
   'backup-after-restore': text(
     "Command to run in the task's container after a restore; empty for none",
   ),
+  'backup-service': text(
+    'Service in whose container the backup and restore commands run; needed if several write to the volume',
+  ),
   'backup-pause': Flags.boolean({
     description: 'Pause the tasks while a backup captures the files, which is the default',
     allowNo: true,
@@ -104,6 +107,7 @@ function backupOf(
     before: read(flags, 'backup-before', shellWords, old.before),
     after: read(flags, 'backup-after', shellWords, old.after),
     afterRestore: read(flags, 'backup-after-restore', shellWords, old.afterRestore),
+    service: flags['backup-service'] ?? old.service,
     noPause: !(flags['backup-pause'] ?? !old.noPause),
     exclude: flags['backup-exclude']?.filter((pattern) => pattern !== '') ?? old.exclude,
   };

@@ -22,6 +22,7 @@ export function nodeBackups(request: Request): Implementation {
   return implement('NodeBackups', {
     Backup: passOn('Backup', Backup),
     Maintain: passOn('Maintain', Maintain),
+    CheckHookService: () => ({}),
     RunHook: passOn('RunHook', RunHook),
   });
 }

@@ -167,6 +167,44 @@ export const StoredBackupTarget: Codec<StoredBackupTarget> = {
   },
 };
 
+export type BackupHold = {
+  readonly ownTargetIds: readonly string[];
+};
+
+const KNOWN_BackupHold: ReadonlySet<number> = new Set([1]);
+export const BackupHold: Codec<BackupHold> = {
+  name: 'skein.v1.BackupHold',
+  create(init: Init<BackupHold> = {}): BackupHold {
+    return {
+      ownTargetIds: [...(init.ownTargetIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(BackupHold.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupHold', BackupHold.read, bytes),
+  write(w: Writer, m: BackupHold): void {
+    for (let i = m.ownTargetIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.ownTargetIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupHold {
+    const _ownTargetIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _ownTargetIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupHold);
+      }
+    }
+    return {
+      ownTargetIds: _ownTargetIds,
+    };
+  },
+};
+
 export type BackupRepository = {
   readonly location: string;
   readonly targetId: string;
@@ -282,10 +320,17 @@ export type VolumeBackupState = {
   readonly hookOperationId: string;
   readonly hookError: string;
   readonly retentionFailure: VolumeFailure | undefined;
+  readonly hookFailure: VolumeFailure | undefined;
+  readonly hookFailureOperationId: string;
+  readonly hookService: string;
+  readonly refusesAmbiguousHooks: boolean;
+  readonly wasEmpty: boolean;
+  readonly skippedHooks: boolean;
+  readonly nodeFailure: VolumeFailure | undefined;
 };
 
 const KNOWN_VolumeBackupState: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
 ]);
 export const VolumeBackupState: Codec<VolumeBackupState> = {
   name: 'skein.v1.VolumeBackupState',
@@ -314,12 +359,53 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
         init.retentionFailure === undefined
           ? undefined
           : VolumeFailure.create(init.retentionFailure),
+      hookFailure:
+        init.hookFailure === undefined ? undefined : VolumeFailure.create(init.hookFailure),
+      hookFailureOperationId: init.hookFailureOperationId ?? '',
+      hookService: init.hookService ?? '',
+      refusesAmbiguousHooks: init.refusesAmbiguousHooks ?? false,
+      wasEmpty: init.wasEmpty ?? false,
+      skippedHooks: init.skippedHooks ?? false,
+      nodeFailure:
+        init.nodeFailure === undefined ? undefined : VolumeFailure.create(init.nodeFailure),
     };
   },
   encode: (message) => encodeWith(VolumeBackupState.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackupState', VolumeBackupState.read, bytes),
   write(w: Writer, m: VolumeBackupState): void {
     let mark = 0;
+    if (m.nodeFailure !== undefined) {
+      mark = w.length;
+      VolumeFailure.write(w, m.nodeFailure);
+      w.close(mark);
+      w.varint(178);
+    }
+    if (m.skippedHooks !== false) {
+      w.bool(m.skippedHooks);
+      w.varint(168);
+    }
+    if (m.wasEmpty !== false) {
+      w.bool(m.wasEmpty);
+      w.varint(160);
+    }
+    if (m.refusesAmbiguousHooks !== false) {
+      w.bool(m.refusesAmbiguousHooks);
+      w.varint(152);
+    }
+    if (m.hookService !== '') {
+      w.string(m.hookService);
+      w.varint(146);
+    }
+    if (m.hookFailureOperationId !== '') {
+      w.string(m.hookFailureOperationId);
+      w.varint(138);
+    }
+    if (m.hookFailure !== undefined) {
+      mark = w.length;
+      VolumeFailure.write(w, m.hookFailure);
+      w.close(mark);
+      w.varint(130);
+    }
     if (m.retentionFailure !== undefined) {
       mark = w.length;
       VolumeFailure.write(w, m.retentionFailure);
@@ -412,6 +498,13 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
     let _hookOperationId: string = '';
     let _hookError: string = '';
     let _retentionFailure: VolumeFailure | undefined;
+    let _hookFailure: VolumeFailure | undefined;
+    let _hookFailureOperationId: string = '';
+    let _hookService: string = '';
+    let _refusesAmbiguousHooks: boolean = false;
+    let _wasEmpty: boolean = false;
+    let _skippedHooks: boolean = false;
+    let _nodeFailure: VolumeFailure | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -467,6 +560,29 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
           _retentionFailure = VolumeFailure.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 130:
+          _hookFailure = VolumeFailure.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 138:
+          _hookFailureOperationId = r.string();
+          break;
+        case 146:
+          _hookService = r.string();
+          break;
+        case 152:
+          _refusesAmbiguousHooks = r.bool();
+          break;
+        case 160:
+          _wasEmpty = r.bool();
+          break;
+        case 168:
+          _skippedHooks = r.bool();
+          break;
+        case 178:
+          _nodeFailure = VolumeFailure.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackupState);
       }
@@ -487,6 +603,13 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
       hookOperationId: _hookOperationId,
       hookError: _hookError,
       retentionFailure: _retentionFailure,
+      hookFailure: _hookFailure,
+      hookFailureOperationId: _hookFailureOperationId,
+      hookService: _hookService,
+      refusesAmbiguousHooks: _refusesAmbiguousHooks,
+      wasEmpty: _wasEmpty,
+      skippedHooks: _skippedHooks,
+      nodeFailure: _nodeFailure,
     };
   },
 };
@@ -498,9 +621,10 @@ export type VolumeBackup = {
   readonly recordId: string;
   readonly name: string;
   readonly node: string;
+  readonly isEmpty: boolean;
 };
 
-const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const VolumeBackup: Codec<VolumeBackup> = {
   name: 'skein.v1.VolumeBackup',
   create(init: Init<VolumeBackup> = {}): VolumeBackup {
@@ -511,12 +635,17 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       recordId: init.recordId ?? '',
       name: init.name ?? '',
       node: init.node ?? '',
+      isEmpty: init.isEmpty ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeBackup.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackup', VolumeBackup.read, bytes),
   write(w: Writer, m: VolumeBackup): void {
     let mark = 0;
+    if (m.isEmpty !== false) {
+      w.bool(m.isEmpty);
+      w.varint(56);
+    }
     if (m.node !== '') {
       w.string(m.node);
       w.varint(50);
@@ -552,6 +681,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
     let _recordId: string = '';
     let _name: string = '';
     let _node: string = '';
+    let _isEmpty: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -574,6 +704,9 @@ export const VolumeBackup: Codec<VolumeBackup> = {
         case 50:
           _node = r.string();
           break;
+        case 56:
+          _isEmpty = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackup);
       }
@@ -585,6 +718,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       recordId: _recordId,
       name: _name,
       node: _node,
+      isEmpty: _isEmpty,
     };
   },
 };
@@ -769,21 +903,27 @@ export const ListBackupTargetsRequest: Codec<ListBackupTargetsRequest> = {
 export type BackupTargetStatus = {
   readonly target: BackupTarget;
   readonly usedBy: readonly string[];
+  readonly isReadOnly: boolean;
 };
 
-const KNOWN_BackupTargetStatus: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_BackupTargetStatus: ReadonlySet<number> = new Set([1, 2, 3]);
 export const BackupTargetStatus: Codec<BackupTargetStatus> = {
   name: 'skein.v1.BackupTargetStatus',
   create(init: Init<BackupTargetStatus> = {}): BackupTargetStatus {
     return {
       target: BackupTarget.create(init.target),
       usedBy: [...(init.usedBy ?? [])],
+      isReadOnly: init.isReadOnly ?? false,
     };
   },
   encode: (message) => encodeWith(BackupTargetStatus.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupTargetStatus', BackupTargetStatus.read, bytes),
   write(w: Writer, m: BackupTargetStatus): void {
     let mark = 0;
+    if (m.isReadOnly !== false) {
+      w.bool(m.isReadOnly);
+      w.varint(24);
+    }
     for (let i = m.usedBy.length - 1; i >= 0; i -= 1) {
       w.string(m.usedBy[i]!);
       w.varint(18);
@@ -797,6 +937,7 @@ export const BackupTargetStatus: Codec<BackupTargetStatus> = {
     let inner = 0;
     let _target: BackupTarget | undefined;
     const _usedBy: string[] = [];
+    let _isReadOnly: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -807,6 +948,9 @@ export const BackupTargetStatus: Codec<BackupTargetStatus> = {
         case 18:
           _usedBy.push(r.string());
           break;
+        case 24:
+          _isReadOnly = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_BackupTargetStatus);
       }
@@ -814,6 +958,7 @@ export const BackupTargetStatus: Codec<BackupTargetStatus> = {
     return {
       target: _target ?? BackupTarget.create(),
       usedBy: _usedBy,
+      isReadOnly: _isReadOnly,
     };
   },
 };
@@ -988,21 +1133,27 @@ export const CreateBackupRequest: Codec<CreateBackupRequest> = {
 export type CreateBackupResponse = {
   readonly backups: readonly CreatedBackup[];
   readonly errors: readonly string[];
+  readonly warnings: readonly string[];
 };
 
-const KNOWN_CreateBackupResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_CreateBackupResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const CreateBackupResponse: Codec<CreateBackupResponse> = {
   name: 'skein.v1.CreateBackupResponse',
   create(init: Init<CreateBackupResponse> = {}): CreateBackupResponse {
     return {
       backups: (init.backups ?? []).map((v) => CreatedBackup.create(v)),
       errors: [...(init.errors ?? [])],
+      warnings: [...(init.warnings ?? [])],
     };
   },
   encode: (message) => encodeWith(CreateBackupResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.CreateBackupResponse', CreateBackupResponse.read, bytes),
   write(w: Writer, m: CreateBackupResponse): void {
     let mark = 0;
+    for (let i = m.warnings.length - 1; i >= 0; i -= 1) {
+      w.string(m.warnings[i]!);
+      w.varint(26);
+    }
     for (let i = m.errors.length - 1; i >= 0; i -= 1) {
       w.string(m.errors[i]!);
       w.varint(18);
@@ -1018,6 +1169,7 @@ export const CreateBackupResponse: Codec<CreateBackupResponse> = {
     let inner = 0;
     const _backups: CreatedBackup[] = [];
     const _errors: string[] = [];
+    const _warnings: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1028,6 +1180,9 @@ export const CreateBackupResponse: Codec<CreateBackupResponse> = {
         case 18:
           _errors.push(r.string());
           break;
+        case 26:
+          _warnings.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_CreateBackupResponse);
       }
@@ -1035,6 +1190,7 @@ export const CreateBackupResponse: Codec<CreateBackupResponse> = {
     return {
       backups: _backups,
       errors: _errors,
+      warnings: _warnings,
     };
   },
 };
@@ -1165,21 +1321,27 @@ export const BackupSelector: Codec<BackupSelector> = {
 export type ListBackupsResponse = {
   readonly backups: readonly VolumeBackup[];
   readonly errors: readonly string[];
+  readonly warnings: readonly string[];
 };
 
-const KNOWN_ListBackupsResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ListBackupsResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const ListBackupsResponse: Codec<ListBackupsResponse> = {
   name: 'skein.v1.ListBackupsResponse',
   create(init: Init<ListBackupsResponse> = {}): ListBackupsResponse {
     return {
       backups: (init.backups ?? []).map((v) => VolumeBackup.create(v)),
       errors: [...(init.errors ?? [])],
+      warnings: [...(init.warnings ?? [])],
     };
   },
   encode: (message) => encodeWith(ListBackupsResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.ListBackupsResponse', ListBackupsResponse.read, bytes),
   write(w: Writer, m: ListBackupsResponse): void {
     let mark = 0;
+    for (let i = m.warnings.length - 1; i >= 0; i -= 1) {
+      w.string(m.warnings[i]!);
+      w.varint(26);
+    }
     for (let i = m.errors.length - 1; i >= 0; i -= 1) {
       w.string(m.errors[i]!);
       w.varint(18);
@@ -1195,6 +1357,7 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
     let inner = 0;
     const _backups: VolumeBackup[] = [];
     const _errors: string[] = [];
+    const _warnings: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1205,6 +1368,9 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
         case 18:
           _errors.push(r.string());
           break;
+        case 26:
+          _warnings.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ListBackupsResponse);
       }
@@ -1212,6 +1378,7 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
     return {
       backups: _backups,
       errors: _errors,
+      warnings: _warnings,
     };
   },
 };
@@ -1739,6 +1906,141 @@ export const ListBackupStatesResponse: Codec<ListBackupStatesResponse> = {
   },
 };
 
+export type ResumeBackupsRequest = {};
+
+const KNOWN_ResumeBackupsRequest: ReadonlySet<number> = new Set([]);
+export const ResumeBackupsRequest: Codec<ResumeBackupsRequest> = {
+  name: 'skein.v1.ResumeBackupsRequest',
+  create(_init: Init<ResumeBackupsRequest> = {}): ResumeBackupsRequest {
+    return {};
+  },
+  encode: (message) => encodeWith(ResumeBackupsRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ResumeBackupsRequest', ResumeBackupsRequest.read, bytes),
+  write(_w: Writer, _m: ResumeBackupsRequest): void {},
+  read(r: Reader, end: number): ResumeBackupsRequest {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ResumeBackupsRequest);
+      }
+    }
+    return {};
+  },
+};
+
+export type ResumeBackupsResponse = {
+  readonly targets: readonly string[];
+};
+
+const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1]);
+export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
+  name: 'skein.v1.ResumeBackupsResponse',
+  create(init: Init<ResumeBackupsResponse> = {}): ResumeBackupsResponse {
+    return {
+      targets: [...(init.targets ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ResumeBackupsResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ResumeBackupsResponse', ResumeBackupsResponse.read, bytes),
+  write(w: Writer, m: ResumeBackupsResponse): void {
+    for (let i = m.targets.length - 1; i >= 0; i -= 1) {
+      w.string(m.targets[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ResumeBackupsResponse {
+    const _targets: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _targets.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ResumeBackupsResponse);
+      }
+    }
+    return {
+      targets: _targets,
+    };
+  },
+};
+
+export type FinishRestoreRequest = {
+  readonly recordId: string;
+  readonly skip: boolean;
+};
+
+const KNOWN_FinishRestoreRequest: ReadonlySet<number> = new Set([1, 2]);
+export const FinishRestoreRequest: Codec<FinishRestoreRequest> = {
+  name: 'skein.v1.FinishRestoreRequest',
+  create(init: Init<FinishRestoreRequest> = {}): FinishRestoreRequest {
+    return {
+      recordId: init.recordId ?? '',
+      skip: init.skip ?? false,
+    };
+  },
+  encode: (message) => encodeWith(FinishRestoreRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.FinishRestoreRequest', FinishRestoreRequest.read, bytes),
+  write(w: Writer, m: FinishRestoreRequest): void {
+    if (m.skip !== false) {
+      w.bool(m.skip);
+      w.varint(16);
+    }
+    if (m.recordId !== '') {
+      w.string(m.recordId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): FinishRestoreRequest {
+    let _recordId: string = '';
+    let _skip: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _recordId = r.string();
+          break;
+        case 16:
+          _skip = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_FinishRestoreRequest);
+      }
+    }
+    return {
+      recordId: _recordId,
+      skip: _skip,
+    };
+  },
+};
+
+export type FinishRestoreResponse = {};
+
+const KNOWN_FinishRestoreResponse: ReadonlySet<number> = new Set([]);
+export const FinishRestoreResponse: Codec<FinishRestoreResponse> = {
+  name: 'skein.v1.FinishRestoreResponse',
+  create(_init: Init<FinishRestoreResponse> = {}): FinishRestoreResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(FinishRestoreResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.FinishRestoreResponse', FinishRestoreResponse.read, bytes),
+  write(_w: Writer, _m: FinishRestoreResponse): void {},
+  read(r: Reader, end: number): FinishRestoreResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_FinishRestoreResponse);
+      }
+    }
+    return {};
+  },
+};
+
 export type NodeBackupVolume = {
   readonly recordId: string;
   readonly name: string;
@@ -1843,9 +2145,10 @@ export type NodeBackupRequest = {
   readonly noPause: boolean;
   readonly maxPause: Duration | undefined;
   readonly hostname: string;
+  readonly hookService: string;
 };
 
-const KNOWN_NodeBackupRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_NodeBackupRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const NodeBackupRequest: Codec<NodeBackupRequest> = {
   name: 'skein.v1.NodeBackupRequest',
   create(init: Init<NodeBackupRequest> = {}): NodeBackupRequest {
@@ -1856,12 +2159,17 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
       noPause: init.noPause ?? false,
       maxPause: init.maxPause === undefined ? undefined : Duration.create(init.maxPause),
       hostname: init.hostname ?? '',
+      hookService: init.hookService ?? '',
     };
   },
   encode: (message) => encodeWith(NodeBackupRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeBackupRequest', NodeBackupRequest.read, bytes),
   write(w: Writer, m: NodeBackupRequest): void {
     let mark = 0;
+    if (m.hookService !== '') {
+      w.string(m.hookService);
+      w.varint(58);
+    }
     if (m.hostname !== '') {
       w.string(m.hostname);
       w.varint(50);
@@ -1899,6 +2207,7 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
     let _noPause: boolean = false;
     let _maxPause: Duration | undefined;
     let _hostname: string = '';
+    let _hookService: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1922,6 +2231,9 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
         case 50:
           _hostname = r.string();
           break;
+        case 58:
+          _hookService = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_NodeBackupRequest);
       }
@@ -1933,26 +2245,33 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
       noPause: _noPause,
       maxPause: _maxPause,
       hostname: _hostname,
+      hookService: _hookService,
     };
   },
 };
 
 export type NodeBackupResponse = {
   readonly results: readonly NodeBackupResponseResult[];
+  readonly skippedHooks: boolean;
 };
 
-const KNOWN_NodeBackupResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_NodeBackupResponse: ReadonlySet<number> = new Set([1, 2]);
 export const NodeBackupResponse: Codec<NodeBackupResponse> = {
   name: 'skein.v1.NodeBackupResponse',
   create(init: Init<NodeBackupResponse> = {}): NodeBackupResponse {
     return {
       results: (init.results ?? []).map((v) => NodeBackupResponseResult.create(v)),
+      skippedHooks: init.skippedHooks ?? false,
     };
   },
   encode: (message) => encodeWith(NodeBackupResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeBackupResponse', NodeBackupResponse.read, bytes),
   write(w: Writer, m: NodeBackupResponse): void {
     let mark = 0;
+    if (m.skippedHooks !== false) {
+      w.bool(m.skippedHooks);
+      w.varint(16);
+    }
     for (let i = m.results.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       NodeBackupResponseResult.write(w, m.results[i]!);
@@ -1963,6 +2282,7 @@ export const NodeBackupResponse: Codec<NodeBackupResponse> = {
   read(r: Reader, end: number): NodeBackupResponse {
     let inner = 0;
     const _results: NodeBackupResponseResult[] = [];
+    let _skippedHooks: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1970,12 +2290,16 @@ export const NodeBackupResponse: Codec<NodeBackupResponse> = {
           _results.push(NodeBackupResponseResult.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 16:
+          _skippedHooks = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_NodeBackupResponse);
       }
     }
     return {
       results: _results,
+      skippedHooks: _skippedHooks,
     };
   },
 };
@@ -2143,20 +2467,26 @@ export const MaintainRepositoryResponse: Codec<MaintainRepositoryResponse> = {
 export type RunVolumeHookRequest = {
   readonly volume: string;
   readonly command: readonly string[];
+  readonly service: string;
 };
 
-const KNOWN_RunVolumeHookRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_RunVolumeHookRequest: ReadonlySet<number> = new Set([1, 2, 3]);
 export const RunVolumeHookRequest: Codec<RunVolumeHookRequest> = {
   name: 'skein.v1.RunVolumeHookRequest',
   create(init: Init<RunVolumeHookRequest> = {}): RunVolumeHookRequest {
     return {
       volume: init.volume ?? '',
       command: [...(init.command ?? [])],
+      service: init.service ?? '',
     };
   },
   encode: (message) => encodeWith(RunVolumeHookRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.RunVolumeHookRequest', RunVolumeHookRequest.read, bytes),
   write(w: Writer, m: RunVolumeHookRequest): void {
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(26);
+    }
     for (let i = m.command.length - 1; i >= 0; i -= 1) {
       w.string(m.command[i]!);
       w.varint(18);
@@ -2169,6 +2499,7 @@ export const RunVolumeHookRequest: Codec<RunVolumeHookRequest> = {
   read(r: Reader, end: number): RunVolumeHookRequest {
     let _volume: string = '';
     const _command: string[] = [];
+    let _service: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2178,6 +2509,9 @@ export const RunVolumeHookRequest: Codec<RunVolumeHookRequest> = {
         case 18:
           _command.push(r.string());
           break;
+        case 26:
+          _service = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_RunVolumeHookRequest);
       }
@@ -2185,7 +2519,56 @@ export const RunVolumeHookRequest: Codec<RunVolumeHookRequest> = {
     return {
       volume: _volume,
       command: _command,
+      service: _service,
     };
+  },
+};
+
+export type CheckHookServiceRequest = {};
+
+const KNOWN_CheckHookServiceRequest: ReadonlySet<number> = new Set([]);
+export const CheckHookServiceRequest: Codec<CheckHookServiceRequest> = {
+  name: 'skein.v1.CheckHookServiceRequest',
+  create(_init: Init<CheckHookServiceRequest> = {}): CheckHookServiceRequest {
+    return {};
+  },
+  encode: (message) => encodeWith(CheckHookServiceRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.CheckHookServiceRequest', CheckHookServiceRequest.read, bytes),
+  write(_w: Writer, _m: CheckHookServiceRequest): void {},
+  read(r: Reader, end: number): CheckHookServiceRequest {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_CheckHookServiceRequest);
+      }
+    }
+    return {};
+  },
+};
+
+export type CheckHookServiceResponse = {};
+
+const KNOWN_CheckHookServiceResponse: ReadonlySet<number> = new Set([]);
+export const CheckHookServiceResponse: Codec<CheckHookServiceResponse> = {
+  name: 'skein.v1.CheckHookServiceResponse',
+  create(_init: Init<CheckHookServiceResponse> = {}): CheckHookServiceResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(CheckHookServiceResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.CheckHookServiceResponse', CheckHookServiceResponse.read, bytes),
+  write(_w: Writer, _m: CheckHookServiceResponse): void {},
+  read(r: Reader, end: number): CheckHookServiceResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_CheckHookServiceResponse);
+      }
+    }
+    return {};
   },
 };
 

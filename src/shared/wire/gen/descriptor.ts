@@ -1571,6 +1571,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['passphrase', 'passphrase', 2, 'string', 'optional'],
     ['credentials', 'credentials', 3, 'map<string,string>', 'map'],
   ],
+  'skein.v1.BackupHold': [['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated']],
   'skein.v1.BackupRepository': [
     ['location', 'location', 1, 'string', 'optional'],
     ['target_id', 'targetId', 2, 'string', 'optional'],
@@ -1594,6 +1595,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['hook_operation_id', 'hookOperationId', 13, 'string', 'optional'],
     ['hook_error', 'hookError', 14, 'string', 'optional'],
     ['retention_failure', 'retentionFailure', 15, 'skein.v1.VolumeFailure', 'optional'],
+    ['hook_failure', 'hookFailure', 16, 'skein.v1.VolumeFailure', 'optional'],
+    ['hook_failure_operation_id', 'hookFailureOperationId', 17, 'string', 'optional'],
+    ['hook_service', 'hookService', 18, 'string', 'optional'],
+    ['refuses_ambiguous_hooks', 'refusesAmbiguousHooks', 19, 'bool', 'optional'],
+    ['was_empty', 'wasEmpty', 20, 'bool', 'optional'],
+    ['skipped_hooks', 'skippedHooks', 21, 'bool', 'optional'],
+    ['node_failure', 'nodeFailure', 22, 'skein.v1.VolumeFailure', 'optional'],
   ],
   'skein.v1.VolumeBackup': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -1602,6 +1610,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['record_id', 'recordId', 4, 'string', 'optional'],
     ['name', 'name', 5, 'string', 'optional'],
     ['node', 'node', 6, 'string', 'optional'],
+    ['is_empty', 'isEmpty', 7, 'bool', 'optional'],
   ],
   'skein.v1.CreateBackupTargetRequest': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -1618,6 +1627,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.BackupTargetStatus': [
     ['target', 'target', 1, 'skein.v1.BackupTarget', 'optional'],
     ['used_by', 'usedBy', 2, 'string', 'repeated'],
+    ['is_read_only', 'isReadOnly', 3, 'bool', 'optional'],
   ],
   'skein.v1.ListBackupTargetsResponse': [
     ['targets', 'targets', 1, 'skein.v1.BackupTargetStatus', 'repeated'],
@@ -1634,6 +1644,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.CreateBackupResponse': [
     ['backups', 'backups', 1, 'skein.v1.CreatedBackup', 'repeated'],
     ['errors', 'errors', 2, 'string', 'repeated'],
+    ['warnings', 'warnings', 3, 'string', 'repeated'],
   ],
   'skein.v1.CreatedBackup': [
     ['backup', 'backup', 1, 'skein.v1.VolumeBackup', 'optional'],
@@ -1648,6 +1659,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListBackupsResponse': [
     ['backups', 'backups', 1, 'skein.v1.VolumeBackup', 'repeated'],
     ['errors', 'errors', 2, 'string', 'repeated'],
+    ['warnings', 'warnings', 3, 'string', 'repeated'],
   ],
   'skein.v1.CheckBackupsRequest': [
     ['of', 'of', 1, 'skein.v1.BackupSelector', 'optional'],
@@ -1687,6 +1699,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListBackupStatesResponse': [
     ['states', 'states', 1, 'skein.v1.VolumeBackupState', 'repeated'],
   ],
+  'skein.v1.ResumeBackupsRequest': [],
+  'skein.v1.ResumeBackupsResponse': [['targets', 'targets', 1, 'string', 'repeated']],
+  'skein.v1.FinishRestoreRequest': [
+    ['record_id', 'recordId', 1, 'string', 'optional'],
+    ['skip', 'skip', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.FinishRestoreResponse': [],
   'skein.v1.NodeBackupVolume': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
     ['name', 'name', 2, 'string', 'optional'],
@@ -1702,9 +1721,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['no_pause', 'noPause', 4, 'bool', 'optional'],
     ['max_pause', 'maxPause', 5, 'google.protobuf.Duration', 'optional'],
     ['hostname', 'hostname', 6, 'string', 'optional'],
+    ['hook_service', 'hookService', 7, 'string', 'optional'],
   ],
   'skein.v1.NodeBackupResponse': [
     ['results', 'results', 1, 'skein.v1.NodeBackupResponse.Result', 'repeated'],
+    ['skipped_hooks', 'skippedHooks', 2, 'bool', 'optional'],
   ],
   'skein.v1.NodeBackupResponse.Result': [
     ['error', 'error', 1, 'string', 'optional'],
@@ -1721,7 +1742,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.RunVolumeHookRequest': [
     ['volume', 'volume', 1, 'string', 'optional'],
     ['command', 'command', 2, 'string', 'repeated'],
+    ['service', 'service', 3, 'string', 'optional'],
   ],
+  'skein.v1.CheckHookServiceRequest': [],
+  'skein.v1.CheckHookServiceResponse': [],
   'skein.v1.RunVolumeHookResponse': [['ran', 'ran', 1, 'bool', 'optional']],
   'skein.v1.RestoreOrder': [
     ['repository', 'repository', 1, 'skein.v1.BackupRepository', 'optional'],
@@ -2870,6 +2894,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['no_pause', 'noPause', 7, 'bool', 'optional'],
     ['exclude', 'exclude', 8, 'string', 'repeated'],
     ['timezone', 'timezone', 9, 'string', 'optional'],
+    ['service', 'service', 10, 'string', 'optional'],
   ],
   'skein.v1.VolumeRetention': [
     ['last', 'last', 1, 'uint32', 'optional'],
@@ -2894,6 +2919,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['progress', 'progress', 12, 'skein.v1.VolumeProgress', 'optional'],
     ['backup_at', 'backupAt', 13, 'google.protobuf.Timestamp', 'optional'],
     ['backup_error', 'backupError', 14, 'string', 'optional'],
+    ['protection_warnings', 'protectionWarnings', 20, 'string', 'repeated'],
   ],
   'skein.v1.VolumeSize': [['bytes', 'bytes', 1, 'uint64', 'optional']],
   'skein.v1.ListNamedVolumesRequest': [['with_abilities', 'withAbilities', 1, 'bool', 'optional']],

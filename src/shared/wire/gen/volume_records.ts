@@ -1585,9 +1585,10 @@ export type VolumeBackupSettings = {
   readonly noPause: boolean;
   readonly exclude: readonly string[];
   readonly timezone: string;
+  readonly service: string;
 };
 
-const KNOWN_VolumeBackupSettings: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+const KNOWN_VolumeBackupSettings: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 export const VolumeBackupSettings: Codec<VolumeBackupSettings> = {
   name: 'skein.v1.VolumeBackupSettings',
   create(init: Init<VolumeBackupSettings> = {}): VolumeBackupSettings {
@@ -1601,12 +1602,17 @@ export const VolumeBackupSettings: Codec<VolumeBackupSettings> = {
       noPause: init.noPause ?? false,
       exclude: [...(init.exclude ?? [])],
       timezone: init.timezone ?? '',
+      service: init.service ?? '',
     };
   },
   encode: (message) => encodeWith(VolumeBackupSettings.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackupSettings', VolumeBackupSettings.read, bytes),
   write(w: Writer, m: VolumeBackupSettings): void {
     let mark = 0;
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(82);
+    }
     if (m.timezone !== '') {
       w.string(m.timezone);
       w.varint(74);
@@ -1657,6 +1663,7 @@ export const VolumeBackupSettings: Codec<VolumeBackupSettings> = {
     let _noPause: boolean = false;
     const _exclude: string[] = [];
     let _timezone: string = '';
+    let _service: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1688,6 +1695,9 @@ export const VolumeBackupSettings: Codec<VolumeBackupSettings> = {
         case 74:
           _timezone = r.string();
           break;
+        case 82:
+          _service = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackupSettings);
       }
@@ -1702,6 +1712,7 @@ export const VolumeBackupSettings: Codec<VolumeBackupSettings> = {
       noPause: _noPause,
       exclude: _exclude,
       timezone: _timezone,
+      service: _service,
     };
   },
 };

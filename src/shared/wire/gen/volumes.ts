@@ -37,10 +37,11 @@ export type NamedVolume = {
   readonly progress: VolumeProgress | undefined;
   readonly backupAt: Timestamp | undefined;
   readonly backupError: string;
+  readonly protectionWarnings: readonly string[];
 };
 
 const KNOWN_NamedVolume: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20,
 ]);
 export const NamedVolume: Codec<NamedVolume> = {
   name: 'skein.v1.NamedVolume',
@@ -60,12 +61,17 @@ export const NamedVolume: Codec<NamedVolume> = {
       progress: init.progress === undefined ? undefined : VolumeProgress.create(init.progress),
       backupAt: init.backupAt === undefined ? undefined : Timestamp.create(init.backupAt),
       backupError: init.backupError ?? '',
+      protectionWarnings: [...(init.protectionWarnings ?? [])],
     };
   },
   encode: (message) => encodeWith(NamedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.NamedVolume', NamedVolume.read, bytes),
   write(w: Writer, m: NamedVolume): void {
     let mark = 0;
+    for (let i = m.protectionWarnings.length - 1; i >= 0; i -= 1) {
+      w.string(m.protectionWarnings[i]!);
+      w.varint(162);
+    }
     if (m.backupError !== '') {
       w.string(m.backupError);
       w.varint(114);
@@ -149,6 +155,7 @@ export const NamedVolume: Codec<NamedVolume> = {
     let _progress: VolumeProgress | undefined;
     let _backupAt: Timestamp | undefined;
     let _backupError: string = '';
+    const _protectionWarnings: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -199,6 +206,9 @@ export const NamedVolume: Codec<NamedVolume> = {
         case 114:
           _backupError = r.string();
           break;
+        case 162:
+          _protectionWarnings.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_NamedVolume);
       }
@@ -218,6 +228,7 @@ export const NamedVolume: Codec<NamedVolume> = {
       progress: _progress,
       backupAt: _backupAt,
       backupError: _backupError,
+      protectionWarnings: _protectionWarnings,
     };
   },
 };

@@ -1,7 +1,7 @@
 /** Captures volumes and stores each in its repository. */
 import { realpath } from 'node:fs/promises';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { NODE_TAG, VOLUME_HOST } from '../../../shared/model/backups.ts';
+import { EMPTY_VOLUME_HOST, NODE_TAG, VOLUME_HOST } from '../../../shared/model/backups.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { Repository } from '../../../shared/restic/repository.ts';
 import {
@@ -10,10 +10,14 @@ import {
   NodeBackupResponseResult,
   type NodeBackupVolume,
 } from '../../../shared/wire/gen/backups.ts';
+import { VolumeRetention } from '../../../shared/wire/gen/volume_records.ts';
 import type { VolumeTools } from '../tools.ts';
 import { DATA, openRepository } from './restic-host.ts';
 
 type Opened = { readonly volume: NodeBackupVolume; readonly repository: Repository };
+
+/** `cleanUp` applies the retention, and can wait until the capture is released. */
+type Stored = { readonly result: NodeBackupResponseResult; readonly cleanUp?: () => Promise<void> };
 
 /** Restic matches patterns against the host's paths, where `docker` or `lib` would exclude everything. */
 function anchored(directory: string, pattern: string): string {
@@ -26,37 +30,47 @@ async function store(
   { volume, repository }: Opened,
   captured: string,
   { hostname, noPause }: NodeBackupRequest,
-): Promise<NodeBackupResponseResult> {
+): Promise<Stored> {
   try {
     const directory = await realpath(captured);
     // From the parent, or the snapshot would lack the owner and mode of the top directory.
-    const summary = await repository.backup({
+    const options = {
       directory,
       paths: [DATA],
-      host: VOLUME_HOST,
       tags: [`${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`],
       exclude: volume.exclude.map((pattern) => anchored(directory, pattern)),
       isLive: noPause,
-    });
-    return NodeBackupResponseResult.create(summary);
+    };
+    const summary = await repository.backup({ ...options, host: VOLUME_HOST });
+    if (summary.bytes > 0) {
+      const cleanUp = () => repository.forget(VOLUME_HOST, volume.keep);
+      return { result: NodeBackupResponseResult.create(summary), cleanUp };
+    }
+    // Only restic knows what the patterns leave, and it cannot change the host of a snapshot.
+    const { id } = await repository.backup({ ...options, host: EMPTY_VOLUME_HOST });
+    const cleanUp = async (): Promise<void> => {
+      await repository.remove(summary.id);
+      await repository.forget(EMPTY_VOLUME_HOST, VolumeRetention.create({ last: 1 }));
+    };
+    return { result: NodeBackupResponseResult.create({ ...summary, id }), cleanUp };
   } catch (error) {
-    return NodeBackupResponseResult.create({ error: whyOf(error) });
+    return { result: NodeBackupResponseResult.create({ error: whyOf(error) }) };
   }
 }
 
 async function captureAndStore(
   tools: VolumeTools,
-  request: NodeBackupRequest,
+  request: NodeBackupRequest & { readonly onHookSkipped: () => void },
   opened: readonly Opened[],
   signal: AbortSignal,
-): Promise<NodeBackupResponseResult[]> {
-  const { volumes, before, after, noPause, maxPause } = request;
+): Promise<Stored[]> {
+  const { volumes, before, after, noPause, maxPause, hookService, onHookSkipped } = request;
   const maxPauseMs = maxPause === undefined ? undefined : durationMs(maxPause);
   await using capture = await tools.capture(
-    { volumes, before, after, pause: !noPause, maxPauseMs },
+    { volumes, before, after, hookService, onHookSkipped, pause: !noPause, maxPauseMs },
     signal,
   );
-  const results: NodeBackupResponseResult[] = [];
+  const results: Stored[] = [];
   for (const [index, each] of opened.entries()) {
     const directory = capture.directories[index];
     if (directory === undefined) throw new Error(`volume ${each.volume.name} was not captured`);
@@ -77,13 +91,12 @@ export async function backUp(
     if ((await repository.id()) === undefined) await repository.init();
     opened.push({ volume, repository });
   }
-  const stored = await captureAndStore(tools, request, opened, signal);
+  let skippedHooks = false;
+  const onHookSkipped = (): void => void (skippedHooks = true);
+  const stored = await captureAndStore(tools, { ...request, onHookSkipped }, opened, signal);
   const results: NodeBackupResponseResult[] = [];
-  for (const [index, result] of stored.entries()) {
-    const each = result.error === '' ? opened[index] : undefined;
-    const forgetting = each?.repository.forget(VOLUME_HOST, each.volume.keep);
-    results.push({ ...result, forgetError: (await forgetting?.then(() => '', whyOf)) ?? '' });
-  }
+  for (const { result, cleanUp } of stored)
+    results.push({ ...result, forgetError: (await cleanUp?.().then(() => '', whyOf)) ?? '' });
   signal.throwIfAborted();
-  return { results };
+  return { results, skippedHooks };
 }

@@ -34,8 +34,8 @@ export async function answer(
       return new Uint8Array();
     }
     case 'RunHook': {
-      const { volume, command } = RunVolumeHookRequest.decode(payload);
-      return RunVolumeHookResponse.encode({ ran: await tools.exec(volume, command, signal) });
+      const { command, ...place } = RunVolumeHookRequest.decode(payload);
+      return RunVolumeHookResponse.encode({ ran: await tools.exec(place, command, signal) });
     }
     default:
       throw new Error(`unknown backup method ${method}`);

@@ -7,7 +7,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { EngineVolume, Labels, VolumeEngine, VolumeUser } from '../engine.ts';
 
-type Container = { volume: string; writes: boolean; isPaused: boolean; isTask: boolean };
+type Container = Omit<VolumeUser, 'id' | 'name' | 'isPaused'> & {
+  volume: string;
+  isPaused: boolean;
+};
 
 export class FakeEngine implements VolumeEngine, Disposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'skein-volumes-'));
@@ -76,7 +79,7 @@ export class FakeEngine implements VolumeEngine, Disposable {
   async users(names: readonly string[]): Promise<readonly VolumeUser[]> {
     return [...this.containers]
       .filter(([, { volume }]) => names.includes(volume))
-      .map(([id, { writes, isPaused, isTask }]) => ({ id, name: id, writes, isPaused, isTask }));
+      .map(([id, { volume: _, ...user }]) => ({ id, name: id, ...user }));
   }
 
   async stop(id: string): Promise<void> {
