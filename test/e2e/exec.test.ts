@@ -1,6 +1,6 @@
 /** `skein exec`, `cp` and `port-forward`: three managers, and a worker with PostgreSQL behind NAT. */
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
@@ -73,6 +73,11 @@ describe('access to a task behind NAT', { skip }, () => {
   const command = (): string[] => [`SKEIN_SOCKET=${socketOf('m2')}`, ...skeinCommand()];
   const skein = (...args: readonly string[]): Promise<Finished> =>
     tryRun('env', ...command(), ...args);
+  const shell = (line: string) => {
+    const options = { cwd: directory, encoding: 'utf8' } as const;
+    const { stdout, stderr } = spawnSync('sh', ['-c', line, 'sh', 'env', ...command()], options);
+    return stdout + stderr;
+  };
   const tmux = (...args: readonly string[]): string =>
     run('tmux', '-f', '/dev/null', '-S', join(directory, 'tmux'), ...args);
   const type = (line: string): string => tmux('send-keys', line, 'Enter');
@@ -221,6 +226,27 @@ describe('access to a task behind NAT', { skip }, () => {
     });
     assert.ok(data.equals(readFileSync(join(directory, 'copy/sub/data'))));
     assert.equal(readlinkSync(join(directory, 'copy/link')), 'sub/data');
+  });
+
+  test('[ACC9] [ACC10] cp keeps links and odd names, and streams', async () => {
+    const script = `mkdir /tmp/odd /tmp/back; cd /tmp/odd; echo old >real; ln -s real link
+      echo 1 >"$(printf 'caf\\351')"; echo 2 >"$(printf 'caf\\350')"`;
+    await skein('exec', 'shop_db', '--', 'sh', '-c', script);
+    const append = 'echo first >log; "$@" cp shop_db:/tmp/odd/real out >>log; cat log';
+    assert.equal(
+      shell(`ln -s /proc/self/fd/1 out; ${append}; test -L out || echo gone`),
+      'first\nold\n',
+    );
+    assert.match(shell('"$@" cp log shop_db:/tmp/odd/link'), /symbolic link to \/tmp\/odd\/real/);
+    assert.match(shell('"$@" cp shop_db:/tmp/odd .'), /not UTF-8/);
+    assert.match(shell('"$@" cp shop_db:/tmp/odd - >/dev/full || echo failed'), /^failed/);
+    assert.equal(
+      shell('"$@" cp shop_db:/tmp/odd - | tee odd.tar | "$@" cp - shop_db:/tmp/back'),
+      '',
+    );
+    assert.match(shell('tar -xf odd.tar; "$@" cp odd shop_db:/tmp/again'), /not UTF-8/);
+    const { stdout } = await skein('exec', 'shop_db', '--', 'sh', '-c', 'cat /tmp/back/odd/*');
+    assert.deepEqual(stdout.trim().split('\n').toSorted(), ['1', '2', 'old', 'old']);
   });
 
   test('[ACC6] a port that is not published is forwarded', async (t) => {

@@ -1,11 +1,19 @@
 /** `skein cp`: files between this machine and a running task. */
+import { fstatSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { findRunningTask } from '../../shared/client/access.ts';
 import { argument } from '../cli/arguments.ts';
 import { ClientCommand } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { attempt, TARGET_HELP, textOrJson } from '../cli/task-target.ts';
-import { copyFromTask, copyToTask } from '../task-client/copy.ts';
+import {
+  copyFromTask,
+  copyToTask,
+  readArchive,
+  readFileInTask,
+  writeArchive,
+} from '../task-client/copy.ts';
 
 /** `TARGET:PATH`. A local path with a colon starts with `/` or `.`. */
 function remote(word: string): { readonly target: string; readonly path: string } | undefined {
@@ -13,15 +21,23 @@ function remote(word: string): { readonly target: string; readonly path: string 
   return target === undefined || path === undefined ? undefined : { target, path };
 }
 
+/** Whether the path leads to this process's standard output, as `/dev/stdout` does. */
+async function isStandardOutput(path: string): Promise<boolean> {
+  const [named, own] = [await stat(path).catch(() => undefined), fstatSync(1)];
+  return named?.dev === own.dev && named.ino === own.ino;
+}
+
 export class CpCommand extends ClientCommand {
   static override summary = 'Copy files between this host and a running task';
   static override description =
     `One side is TARGET:PATH, and the other a local path. ${TARGET_HELP}\n\nDirectories are copied ` +
     'with their content. If the destination is a directory, the copy is put into it; a source that ' +
-    'ends in "/." copies only the content. Symbolic links are copied as links.';
+    'ends in "/." copies only the content. Symbolic links are copied as links.\n\nThe local path "-" ' +
+    'is a tar archive on standard input or output. A copy to /dev/stdout prints the content of a file.';
   static override examples = [
     '<%= config.bin %> cp shop_db:/tmp/dump.sql .',
     '<%= config.bin %> cp ./site/. web.2:/usr/share/nginx/html',
+    '<%= config.bin %> cp web:/var/log - | gzip > logs.tar.gz',
   ];
   static override args = {
     source: argument('TARGET:PATH, or a local path'),
@@ -39,16 +55,42 @@ export class CpCommand extends ClientCommand {
         'one side must be TARGET:PATH and the other a local path, as in "skein cp web:/etc/hosts ."';
       throw new CommandError(text, ExitCode.USAGE);
     }
+    const isArchive = localPath === '-';
+    const isPrinted = from !== undefined && (isArchive || (await isStandardOutput(localPath)));
+    if (flags.format === 'json' && (isArchive || localPath === '/dev/stdout')) {
+      throw new CommandError(`cannot use --format json with "${localPath}"`, ExitCode.USAGE);
+    }
+    if (isArchive && (isPrinted ? process.stdout : process.stdin).isTTY) {
+      const text =
+        'cannot use a terminal for a tar archive; redirect it, or write "./-" for a file';
+      throw new CommandError(text, ExitCode.USAGE);
+    }
     await withCluster(flags.socket, (cluster) =>
       attempt(`copy ${args.source} to ${args.destination}`, async () => {
         const { id: taskId } = await findRunningTask(cluster.control, inTask.target);
+        const source = { taskId, path: inTask.path };
+        if (isPrinted && isArchive) {
+          for await (const chunk of readArchive(cluster, source)) await this.#output(chunk);
+          return;
+        }
+        if (isPrinted) return await readFileInTask(cluster, source, (chunk) => this.#output(chunk));
+        if (isArchive) return await writeArchive(cluster, source, process.stdin);
         const copy = from === undefined ? copyToTask : copyFromTask;
-        const copied = await copy(cluster, { taskId, path: inTask.path, localPath });
+        const copied = await copy(cluster, { ...source, localPath });
         if (flags.format === 'json') this.print(JSON.stringify({ taskId, ...copied }));
         else if (copied.skipped > 0) {
           this.terminal.err(`Warning: skipped ${copied.skipped} devices, sockets or named pipes\n`);
         }
       }),
     );
+  }
+
+  /** Rejects if the write fails, as on a full disk. */
+  #output(chunk: Uint8Array): Promise<void> {
+    const { stdout } = process;
+    if (stdout.isTTY) return this.terminal.pour('out', Buffer.from(chunk));
+    return new Promise((resolve, reject) => {
+      stdout.write(chunk, (error) => (error ? reject(error) : resolve()));
+    });
   }
 }

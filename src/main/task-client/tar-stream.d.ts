@@ -10,6 +10,7 @@ declare module 'tar-stream' {
     readonly size?: number;
     readonly mode?: number;
     readonly mtime?: Date;
+    readonly pax?: Readonly<Record<string, string>>;
   };
 
   export type Pack = Readable & {

@@ -5,6 +5,7 @@ import {
   mkdtempDisposableSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   statSync,
   symlinkSync,
   writeFileSync,
@@ -25,6 +26,7 @@ function archive(...headers: readonly Header[]): PassThrough {
 
 const ROOT = { name: 'root/', type: 'directory', mode: 0o755 };
 const file = (name: string): Header => ({ name, type: 'file' });
+const link = (linkname: string): Header => ({ name: 'a', type: 'symlink', linkname });
 
 /** A destination, and beside it a directory that must not change. */
 function sandbox() {
@@ -102,6 +104,37 @@ test('[ACC5] links in the destination are replaced, not written through', async 
   await unpack(archive(ROOT, file('root/soft'), file('root/hard')), box.target);
   assert.equal(readFileSync(join(box.target, 'soft'), 'utf8'), 'new');
   box.assertUntouched();
+});
+
+test('[ACC9] a link that is the destination stays, and so does its target', async () => {
+  using box = sandbox();
+  symlinkSync(box.kept, box.target);
+  for (const header of [file('a'), link('other')]) {
+    await assert.rejects(unpack(archive(header), box.target), /is a symbolic link to .*kept/);
+  }
+  await unpack(archive(link(box.kept)), box.target);
+  assert.equal(readlinkSync(box.target), box.kept);
+  box.assertUntouched();
+});
+
+test('[ACC9] a name that is not UTF-8, and two names of one file, stop the copy', async () => {
+  using box = sandbox();
+  const latin1 = Buffer.concat(await archive(ROOT, file('root/é')).toArray());
+  latin1.set([0xe9, 0x61], latin1.indexOf('é'));
+  await assert.rejects(unpack(new PassThrough().end(latin1), box.target), /not UTF-8/);
+  assert.deepEqual(readdirSync(box.target), []);
+  await assert.rejects(
+    unpack(archive(ROOT, file('root/a'), file('root/a')), box.target),
+    /same file/,
+  );
+});
+
+test('[ACC10] only a regular file can be printed', async () => {
+  let text = '';
+  const print = async (chunk: Buffer): Promise<void> => void (text += chunk.toString());
+  await unpack(archive(file('a')), print);
+  await assert.rejects(unpack(archive(ROOT, file('root/a')), print), /not a regular file/);
+  assert.equal(text, 'new');
 });
 
 test('[ACC4] hard links are kept; setuid bits and devices are not', async () => {

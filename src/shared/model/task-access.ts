@@ -31,3 +31,7 @@ export const EXEC_LABEL = 'com.skein.exec';
 /** A mistyped value forbids too. */
 export const allowsAccess = (labels: Readonly<Record<string, string>>): boolean =>
   (labels[EXEC_LABEL] ?? 'true') === 'true';
+
+/** Why a copy neither replaces nor follows a symbolic link that the user has named. */
+export const linkRefusal = (path: string, leadsTo: string): string =>
+  `${path} is a symbolic link to ${leadsTo}; name that path instead`;

@@ -1,8 +1,13 @@
 /** Exec, copy and port forwarding for a container. It needs only the engine and the container's ID or name. */
+import { IncomingMessage } from 'node:http';
 import { posix } from 'node:path';
-import { PassThrough, Readable } from 'node:stream';
+import { PassThrough } from 'node:stream';
 import type Docker from 'dockerode';
-import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
+import {
+  type AccessCall,
+  type AccessOutput,
+  linkRefusal,
+} from '../../../../shared/model/task-access.ts';
 import { feed, forward } from '../access-streams.ts';
 import { call, callOptional, ignoring } from './calls.ts';
 import { execIn } from './exec.ts';
@@ -22,7 +27,7 @@ export async function* containerAccess(
   }
   if (access.kind === 'Exec') yield* execIn(container, access);
   else if (access.kind === 'CopyFrom') yield* copyFrom(container, access);
-  else if (access.kind === 'CopyTo') yield* copyTo(container, access);
+  else if (access.kind === 'CopyTo') yield* copyTo(container, found, access);
   else yield* forward(access, await addressOf(docker, found), access.start.port);
 }
 
@@ -35,15 +40,37 @@ async function* copyFrom(container: Docker.Container, { start, signal }: AccessC
   for await (const data of archive) yield { data: Buffer.from(data) };
 }
 
-async function* copyTo(container: Docker.Container, access: AccessCall): AccessOutput {
+/** Undefined if the path does not exist. `linkTarget` is absolute, and empty for anything but a link. */
+async function statIn(
+  container: Docker.Container,
+  path: string,
+): Promise<{ readonly linkTarget: string } | undefined> {
+  const response: unknown = await ignoring(
+    [400, 404, 500],
+    call(() => container.infoArchive({ path })),
+  );
+  if (response === undefined) return undefined;
+  if (!(response instanceof IncomingMessage)) throw new Error(`Docker did not describe ${path}`);
+  const header = String(response.resume().headers['x-docker-container-path-stat']);
+  const { linkTarget }: { linkTarget?: string } = JSON.parse(
+    Buffer.from(header, 'base64').toString(),
+  );
+  return { linkTarget: linkTarget ?? '' };
+}
+
+async function* copyTo(
+  container: Docker.Container,
+  found: Docker.ContainerInspectInfo,
+  access: AccessCall,
+): AccessOutput {
   const { start, signal: abortSignal } = access;
   // With "/." the engine follows a symbolic link, and fails for anything but a directory.
-  const info: unknown = await ignoring(
-    [400, 404, 500],
-    call(() => container.infoArchive({ path: `${start.path}/.` })),
-  );
-  if (info instanceof Readable) info.resume();
-  const isDirectory = info !== undefined;
+  const isDirectory = (await statIn(container, `${start.path}/.`)) !== undefined;
+  const { linkTarget = '' } = (await statIn(container, start.path)) ?? {};
+  if (linkTarget !== '') {
+    if (!isDirectory) throw new Error(linkRefusal(start.path, linkTarget));
+    refuseMemoryMount(found, linkTarget);
+  }
   yield { isDirectory };
   const path = isDirectory ? start.path : posix.dirname(start.path);
   const archive = new PassThrough();

@@ -8,7 +8,10 @@ type Container = {
 
 /** @throws Error if the innermost mount that contains `path` is in memory. Links are not resolved. */
 export function refuseMemoryMount({ Mounts, HostConfig }: Container, path: string): void {
-  const inMemory = new Map<string, boolean>([['/dev/shm', true]]);
+  const inMemory = new Map<string, boolean>([
+    ['/dev', true],
+    ['/dev/shm', true],
+  ]);
   for (const target of Object.keys(HostConfig.Tmpfs ?? {})) {
     inMemory.set(posix.resolve('/', target), true);
   }

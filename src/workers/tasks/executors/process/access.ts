@@ -4,7 +4,7 @@
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { stat } from 'node:fs/promises';
+import { lstat, readlink, stat } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { basename, dirname, resolve } from 'node:path';
 import { addAbortSignal, PassThrough } from 'node:stream';
@@ -13,6 +13,7 @@ import {
   ACCESS_LIMITS,
   type AccessCall,
   type AccessOutput,
+  linkRefusal,
 } from '../../../../shared/model/task-access.ts';
 import { feed, forward } from '../access-streams.ts';
 import { type Launch, launchContextOf } from './launch.ts';
@@ -52,6 +53,9 @@ async function* copy(task: ProcessTask, access: AccessCall): AccessOutput {
   let command = ['tar', '-c', '-f', '-', '-C', dirname(path), `./${basename(path)}`];
   if (access.kind === 'CopyTo') {
     const isDirectory = (await stat(path).catch(() => undefined))?.isDirectory() === true;
+    if (!isDirectory && (await lstat(path).catch(() => undefined))?.isSymbolicLink() === true) {
+      throw new Error(linkRefusal(path, await readlink(path)));
+    }
     yield { isDirectory };
     command = ['tar', '-x', '-o', '-f', '-', '-C', isDirectory ? path : dirname(path)];
   }
