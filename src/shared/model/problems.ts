@@ -36,6 +36,8 @@ export const PROBLEM_CODES = [
   'move-stuck',
   'node-down',
   'disk-low',
+  'nftables',
+  'program',
   'quorum',
   'certificate',
   'route-certificate',

@@ -2749,6 +2749,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['record_id', 'recordId', 1, 'string', 'optional'],
     ['bytes', 'bytes', 2, 'uint64', 'optional'],
   ],
+  'skein.v1.ProgramStatus': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['version', 'version', 2, 'string', 'optional'],
+    ['problem', 'problem', 3, 'string', 'optional'],
+  ],
   'skein.v1.VolumeAbilities': [
     ['problem', 'problem', 1, 'string', 'optional'],
     ['has_rsync', 'hasRsync', 2, 'bool', 'optional'],
@@ -2757,6 +2762,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['host', 'host', 5, 'string', 'optional'],
     ['port', 'port', 6, 'uint32', 'optional'],
     ['root_owner', 'rootOwner', 7, 'string', 'optional'],
+    ['programs', 'programs', 8, 'skein.v1.ProgramStatus', 'repeated'],
   ],
   'skein.v1.ReportVolumeJobsRequest': [
     ['abilities', 'abilities', 1, 'skein.v1.VolumeAbilities', 'optional'],
@@ -2811,6 +2817,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 3, 'string', 'optional'],
     ['id', 'id', 4, 'string', 'optional'],
     ['bytes', 'bytes', 5, 'uint64', 'optional'],
+    ['hole_bytes', 'holeBytes', 6, 'uint64', 'optional'],
   ],
   'skein.v1.VolumeOutcome': [
     ['operation_id', 'operationId', 1, 'string', 'optional'],
@@ -2926,6 +2933,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.NodeVolumeAbilities': [
     ['hostname', 'hostname', 1, 'string', 'optional'],
     ['abilities', 'abilities', 2, 'skein.v1.VolumeAbilities', 'optional'],
+    ['node_id', 'nodeId', 3, 'string', 'optional'],
   ],
   'skein.v1.ListNamedVolumesResponse': [
     ['volumes', 'volumes', 1, 'skein.v1.NamedVolume', 'repeated'],

@@ -1012,6 +1012,66 @@ export const FilledDirectory: Codec<FilledDirectory> = {
   },
 };
 
+export type ProgramStatus = {
+  readonly name: string;
+  readonly version: string;
+  readonly problem: string;
+};
+
+const KNOWN_ProgramStatus: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ProgramStatus: Codec<ProgramStatus> = {
+  name: 'skein.v1.ProgramStatus',
+  create(init: Init<ProgramStatus> = {}): ProgramStatus {
+    return {
+      name: init.name ?? '',
+      version: init.version ?? '',
+      problem: init.problem ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ProgramStatus.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ProgramStatus', ProgramStatus.read, bytes),
+  write(w: Writer, m: ProgramStatus): void {
+    if (m.problem !== '') {
+      w.string(m.problem);
+      w.varint(26);
+    }
+    if (m.version !== '') {
+      w.string(m.version);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ProgramStatus {
+    let _name: string = '';
+    let _version: string = '';
+    let _problem: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _version = r.string();
+          break;
+        case 26:
+          _problem = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ProgramStatus);
+      }
+    }
+    return {
+      name: _name,
+      version: _version,
+      problem: _problem,
+    };
+  },
+};
+
 export type VolumeAbilities = {
   readonly problem: string;
   readonly hasRsync: boolean;
@@ -1020,9 +1080,10 @@ export type VolumeAbilities = {
   readonly host: string;
   readonly port: number;
   readonly rootOwner: string;
+  readonly programs: readonly ProgramStatus[];
 };
 
-const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const VolumeAbilities: Codec<VolumeAbilities> = {
   name: 'skein.v1.VolumeAbilities',
   create(init: Init<VolumeAbilities> = {}): VolumeAbilities {
@@ -1034,11 +1095,19 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       host: init.host ?? '',
       port: init.port ?? 0,
       rootOwner: init.rootOwner ?? '',
+      programs: (init.programs ?? []).map((v) => ProgramStatus.create(v)),
     };
   },
   encode: (message) => encodeWith(VolumeAbilities.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeAbilities', VolumeAbilities.read, bytes),
   write(w: Writer, m: VolumeAbilities): void {
+    let mark = 0;
+    for (let i = m.programs.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ProgramStatus.write(w, m.programs[i]!);
+      w.close(mark);
+      w.varint(66);
+    }
     if (m.rootOwner !== '') {
       w.string(m.rootOwner);
       w.varint(58);
@@ -1069,6 +1138,7 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
     }
   },
   read(r: Reader, end: number): VolumeAbilities {
+    let inner = 0;
     let _problem: string = '';
     let _hasRsync: boolean = false;
     let _hasRestic: boolean = false;
@@ -1076,6 +1146,7 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
     let _host: string = '';
     let _port: number = 0;
     let _rootOwner: string = '';
+    const _programs: ProgramStatus[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1100,6 +1171,10 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
         case 58:
           _rootOwner = r.string();
           break;
+        case 66:
+          _programs.push(ProgramStatus.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeAbilities);
       }
@@ -1112,6 +1187,7 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       host: _host,
       port: _port,
       rootOwner: _rootOwner,
+      programs: _programs,
     };
   },
 };

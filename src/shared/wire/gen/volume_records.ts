@@ -587,9 +587,10 @@ export type VolumeSnapshot = {
   readonly name: string;
   readonly id: string;
   readonly bytes: number;
+  readonly holeBytes: number;
 };
 
-const KNOWN_VolumeSnapshot: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_VolumeSnapshot: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const VolumeSnapshot: Codec<VolumeSnapshot> = {
   name: 'skein.v1.VolumeSnapshot',
   create(init: Init<VolumeSnapshot> = {}): VolumeSnapshot {
@@ -599,11 +600,16 @@ export const VolumeSnapshot: Codec<VolumeSnapshot> = {
       name: init.name ?? '',
       id: init.id ?? '',
       bytes: init.bytes ?? 0,
+      holeBytes: init.holeBytes ?? 0,
     };
   },
   encode: (message) => encodeWith(VolumeSnapshot.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeSnapshot', VolumeSnapshot.read, bytes),
   write(w: Writer, m: VolumeSnapshot): void {
+    if (m.holeBytes !== 0) {
+      w.varint(m.holeBytes);
+      w.varint(48);
+    }
     if (m.bytes !== 0) {
       w.varint(m.bytes);
       w.varint(40);
@@ -631,6 +637,7 @@ export const VolumeSnapshot: Codec<VolumeSnapshot> = {
     let _name: string = '';
     let _id: string = '';
     let _bytes: number = 0;
+    let _holeBytes: number = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -649,6 +656,9 @@ export const VolumeSnapshot: Codec<VolumeSnapshot> = {
         case 40:
           _bytes = r.varint();
           break;
+        case 48:
+          _holeBytes = r.varint();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeSnapshot);
       }
@@ -659,6 +669,7 @@ export const VolumeSnapshot: Codec<VolumeSnapshot> = {
       name: _name,
       id: _id,
       bytes: _bytes,
+      holeBytes: _holeBytes,
     };
   },
 };

@@ -313,21 +313,27 @@ export const ListNamedVolumesRequest: Codec<ListNamedVolumesRequest> = {
 export type NodeVolumeAbilities = {
   readonly hostname: string;
   readonly abilities: VolumeAbilities;
+  readonly nodeId: string;
 };
 
-const KNOWN_NodeVolumeAbilities: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_NodeVolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3]);
 export const NodeVolumeAbilities: Codec<NodeVolumeAbilities> = {
   name: 'skein.v1.NodeVolumeAbilities',
   create(init: Init<NodeVolumeAbilities> = {}): NodeVolumeAbilities {
     return {
       hostname: init.hostname ?? '',
       abilities: VolumeAbilities.create(init.abilities),
+      nodeId: init.nodeId ?? '',
     };
   },
   encode: (message) => encodeWith(NodeVolumeAbilities.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeVolumeAbilities', NodeVolumeAbilities.read, bytes),
   write(w: Writer, m: NodeVolumeAbilities): void {
     let mark = 0;
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(26);
+    }
     mark = w.length;
     VolumeAbilities.write(w, m.abilities);
     w.close(mark);
@@ -341,6 +347,7 @@ export const NodeVolumeAbilities: Codec<NodeVolumeAbilities> = {
     let inner = 0;
     let _hostname: string = '';
     let _abilities: VolumeAbilities | undefined;
+    let _nodeId: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -351,6 +358,9 @@ export const NodeVolumeAbilities: Codec<NodeVolumeAbilities> = {
           _abilities = VolumeAbilities.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 26:
+          _nodeId = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_NodeVolumeAbilities);
       }
@@ -358,6 +368,7 @@ export const NodeVolumeAbilities: Codec<NodeVolumeAbilities> = {
     return {
       hostname: _hostname,
       abilities: _abilities ?? VolumeAbilities.create(),
+      nodeId: _nodeId,
     };
   },
 };
