@@ -111,3 +111,6 @@ export const EMPTY_VOLUME_HOST = 'skein-empty';
 export const NODE_TAG = 'node=';
 
 export const DEFAULT_RETENTION = { last: 3, hourly: 0, daily: 7, weekly: 4, monthly: 6, yearly: 0 };
+
+/** Precedes an ID that the snapshots of one capture share. */
+export const PAUSE_TAG = 'pause=';

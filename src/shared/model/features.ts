@@ -89,6 +89,11 @@ const TABLE = {
     title: 'volume moves, standby copies and failover',
     without: 'no volume is moved or copied, and the settings for copies and backups can be lost',
   },
+  'volume-recovery': {
+    title: 'restores of several volumes, "volume revert" and "volume confirm"',
+    without:
+      'tasks start on volumes whose place is unconfirmed, and a move whose task cannot start does not go back',
+  },
   'host-access': {
     title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',
     without:

@@ -34,6 +34,8 @@ export const PROBLEM_CODES = [
   'copy-overdue',
   'move-failed',
   'move-stuck',
+  'volume-unconfirmed',
+  'volume-diverged',
   'node-down',
   'disk-low',
   'nftables',

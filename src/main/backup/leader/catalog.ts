@@ -1,6 +1,6 @@
 /** Finds a volume's repositories, and reads them on the leader, so that the volume's node may be down. */
 import { whyOf } from '../../../shared/kit/why.ts';
-import { EMPTY_VOLUME_HOST, NODE_TAG } from '../../../shared/model/backups.ts';
+import { EMPTY_VOLUME_HOST, NODE_TAG, PAUSE_TAG } from '../../../shared/model/backups.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { hasFailure, printable } from '../../../shared/restic/output.ts';
 import { addressOf } from '../../../shared/restic/repository.ts';
@@ -68,6 +68,7 @@ export async function listBackups(
           id,
           createdAt: timestampOf(timeMs),
           node: printable(node),
+          pauseId: tags.find((tag) => tag.startsWith(PAUSE_TAG))?.slice(PAUSE_TAG.length) ?? '',
           isEmpty: host === EMPTY_VOLUME_HOST,
         });
       }

@@ -622,9 +622,10 @@ export type VolumeBackup = {
   readonly name: string;
   readonly node: string;
   readonly isEmpty: boolean;
+  readonly pauseId: string;
 };
 
-const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const VolumeBackup: Codec<VolumeBackup> = {
   name: 'skein.v1.VolumeBackup',
   create(init: Init<VolumeBackup> = {}): VolumeBackup {
@@ -636,12 +637,17 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       name: init.name ?? '',
       node: init.node ?? '',
       isEmpty: init.isEmpty ?? false,
+      pauseId: init.pauseId ?? '',
     };
   },
   encode: (message) => encodeWith(VolumeBackup.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackup', VolumeBackup.read, bytes),
   write(w: Writer, m: VolumeBackup): void {
     let mark = 0;
+    if (m.pauseId !== '') {
+      w.string(m.pauseId);
+      w.varint(66);
+    }
     if (m.isEmpty !== false) {
       w.bool(m.isEmpty);
       w.varint(56);
@@ -682,6 +688,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
     let _name: string = '';
     let _node: string = '';
     let _isEmpty: boolean = false;
+    let _pauseId: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -707,6 +714,9 @@ export const VolumeBackup: Codec<VolumeBackup> = {
         case 56:
           _isEmpty = r.bool();
           break;
+        case 66:
+          _pauseId = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackup);
       }
@@ -719,6 +729,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       name: _name,
       node: _node,
       isEmpty: _isEmpty,
+      pauseId: _pauseId,
     };
   },
 };

@@ -1611,6 +1611,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 5, 'string', 'optional'],
     ['node', 'node', 6, 'string', 'optional'],
     ['is_empty', 'isEmpty', 7, 'bool', 'optional'],
+    ['pause_id', 'pauseId', 8, 'string', 'optional'],
   ],
   'skein.v1.CreateBackupTargetRequest': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -2789,6 +2790,9 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['set_aside', 'setAside', 16, 'skein.v1.SetAsideData', 'repeated'],
     ['stays_during_drain', 'staysDuringDrain', 17, 'bool', 'optional'],
     ['unswapped', 'unswapped', 18, 'skein.v1.VolumeOperation', 'optional'],
+    ['unconfirmed', 'unconfirmed', 19, 'skein.v1.UnconfirmedPlace', 'optional'],
+    ['superseded', 'superseded', 20, 'skein.v1.VolumePlace', 'optional'],
+    ['trial', 'trial', 21, 'skein.v1.MoveTrial', 'optional'],
   ],
   'skein.v1.VolumeOperation': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -2810,6 +2814,23 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['source_address', 'sourceAddress', 17, 'string', 'optional'],
     ['target_address', 'targetAddress', 18, 'string', 'optional'],
     ['bytes', 'bytes', 19, 'uint64', 'optional'],
+    ['is_revert', 'isRevert', 20, 'bool', 'optional'],
+    ['services', 'services', 21, 'skein.v1.MovedService', 'repeated'],
+    ['undoes', 'undoes', 22, 'skein.v1.VolumeOutcome', 'optional'],
+  ],
+  'skein.v1.UnconfirmedPlace': [
+    ['since', 'since', 1, 'google.protobuf.Timestamp', 'optional'],
+    ['awaited', 'awaited', 2, 'skein.v1.VolumePlace', 'repeated'],
+    ['holders', 'holders', 3, 'skein.v1.VolumePlace', 'repeated'],
+  ],
+  'skein.v1.MoveTrial': [
+    ['from', 'from', 1, 'skein.v1.VolumePlace', 'optional'],
+    ['services', 'services', 2, 'skein.v1.MovedService', 'repeated'],
+    ['failed_node_ids', 'failedNodeIds', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.MovedService': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['spec_version', 'specVersion', 2, 'uint64', 'optional'],
   ],
   'skein.v1.VolumeSnapshot': [
     ['target', 'target', 1, 'string', 'optional'],
@@ -2827,6 +2848,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['error', 'error', 5, 'string', 'optional'],
     ['failed_node_ids', 'failedNodeIds', 6, 'string', 'repeated'],
     ['gave_up', 'gaveUp', 7, 'bool', 'optional'],
+    ['is_revert', 'isRevert', 8, 'bool', 'optional'],
   ],
   'skein.v1.VolumeStandby': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],
@@ -3006,6 +3028,19 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['directory', 'directory', 2, 'string', 'optional'],
   ],
   'skein.v1.RemoveSetAsideResponse': [],
+  'skein.v1.ConfirmVolumeRequest': [['id', 'id', 1, 'string', 'optional']],
+  'skein.v1.ConfirmVolumeResponse': [],
+  'skein.v1.RevertVolumeRequest': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['directory', 'directory', 2, 'string', 'optional'],
+    ['node_id', 'nodeId', 3, 'string', 'optional'],
+    ['dry_run', 'dryRun', 4, 'bool', 'optional'],
+  ],
+  'skein.v1.RevertVolumeResponse': [
+    ['operation_id', 'operationId', 1, 'string', 'optional'],
+    ['names', 'names', 2, 'string', 'repeated'],
+    ['unchanged_names', 'unchangedNames', 3, 'string', 'repeated'],
+  ],
   'skein.v1.ReportedVolume': [
     ['name', 'name', 1, 'string', 'optional'],
     ['is_local', 'isLocal', 2, 'bool', 'optional'],
@@ -3192,7 +3227,14 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
   'skein.v1.VolumeOperation.Kind': { MOVE: 0, FAILOVER: 1, RESTORE: 2 },
   'skein.v1.VolumeOperation.Step': { CHOOSING: 0, COPYING: 1, STOPPING: 2, FINAL: 3, SWAPPING: 4 },
   'skein.v1.VolumeOperation.Cause': { USER: 0, DRAIN: 1, CONSTRAINTS: 2 },
-  'skein.v1.SetAsideData.Reason': { MOVED: 0, FAILOVER: 1, RESTORE: 2, NAMESAKE: 3, LAST_COPY: 4 },
+  'skein.v1.SetAsideData.Reason': {
+    MOVED: 0,
+    FAILOVER: 1,
+    RESTORE: 2,
+    NAMESAKE: 3,
+    LAST_COPY: 4,
+    REVERT: 5,
+  },
   'skein.v1.NamedVolume.Status': {
     UNTRACKED: 0,
     NEW: 1,
@@ -3201,5 +3243,6 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
     NODE_DOWN: 4,
     NODE_DRAINED: 5,
     NODE_REMOVED: 6,
+    UNCONFIRMED: 7,
   },
 };

@@ -54,6 +54,7 @@ export const SetAsideDataReason = {
   RESTORE: 2,
   NAMESAKE: 3,
   LAST_COPY: 4,
+  REVERT: 5,
 } as const;
 export type SetAsideDataReason = (typeof SetAsideDataReason)[keyof typeof SetAsideDataReason];
 
@@ -76,10 +77,13 @@ export type VolumeRecord = {
   readonly setAside: readonly SetAsideData[];
   readonly staysDuringDrain: boolean;
   readonly unswapped: VolumeOperation | undefined;
+  readonly unconfirmed: UnconfirmedPlace | undefined;
+  readonly superseded: VolumePlace | undefined;
+  readonly trial: MoveTrial | undefined;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -104,12 +108,34 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       setAside: (init.setAside ?? []).map((v) => SetAsideData.create(v)),
       staysDuringDrain: init.staysDuringDrain ?? false,
       unswapped: init.unswapped === undefined ? undefined : VolumeOperation.create(init.unswapped),
+      unconfirmed:
+        init.unconfirmed === undefined ? undefined : UnconfirmedPlace.create(init.unconfirmed),
+      superseded: init.superseded === undefined ? undefined : VolumePlace.create(init.superseded),
+      trial: init.trial === undefined ? undefined : MoveTrial.create(init.trial),
     };
   },
   encode: (message) => encodeWith(VolumeRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
+    if (m.trial !== undefined) {
+      mark = w.length;
+      MoveTrial.write(w, m.trial);
+      w.close(mark);
+      w.varint(170);
+    }
+    if (m.superseded !== undefined) {
+      mark = w.length;
+      VolumePlace.write(w, m.superseded);
+      w.close(mark);
+      w.varint(162);
+    }
+    if (m.unconfirmed !== undefined) {
+      mark = w.length;
+      UnconfirmedPlace.write(w, m.unconfirmed);
+      w.close(mark);
+      w.varint(154);
+    }
     if (m.unswapped !== undefined) {
       mark = w.length;
       VolumeOperation.write(w, m.unswapped);
@@ -225,6 +251,9 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     const _setAside: SetAsideData[] = [];
     let _staysDuringDrain: boolean = false;
     let _unswapped: VolumeOperation | undefined;
+    let _unconfirmed: UnconfirmedPlace | undefined;
+    let _superseded: VolumePlace | undefined;
+    let _trial: MoveTrial | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -293,6 +322,18 @@ export const VolumeRecord: Codec<VolumeRecord> = {
           _unswapped = VolumeOperation.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 154:
+          _unconfirmed = UnconfirmedPlace.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 162:
+          _superseded = VolumePlace.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 170:
+          _trial = MoveTrial.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeRecord);
       }
@@ -316,6 +357,9 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       setAside: _setAside,
       staysDuringDrain: _staysDuringDrain,
       unswapped: _unswapped,
+      unconfirmed: _unconfirmed,
+      superseded: _superseded,
+      trial: _trial,
     };
   },
 };
@@ -340,10 +384,13 @@ export type VolumeOperation = {
   readonly sourceAddress: string;
   readonly targetAddress: string;
   readonly bytes: number;
+  readonly isRevert: boolean;
+  readonly services: readonly MovedService[];
+  readonly undoes: VolumeOutcome | undefined;
 };
 
 const KNOWN_VolumeOperation: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
 ]);
 export const VolumeOperation: Codec<VolumeOperation> = {
   name: 'skein.v1.VolumeOperation',
@@ -368,12 +415,31 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       sourceAddress: init.sourceAddress ?? '',
       targetAddress: init.targetAddress ?? '',
       bytes: init.bytes ?? 0,
+      isRevert: init.isRevert ?? false,
+      services: (init.services ?? []).map((v) => MovedService.create(v)),
+      undoes: init.undoes === undefined ? undefined : VolumeOutcome.create(init.undoes),
     };
   },
   encode: (message) => encodeWith(VolumeOperation.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOperation', VolumeOperation.read, bytes),
   write(w: Writer, m: VolumeOperation): void {
     let mark = 0;
+    if (m.undoes !== undefined) {
+      mark = w.length;
+      VolumeOutcome.write(w, m.undoes);
+      w.close(mark);
+      w.varint(178);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      MovedService.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(170);
+    }
+    if (m.isRevert !== false) {
+      w.bool(m.isRevert);
+      w.varint(160);
+    }
     if (m.bytes !== 0) {
       w.varint(m.bytes);
       w.varint(152);
@@ -486,6 +552,9 @@ export const VolumeOperation: Codec<VolumeOperation> = {
     let _sourceAddress: string = '';
     let _targetAddress: string = '';
     let _bytes: number = 0;
+    let _isRevert: boolean = false;
+    const _services: MovedService[] = [];
+    let _undoes: VolumeOutcome | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -553,6 +622,17 @@ export const VolumeOperation: Codec<VolumeOperation> = {
         case 152:
           _bytes = r.varint();
           break;
+        case 160:
+          _isRevert = r.bool();
+          break;
+        case 170:
+          _services.push(MovedService.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 178:
+          _undoes = VolumeOutcome.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOperation);
       }
@@ -577,6 +657,197 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       sourceAddress: _sourceAddress,
       targetAddress: _targetAddress,
       bytes: _bytes,
+      isRevert: _isRevert,
+      services: _services,
+      undoes: _undoes,
+    };
+  },
+};
+
+export type UnconfirmedPlace = {
+  readonly since: Timestamp | undefined;
+  readonly awaited: readonly VolumePlace[];
+  readonly holders: readonly VolumePlace[];
+};
+
+const KNOWN_UnconfirmedPlace: ReadonlySet<number> = new Set([1, 2, 3]);
+export const UnconfirmedPlace: Codec<UnconfirmedPlace> = {
+  name: 'skein.v1.UnconfirmedPlace',
+  create(init: Init<UnconfirmedPlace> = {}): UnconfirmedPlace {
+    return {
+      since: init.since === undefined ? undefined : Timestamp.create(init.since),
+      awaited: (init.awaited ?? []).map((v) => VolumePlace.create(v)),
+      holders: (init.holders ?? []).map((v) => VolumePlace.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(UnconfirmedPlace.write, message),
+  decode: (bytes) => decodeWith('skein.v1.UnconfirmedPlace', UnconfirmedPlace.read, bytes),
+  write(w: Writer, m: UnconfirmedPlace): void {
+    let mark = 0;
+    for (let i = m.holders.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VolumePlace.write(w, m.holders[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    for (let i = m.awaited.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VolumePlace.write(w, m.awaited[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.since !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.since);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): UnconfirmedPlace {
+    let inner = 0;
+    let _since: Timestamp | undefined;
+    const _awaited: VolumePlace[] = [];
+    const _holders: VolumePlace[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _since = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 18:
+          _awaited.push(VolumePlace.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 26:
+          _holders.push(VolumePlace.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_UnconfirmedPlace);
+      }
+    }
+    return {
+      since: _since,
+      awaited: _awaited,
+      holders: _holders,
+    };
+  },
+};
+
+export type MoveTrial = {
+  readonly from: VolumePlace | undefined;
+  readonly services: readonly MovedService[];
+  readonly failedNodeIds: readonly string[];
+};
+
+const KNOWN_MoveTrial: ReadonlySet<number> = new Set([1, 2, 3]);
+export const MoveTrial: Codec<MoveTrial> = {
+  name: 'skein.v1.MoveTrial',
+  create(init: Init<MoveTrial> = {}): MoveTrial {
+    return {
+      from: init.from === undefined ? undefined : VolumePlace.create(init.from),
+      services: (init.services ?? []).map((v) => MovedService.create(v)),
+      failedNodeIds: [...(init.failedNodeIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(MoveTrial.write, message),
+  decode: (bytes) => decodeWith('skein.v1.MoveTrial', MoveTrial.read, bytes),
+  write(w: Writer, m: MoveTrial): void {
+    let mark = 0;
+    for (let i = m.failedNodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.failedNodeIds[i]!);
+      w.varint(26);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      MovedService.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.from !== undefined) {
+      mark = w.length;
+      VolumePlace.write(w, m.from);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): MoveTrial {
+    let inner = 0;
+    let _from: VolumePlace | undefined;
+    const _services: MovedService[] = [];
+    const _failedNodeIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _from = VolumePlace.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 18:
+          _services.push(MovedService.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 26:
+          _failedNodeIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_MoveTrial);
+      }
+    }
+    return {
+      from: _from,
+      services: _services,
+      failedNodeIds: _failedNodeIds,
+    };
+  },
+};
+
+export type MovedService = {
+  readonly id: string;
+  readonly specVersion: number;
+};
+
+const KNOWN_MovedService: ReadonlySet<number> = new Set([1, 2]);
+export const MovedService: Codec<MovedService> = {
+  name: 'skein.v1.MovedService',
+  create(init: Init<MovedService> = {}): MovedService {
+    return {
+      id: init.id ?? '',
+      specVersion: init.specVersion ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(MovedService.write, message),
+  decode: (bytes) => decodeWith('skein.v1.MovedService', MovedService.read, bytes),
+  write(w: Writer, m: MovedService): void {
+    if (m.specVersion !== 0) {
+      w.varint(m.specVersion);
+      w.varint(16);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): MovedService {
+    let _id: string = '';
+    let _specVersion: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 16:
+          _specVersion = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_MovedService);
+      }
+    }
+    return {
+      id: _id,
+      specVersion: _specVersion,
     };
   },
 };
@@ -682,9 +953,10 @@ export type VolumeOutcome = {
   readonly error: string;
   readonly failedNodeIds: readonly string[];
   readonly gaveUp: boolean;
+  readonly isRevert: boolean;
 };
 
-const KNOWN_VolumeOutcome: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_VolumeOutcome: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const VolumeOutcome: Codec<VolumeOutcome> = {
   name: 'skein.v1.VolumeOutcome',
   create(init: Init<VolumeOutcome> = {}): VolumeOutcome {
@@ -696,12 +968,17 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
       error: init.error ?? '',
       failedNodeIds: [...(init.failedNodeIds ?? [])],
       gaveUp: init.gaveUp ?? false,
+      isRevert: init.isRevert ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeOutcome.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOutcome', VolumeOutcome.read, bytes),
   write(w: Writer, m: VolumeOutcome): void {
     let mark = 0;
+    if (m.isRevert !== false) {
+      w.bool(m.isRevert);
+      w.varint(64);
+    }
     if (m.gaveUp !== false) {
       w.bool(m.gaveUp);
       w.varint(56);
@@ -742,6 +1019,7 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
     let _error: string = '';
     const _failedNodeIds: string[] = [];
     let _gaveUp: boolean = false;
+    let _isRevert: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -767,6 +1045,9 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
         case 56:
           _gaveUp = r.bool();
           break;
+        case 64:
+          _isRevert = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOutcome);
       }
@@ -779,6 +1060,7 @@ export const VolumeOutcome: Codec<VolumeOutcome> = {
       error: _error,
       failedNodeIds: _failedNodeIds,
       gaveUp: _gaveUp,
+      isRevert: _isRevert,
     };
   },
 };

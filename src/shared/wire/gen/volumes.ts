@@ -19,6 +19,7 @@ export const NamedVolumeStatus = {
   NODE_DOWN: 4,
   NODE_DRAINED: 5,
   NODE_REMOVED: 6,
+  UNCONFIRMED: 7,
 } as const;
 export type NamedVolumeStatus = (typeof NamedVolumeStatus)[keyof typeof NamedVolumeStatus];
 
@@ -1378,6 +1379,199 @@ export const RemoveSetAsideResponse: Codec<RemoveSetAsideResponse> = {
       }
     }
     return {};
+  },
+};
+
+export type ConfirmVolumeRequest = {
+  readonly id: string;
+};
+
+const KNOWN_ConfirmVolumeRequest: ReadonlySet<number> = new Set([1]);
+export const ConfirmVolumeRequest: Codec<ConfirmVolumeRequest> = {
+  name: 'skein.v1.ConfirmVolumeRequest',
+  create(init: Init<ConfirmVolumeRequest> = {}): ConfirmVolumeRequest {
+    return {
+      id: init.id ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ConfirmVolumeRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ConfirmVolumeRequest', ConfirmVolumeRequest.read, bytes),
+  write(w: Writer, m: ConfirmVolumeRequest): void {
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ConfirmVolumeRequest {
+    let _id: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ConfirmVolumeRequest);
+      }
+    }
+    return {
+      id: _id,
+    };
+  },
+};
+
+export type ConfirmVolumeResponse = {};
+
+const KNOWN_ConfirmVolumeResponse: ReadonlySet<number> = new Set([]);
+export const ConfirmVolumeResponse: Codec<ConfirmVolumeResponse> = {
+  name: 'skein.v1.ConfirmVolumeResponse',
+  create(_init: Init<ConfirmVolumeResponse> = {}): ConfirmVolumeResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(ConfirmVolumeResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ConfirmVolumeResponse', ConfirmVolumeResponse.read, bytes),
+  write(_w: Writer, _m: ConfirmVolumeResponse): void {},
+  read(r: Reader, end: number): ConfirmVolumeResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ConfirmVolumeResponse);
+      }
+    }
+    return {};
+  },
+};
+
+export type RevertVolumeRequest = {
+  readonly id: string;
+  readonly directory: string;
+  readonly nodeId: string;
+  readonly dryRun: boolean;
+};
+
+const KNOWN_RevertVolumeRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const RevertVolumeRequest: Codec<RevertVolumeRequest> = {
+  name: 'skein.v1.RevertVolumeRequest',
+  create(init: Init<RevertVolumeRequest> = {}): RevertVolumeRequest {
+    return {
+      id: init.id ?? '',
+      directory: init.directory ?? '',
+      nodeId: init.nodeId ?? '',
+      dryRun: init.dryRun ?? false,
+    };
+  },
+  encode: (message) => encodeWith(RevertVolumeRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RevertVolumeRequest', RevertVolumeRequest.read, bytes),
+  write(w: Writer, m: RevertVolumeRequest): void {
+    if (m.dryRun !== false) {
+      w.bool(m.dryRun);
+      w.varint(32);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(26);
+    }
+    if (m.directory !== '') {
+      w.string(m.directory);
+      w.varint(18);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RevertVolumeRequest {
+    let _id: string = '';
+    let _directory: string = '';
+    let _nodeId: string = '';
+    let _dryRun: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 18:
+          _directory = r.string();
+          break;
+        case 26:
+          _nodeId = r.string();
+          break;
+        case 32:
+          _dryRun = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_RevertVolumeRequest);
+      }
+    }
+    return {
+      id: _id,
+      directory: _directory,
+      nodeId: _nodeId,
+      dryRun: _dryRun,
+    };
+  },
+};
+
+export type RevertVolumeResponse = {
+  readonly operationId: string;
+  readonly names: readonly string[];
+  readonly unchangedNames: readonly string[];
+};
+
+const KNOWN_RevertVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3]);
+export const RevertVolumeResponse: Codec<RevertVolumeResponse> = {
+  name: 'skein.v1.RevertVolumeResponse',
+  create(init: Init<RevertVolumeResponse> = {}): RevertVolumeResponse {
+    return {
+      operationId: init.operationId ?? '',
+      names: [...(init.names ?? [])],
+      unchangedNames: [...(init.unchangedNames ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(RevertVolumeResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RevertVolumeResponse', RevertVolumeResponse.read, bytes),
+  write(w: Writer, m: RevertVolumeResponse): void {
+    for (let i = m.unchangedNames.length - 1; i >= 0; i -= 1) {
+      w.string(m.unchangedNames[i]!);
+      w.varint(26);
+    }
+    for (let i = m.names.length - 1; i >= 0; i -= 1) {
+      w.string(m.names[i]!);
+      w.varint(18);
+    }
+    if (m.operationId !== '') {
+      w.string(m.operationId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RevertVolumeResponse {
+    let _operationId: string = '';
+    const _names: string[] = [];
+    const _unchangedNames: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _operationId = r.string();
+          break;
+        case 18:
+          _names.push(r.string());
+          break;
+        case 26:
+          _unchangedNames.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_RevertVolumeResponse);
+      }
+    }
+    return {
+      operationId: _operationId,
+      names: _names,
+      unchangedNames: _unchangedNames,
+    };
   },
 };
 

@@ -1,7 +1,13 @@
 /** Captures volumes and stores each in its repository. */
+import { randomUUID } from 'node:crypto';
 import { realpath } from 'node:fs/promises';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { EMPTY_VOLUME_HOST, NODE_TAG, VOLUME_HOST } from '../../../shared/model/backups.ts';
+import {
+  EMPTY_VOLUME_HOST,
+  NODE_TAG,
+  PAUSE_TAG,
+  VOLUME_HOST,
+} from '../../../shared/model/backups.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { Repository } from '../../../shared/restic/repository.ts';
 import {
@@ -30,6 +36,7 @@ async function store(
   { volume, repository }: Opened,
   captured: string,
   { hostname, noPause }: NodeBackupRequest,
+  pauseId: string,
 ): Promise<Stored> {
   try {
     const directory = await realpath(captured);
@@ -37,7 +44,7 @@ async function store(
     const options = {
       directory,
       paths: [DATA],
-      tags: [`${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`],
+      tags: [`${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`, PAUSE_TAG + pauseId],
       exclude: volume.exclude.map((pattern) => anchored(directory, pattern)),
       isLive: noPause,
     };
@@ -70,11 +77,12 @@ async function captureAndStore(
     { volumes, before, after, hookService, onHookSkipped, pause: !noPause, maxPauseMs },
     signal,
   );
+  const pauseId = randomUUID();
   const results: Stored[] = [];
   for (const [index, each] of opened.entries()) {
     const directory = capture.directories[index];
     if (directory === undefined) throw new Error(`volume ${each.volume.name} was not captured`);
-    results.push(await store(each, directory, request));
+    results.push(await store(each, directory, request, pauseId));
   }
   return results;
 }
