@@ -135,6 +135,10 @@ export class JobRunner {
 
   #begin(job: VolumeJob): Running {
     this.seen.push(job);
+    const what = job.volumes.map(
+      ({ name, directory, epoch }) => `${keyOf(name, directory)}@${epoch}`,
+    );
+    this.#cluster.world.note(`${this.engine.id}: job ${job.id} ${job.work?.case} ${what.join()}`);
     const [first] = job.volumes;
     const sealed = this.directories.get(keyOf(first?.name ?? '', first?.directory ?? ''))?.sealed;
     const status = sealed?.id === job.id ? sealed : VolumeJobStatus.create({ id: job.id });
@@ -151,9 +155,16 @@ export class JobRunner {
     }
   }
 
+  /** A node sends only data that it has (VND4). */
+  #whyNotSent({ work, volumes }: VolumeJob): string | undefined {
+    if (work?.case !== 'send' || work.value.kind === TransferKind.DIRECTORY) return undefined;
+    const missing = volumes.find(({ name }) => !this.engine.volumes.has(name));
+    return missing && `volume ${missing.name} is missing`;
+  }
+
   #work(running: Running): void {
     const { job } = running;
-    const error = this.failure(job);
+    const error = this.failure(job) ?? this.#whyNotSent(job);
     if (error !== undefined) return end(running, { state: FAILED, error });
     const kind = job.work?.case;
     if (kind === 'send') return;
