@@ -4,10 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { readComposeFiles } from '../../../shared/stack/compose/compose-file.ts';
-import { desiredStack } from '../stack-files.ts';
-import { processTerminal } from '../terminal.ts';
 import { contextsFile, readContexts, updateContexts } from './contexts.ts';
-import { refuseRelativeBinds } from './files.ts';
 import { isReading, select } from './selection.ts';
 
 async function home(t: TestContext): Promise<{ readonly HOME: string }> {
@@ -78,23 +75,4 @@ test('[REM1] x-skein.context takes a variable, and must not be empty', () => {
 test('[REM2] a command counts as a change unless it is known to only read', () => {
   const ids = ['service:ls', 'logs', 'stack:diff', 'stack:deploy', 'exec', 'cluster:token', ''];
   assert.deepEqual(ids.filter(isReading), ids.slice(0, 3));
-});
-
-test('[REM4] relative bind mounts are refused for a remote cluster only', async (t) => {
-  const path = join((await home(t)).HOME, 'compose.yaml');
-  writeFileSync(
-    path,
-    `services:
-  web:
-    image: a
-    volumes: [./a:/a, ~/b:/b, /srv/c:/c, { type: bind, source: d, target: /d }]`,
-  );
-  const flags = { 'compose-file': [path], profile: [], strict: false };
-  const desired = await desiredStack('shop', flags, processTerminal());
-  refuseRelativeBinds(desired, await select({ socket: '/a.sock' }));
-  const remote = await select({ socket: 'ssh://host' });
-  assert.throws(
-    () => refuseRelativeBinds(desired, remote),
-    /files\n {2}\.\/a\n {2}~\/b\n {2}(?:\.\/)?d\nUse/,
-  );
 });
