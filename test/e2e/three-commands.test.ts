@@ -43,6 +43,15 @@ const LOCAL_STACK = `services:
     stop_grace_period: 1s
 `;
 
+/** The image has other files in /usr/local/bin, which the mount must hide. */
+const BINDS_STACK = `services:
+  app:
+    image: redis:7-alpine
+    entrypoint: [sh, -c, 'cat /data/note >>/data/starts; exec sleep 900']
+    stop_grace_period: 0s
+    volumes: [./data:/data, ./note:/data/note, ./tools:/usr/local/bin:ro]
+`;
+
 type Home = { readonly visits: number; readonly replica: string; readonly release?: number };
 type ImageRow = { readonly name: string; readonly digest: string; readonly usedBy: string[] };
 
@@ -229,6 +238,23 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     assert.equal(code, 1, stderr);
     assert.match(stderr, /shop_web/);
   });
+
+  await t.test(
+    '[REM6] [REM7] files of the laptop are sent, and a directory keeps its data',
+    async () => {
+      await laptop.write('binds/compose.yaml', BINDS_STACK);
+      await laptop.write('binds/tools/show', '#!/bin/sh\ncat /data/starts\n', '755');
+      await laptop.sh('cd binds/tools; mkdir -p a/none; touch a/empty');
+      for (const note of ['one', 'two']) {
+        await laptop.write('binds/note', `${note}\n`);
+        await skein('stack', 'deploy', '-c', 'binds/compose.yaml', '--timeout=5m', 'binds');
+      }
+      const script =
+        'show; cd /usr/local/bin; find . | sort; wc -c <a/empty; touch b 2>&-; echo $?';
+      const { stdout, stderr } = await trySkein('exec', 'binds_app', '--', 'sh', '-c', script);
+      assert.equal(stdout, 'one\ntwo\n.\n./a\n./a/empty\n./a/none\n./show\n0\n1\n', stderr);
+    },
+  );
 
   await t.test('skein up builds on its own engine, and sends nothing', async () => {
     await laptop.write('local/compose.yaml', LOCAL_STACK);

@@ -6,6 +6,7 @@ import { fileKind } from '../../shared/stack/compose/kind.ts';
 import type { Source } from '../../shared/stack/compose/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
 import { machine } from './machine.ts';
+import type { RelativeBinds } from '../../shared/stack/outside.ts';
 import { ConfigError, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { CommandError, ExitCode } from './command-error.ts';
@@ -78,7 +79,7 @@ export async function desiredStack(
   name: string | undefined,
   flags: FileFlags & BuildFlags & { readonly strict: boolean },
   terminal: Terminal,
-): Promise<DesiredCluster & { readonly relativeBinds: ReadonlySet<string> }> {
+): Promise<DesiredCluster & { readonly relativeBinds: RelativeBinds }> {
   const sources = await stackSources(flags['compose-file'], terminal);
   for (const { path, bytes } of sources) {
     // Its name says nothing here.

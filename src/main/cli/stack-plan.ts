@@ -4,8 +4,11 @@ import { requireAccepted } from '../../shared/client/deploy/apply.ts';
 import { planDeploy } from '../../shared/client/deploy/plan.ts';
 import type { DesiredStack, Plan } from '../../shared/client/deploy/steps.ts';
 import type { Build } from '../../shared/stack/build.ts';
+import type { RelativeBinds } from '../../shared/stack/outside.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
+import { warningsOf } from './present/plan.ts';
+import { planBinds } from './remote/files.ts';
 import { type Resolving, withDigests } from './service/image-digests.ts';
 import { openPorts, socketNotes } from '../../shared/client/deploy/cautions.ts';
 import type { Terminal } from './terminal.ts';
@@ -16,20 +19,26 @@ type PlanFlags = BuildFlags & {
   readonly 'resolve-image': Resolving | undefined;
   readonly 'dry-run': boolean;
   readonly quiet?: boolean;
+  /** Whether the cluster is reached over SSH. */
+  readonly isRemote: boolean;
 };
 
 /**
- * Builds and pins the images, plans, and prints the warnings.
+ * Replaces relative bind mounts, builds and pins the images, plans, and prints the warnings.
  *
  * @throws ClientError with every reason why the cluster would refuse the stack
  */
 export async function planStack(
   cluster: Cluster & WithUploads,
-  written: DesiredStack & { readonly builds?: readonly Build[] },
+  files: DesiredStack & {
+    readonly builds?: readonly Build[];
+    readonly relativeBinds: RelativeBinds;
+  },
   flags: PlanFlags,
   terminal: Terminal,
 ): Promise<{ readonly desired: DesiredStack; readonly plan: Plan }> {
   const { control } = cluster;
+  const { stack: written, warnings, describe } = await planBinds(cluster, files, flags.isRemote);
   const options = {
     which: flags['resolve-image'],
     registries: cluster.registries,
@@ -42,8 +51,9 @@ export async function planStack(
   const desired = { ...written, services };
   const plan = await planDeploy(cluster, desired, { prune: flags.prune });
   requireAccepted(plan);
+  terminal.err(warningsOf([...warnings, ...(plan.warnings ?? [])]));
   terminal.err(await openPorts(cluster, services));
   for (const line of socketNotes(services)) terminal.err(`${line}\n`);
   terminal.err(await driverChangesIn(control, services));
-  return { desired, plan };
+  return { desired, plan: { ...plan, changes: describe(plan.changes) } };
 }

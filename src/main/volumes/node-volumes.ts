@@ -79,6 +79,14 @@ export class NodeVolumes implements VolumeInventory {
       return volume === undefined ? [] : [{ nodeId, isLocal: volume.isLocal }];
     });
 
+  /** The stack that the engine of a node has labelled the volume with. */
+  stackOf(name: string): string | undefined {
+    return this.#reports
+      .values()
+      .map(({ volumes }) => volumes.get(name)?.stack ?? '')
+      .find((stack) => stack !== '');
+  }
+
   volumeOn(nodeId: string, name: string): ReportedVolume | undefined {
     return this.#reports.get(nodeId)?.volumes.get(name);
   }

@@ -206,6 +206,15 @@ function leaderOf({ context }: World): NodeVolumes {
 const marked = (epoch: number): ReportVolumesRequest =>
   ReportVolumesRequest.create({ volumes: [{ name: 'data', isLocal: true, recordId: 'r', epoch }] });
 
+test('[OWN3] a node reports the stack of a volume that has no record', async () => {
+  const nodes = leaderOf(await World.create());
+  await nodes.report('a', ReportVolumesRequest.create({ volumes: [{ name: 'cache' }] }));
+  assert.equal(nodes.stackOf('cache'), undefined);
+  const volumes = [{ name: 'cache', stack: 'shop' }];
+  await nodes.report('b', ReportVolumesRequest.create({ volumes }));
+  assert.equal(nodes.stackOf('cache'), 'shop');
+});
+
 test("[VAPI9] a report replaces the node's previous one, and is dropped with the node", async () => {
   const world = await World.create();
   const nodes = leaderOf(world);

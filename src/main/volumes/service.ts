@@ -54,7 +54,8 @@ export function volumesService(context: VolumesContext): Implementation {
     return bytes === undefined ? undefined : { bytes };
   };
   return implement('Volumes', {
-    ListNamedVolumes: ({ withAbilities }) => ({
+    ListNamedVolumes: ({ withAbilities, ownersOf }) => ({
+      owners: Object.fromEntries(ownersOf.flatMap((name) => ownerOf(context, name))),
       nodes: (withAbilities ? store.view((view) => [...view.nodes.all()]) : []).flatMap((node) => {
         const abilities = reports.abilitiesOf(node.id);
         return abilities === undefined ? [] : { hostname: placeOf(node).hostname, abilities };
@@ -92,6 +93,13 @@ export function volumesService(context: VolumesContext): Implementation {
     },
     Remove: (request) => removeWithData(context, request),
   });
+}
+
+/** The name and its stack, if it has one. Nodes also know older volumes, and those that have no record. */
+function ownerOf({ store, nodes }: VolumesContext, name: string): readonly [string, string][] {
+  const records = store.view((view) => volumeRecords.find(view, name));
+  const stack = records.find(({ value }) => value.stack !== '')?.value.stack ?? nodes.stackOf(name);
+  return stack === undefined ? [] : [[name, stack]];
 }
 
 async function changeMode(

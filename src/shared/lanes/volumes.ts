@@ -7,6 +7,8 @@ export type NodeVolume = {
   readonly name: string;
   /** False for another driver, or driver options. */
   readonly isLocal: boolean;
+  /** The stack that created it; empty if none did. */
+  readonly stack: string;
   /** From its marker; empty and 0 without one. */
   readonly recordId: string;
   readonly epoch: number;

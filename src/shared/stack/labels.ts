@@ -1,4 +1,5 @@
 /** Stacks: what one cluster file has brought, or one `docker stack deploy` before Skein took the swarm over. */
+import type { Mount } from '../wire/gen/types.ts';
 
 /** The label that says which cluster file an object comes from. */
 export const CLUSTER_LABEL = 'com.skein.cluster';
@@ -17,6 +18,10 @@ export function stackOf({ spec }: Owned): string | undefined {
   const { labels } = spec.annotations;
   return labels[CLUSTER_LABEL] ?? labels[DOCKER_LABEL];
 }
+
+/** The stack whose Compose file declares this mount's volume. Undefined for an external volume. */
+export const declaringStackOf = ({ volumeOptions }: Mount): string | undefined =>
+  volumeOptions?.labels[DOCKER_LABEL];
 
 /** The spec without the labels that say whose it is. */
 export function withoutOwner<S extends Owned['spec']>(spec: S): S {

@@ -1,7 +1,8 @@
 /** What a stack file refers to outside itself: other files, and variables. */
-import { dirname, join, resolve } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { whyOf } from '../kit/why.ts';
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
+import type { Mount } from '../wire/gen/types.ts';
 import { ConfigError } from './problems.ts';
 import type { Pairs } from './schema.ts';
 import { textOf } from './source/encoding.ts';
@@ -35,6 +36,11 @@ export type Scope = {
 
 export const NO_VARIABLES: Lookup = () => undefined;
 
+/** By `bindKey`: the source of each relative bind mount, as `./data`, `../data` or `~/data`. */
+export type RelativeBinds = ReadonlyMap<string, string>;
+
+export const bindKey = ({ source, target }: Mount): string => JSON.stringify([source, target]);
+
 export class Outside {
   readonly #path: string;
   readonly #around: FileContext;
@@ -43,8 +49,7 @@ export class Outside {
   readonly #reportedUnset = new Set<string>();
   #dotEnv: ReadonlyMap<string, string> | undefined;
   readonly budget = new Budget();
-  /** Sources of bind mounts that were resolved from the file's directory or the home directory, as written. */
-  readonly relativeBinds = new Set<string>();
+  readonly relativeBinds = new Map<string, string>();
 
   /**
    * @param path the file from which relative paths are resolved
@@ -131,6 +136,16 @@ export class Outside {
     }
     this.budget.spend(place, { text: bytes.length });
     return bytes;
+  }
+
+  /** Resolves the source of a relative bind mount, and notes it in `relativeBinds`. */
+  bind(written: Mount): Mount {
+    const mount = { ...written, source: this.pathOf(written.source) };
+    const start = written.source.startsWith('~') ? '~' : '.';
+    const path = relative(this.pathOf(start), mount.source);
+    const isAbove = start === '.' && path.split(sep)[0] === '..';
+    this.relativeBinds.set(bindKey(mount), isAbove ? path : `${start}/${path}`.replace(/\/$/, ''));
+    return mount;
   }
 
   /** Resolves a path from the file's directory, or with `~` from the home directory. */

@@ -141,9 +141,7 @@ function writeAttachments(writer: SpecWriter, shape: ServiceShape, outside: Outs
 function mountIn(form: string | MountKeys, outside: Outside): Mount {
   const mount = typeof form === 'string' ? shortMountOf(form) : mountFrom(form);
   const isHere = mount.type === MountType.BIND && !/^(?:\/|[A-Za-z]:|\\|\{\{)/.test(mount.source);
-  if (!isHere) return mount;
-  outside.relativeBinds.add(mount.source);
-  return { ...mount, source: outside.pathOf(mount.source) };
+  return isHere ? outside.bind(mount) : mount;
 }
 
 function writePrivileges(

@@ -14,6 +14,9 @@ export const planOf = (changes: readonly Change[]): string =>
     action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,
   );
 
+export const warningsOf = (warnings: readonly string[] = []): string =>
+  printedLines(warnings.map((text) => `Warning: ${text}`));
+
 function textOf(changes: readonly Change[], title: (change: Change) => string): string {
   const shown = changes.filter(({ action }) => action !== 'unchanged');
   const isSame = shown.every(({ action }) => action === 'kept');

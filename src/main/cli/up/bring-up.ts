@@ -13,7 +13,7 @@ import type { Cluster, Control, WithUploads } from '../../../shared/client/clust
 import { findEngine } from '../engine.ts';
 import type { BuildFlags } from '../images/flags.ts';
 import { withBuiltImages } from '../images/with-built-images.ts';
-import { summaryOf } from '../present/plan.ts';
+import { summaryOf, warningsOf } from '../present/plan.ts';
 import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../../../shared/client/published-ports.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
@@ -60,6 +60,7 @@ export async function bringUp(
   });
   const plan = await planDeploy(clients, desired, { prune: true });
   requireAccepted(plan);
+  terminal.err(warningsOf(plan.warnings));
   terminal.err(await driverChangesIn(control, desired.services));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {

@@ -6,7 +6,6 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
 import { planOf, summaryOf } from '../../cli/present/plan.ts';
-import { refuseRelativeBinds } from '../../cli/remote/files.ts';
 import { planStack } from '../../cli/stack-plan.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
@@ -51,14 +50,14 @@ export class StackDeployCommand extends ClientCommand {
     const timeoutMs = timeoutMsOf(flags.timeout);
     const written = await desiredStack(args.name, flags, this.terminal);
     const selection = await this.selectCluster(written.context);
-    refuseRelativeBinds(written, selection);
+    const planFlags = { ...flags, isRemote: selection.addresses.length > 0 };
     const warn = (text: string): void => this.terminal.err(text);
     const specs = flags['with-registry-auth']
       ? withLogins(written.services, warn)
       : written.services;
     await withCluster(selection.socket, async (cluster) => {
       const withAuth = { ...written, services: specs };
-      const { desired, plan } = await planStack(cluster, withAuth, flags, this.terminal);
+      const { desired, plan } = await planStack(cluster, withAuth, planFlags, this.terminal);
       if (flags['dry-run']) {
         this.terminal.out(planOf(plan.changes));
         return;

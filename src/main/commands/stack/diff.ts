@@ -4,7 +4,6 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { planOf } from '../../cli/present/plan.ts';
-import { refuseRelativeBinds } from '../../cli/remote/files.ts';
 import { planStack } from '../../cli/stack-plan.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { desiredStack, desiredStackFlags } from '../../cli/stack-files.ts';
@@ -40,12 +39,11 @@ export class StackDiffCommand extends ClientCommand {
     const { args, flags } = await this.parse(StackDiffCommand);
     const written = await desiredStack(args.name, flags, this.terminal);
     const selection = await this.selectCluster(written.context);
-    refuseRelativeBinds(written, selection);
     await withCluster(selection.socket, async (cluster) => {
       const { plan } = await planStack(
         cluster,
         written,
-        { ...flags, 'dry-run': true },
+        { ...flags, 'dry-run': true, isRemote: selection.addresses.length > 0 },
         this.terminal,
       );
       if (flags.format === 'text') this.terminal.out(planOf(plan.changes));

@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
-import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import type { VolumeHolder } from '../../volumes/inventory.ts';
 import { policyModeOf, volumeRecords } from '../../volumes/records.ts';
 import { LeaderLab } from '../testing/lab.ts';
-import { VolumeClaims } from './claim.ts';
+import { VolumeClaims, withUser } from './claim.ts';
 
 /** Placement has chosen n1 for the first task of a new service. Nodes n1 and n4 share an engine. */
 async function claimWith(holders: readonly VolumeHolder[]) {
@@ -50,4 +51,27 @@ test('[VOL5] a volume on several machines is loose, and one with driver options 
   assert.deepEqual(await claimWith(on('n2', 'n1')), [true, VolumeMode.LOOSE, 'n1']);
   const nfs = [{ nodeId: 'n2', isLocal: false }];
   assert.deepEqual(await claimWith(nfs), [true, VolumeMode.PER_NODE, undefined]);
+});
+
+test('[OWN3] a record keeps the first stack that declares its volume', async () => {
+  const lab = new LeaderLab();
+  lab.lead(() => []);
+  let record = VolumeRecord.create({ name: 'data' });
+  const stacks: string[] = [];
+  await lab.write((tx) => {
+    for (const id of ['external', 'shop', 'blog']) {
+      const labels = id === 'external' ? {} : { 'com.docker.stack.namespace': id };
+      const mounts = [{ type: MountType.VOLUME, source: 'data', volumeOptions: { labels } }];
+      const task = { runtime: { case: 'container', value: { mounts } } } as const;
+      const annotations = { name: id };
+      const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+      tx.services.create(Service.create({ id, spec: { annotations, task, mode } }));
+      const owner = { serviceId: id, serviceAnnotations: annotations, slot: 1 };
+      tx.tasks.create(Task.create({ id, ...owner, spec: task }));
+      const row = tx.tasks.get(id)!;
+      record = withUser(record, row, bindingsOf(tx, claimantOf(row))[0]!);
+      stacks.push(record.stack);
+    }
+  });
+  assert.deepEqual(stacks, ['', 'shop', 'shop']);
 });

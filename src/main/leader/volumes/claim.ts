@@ -5,6 +5,7 @@ import { timestampOf } from '../../../shared/model/time.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
+import { declaringStackOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import {
   VolumeMode,
@@ -21,9 +22,6 @@ import { newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 
 const { NEW, BOUND } = VolumeRecordState;
-
-/** `stack deploy` puts it on the volumes that a stack declares. */
-const STACK_LABEL = 'com.docker.stack.namespace';
 
 type Location = Pick<VolumeRecord, 'mode' | 'state' | 'home'> &
   Partial<Pick<VolumeRecord, 'formerHomes'>>;
@@ -48,11 +46,16 @@ export const newRecord = (
   );
 
 /** The same object if the record lists the task's service and slot already. */
-export function withUser(record: VolumeRecord, row: TaskRow, { holder }: Binding): VolumeRecord {
+export function withUser(
+  record: VolumeRecord,
+  row: TaskRow,
+  { holder, mount }: Binding,
+): VolumeRecord {
   const service = row.shared().serviceAnnotations.name;
   if (record.users.some((user) => user.service === service && user.slot === holder)) return record;
   const others = record.users.filter((user) => user.service !== service);
-  return { ...record, users: [...others, { service, slot: holder }] };
+  const stack = record.stack || (declaringStackOf(mount) ?? '');
+  return { ...record, stack, users: [...others, { service, slot: holder }] };
 }
 
 /** A volume that was in use before it had a record keeps its behaviour unless a mode is set. */
@@ -145,7 +148,7 @@ const isStopped = ({ record }: Binding): boolean => record !== undefined && isHa
 
 /** A Docker Engine does not report its volumes, and one that no stack declares may be an NFS share. */
 const defaultModeOf = ({ mount }: Binding, node: Node): VolumeMode =>
-  isEngineNode(node) && mount.volumeOptions?.labels[STACK_LABEL] === undefined
+  isEngineNode(node) && declaringStackOf(mount) === undefined
     ? VolumeMode.LOOSE
     : VolumeMode.FOLLOW;
 

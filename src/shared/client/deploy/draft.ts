@@ -27,6 +27,7 @@ export class Draft {
   readonly steps: Step[] = [];
   readonly changes: Change[] = [];
   readonly refusals: Refusal[] = [];
+  readonly warnings: string[] = [];
   #created = 0;
 
   constructor(desired: DesiredStack, current: ClusterState, prunes: boolean) {

@@ -33,10 +33,10 @@ export function plan(
   };
   const { planned, remaining } = planServices(draft, objects);
   planPruning(draft, objects, remaining);
-  const { refusals, changes, steps } = draft;
+  const { refusals, changes, steps, warnings } = draft;
   return refusals.length > 0
     ? { refusals, changes: [], steps: [], services: [] }
-    : { refusals, changes, steps, services: planned };
+    : { refusals, changes, steps, services: planned, ...(warnings.length > 0 && { warnings }) };
 }
 
 /** Reads the cluster and plans. */

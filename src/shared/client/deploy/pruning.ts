@@ -7,7 +7,7 @@ import type { Service, Task } from '../../wire/gen/objects.ts';
 import { type Draft, nameOf, type Stored } from './draft.ts';
 import type { PlannedObjects } from './resolving.ts';
 import type { PayloadKind } from './steps.ts';
-import { fileName } from './versions.ts';
+import { fileName, SENT_LABEL } from './versions.ts';
 
 /** @param services all that remain, since a service can refer to an object of another stack */
 export function planPruning(
@@ -27,10 +27,10 @@ export function planPruning(
   for (const kind of ['secret', 'config'] as const) {
     for (const object of draft.owned<Stored>(draft.current[`${kind}s`])) {
       const chosen = objects[`${kind}s`].get(fileName(object));
+      // No Compose file declares a sent file, so one that is no longer sent counts as an old version.
+      const isOld = chosen !== undefined || SENT_LABEL in object.spec.annotations.labels;
       // Keeping an old version is no difference from the files, so it is not reported.
-      if (chosen === undefined ? draft.prunes : chosen.id !== object.id) {
-        prune(kind, object, chosen === undefined);
-      }
+      if (isOld ? chosen?.id !== object.id : draft.prunes) prune(kind, object, !isOld);
     }
   }
   if (!draft.prunes) return;

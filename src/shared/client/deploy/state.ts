@@ -13,6 +13,7 @@ import { managerFeatures, requireFeature } from '../features.ts';
 import { hasCommand } from '../runnable.ts';
 import type { DesiredStack } from './steps.ts';
 import { DIGEST_LABEL, fileName } from './versions.ts';
+import { readVolumeOwners } from './volume-owners.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
@@ -40,6 +41,8 @@ export type ClusterState = {
   /** By the name of the volume. */
   readonly volumeModes: ReadonlyMap<string, ModeCheck>;
   readonly volumeSettings?: ReadonlyMap<string, SettingsCheck>;
+  /** The stack that created a volume, by the name of the volume. */
+  readonly volumeOwners?: ReadonlyMap<string, string>;
 };
 
 export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {
@@ -66,6 +69,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     matchingSecrets: await matchingSecrets(control, ofStack(stack, secrets), desired),
     volumeModes: await checkModes(cluster, desired),
     volumeSettings: await checkSettings(cluster, desired),
+    volumeOwners: await readVolumeOwners(cluster, desired),
   };
 }
 

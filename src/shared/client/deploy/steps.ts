@@ -17,7 +17,8 @@ export type PayloadKind = 'secret' | 'config';
 export type Change = {
   /** An object is kept when the stack has it, the files do not, and it is not removed. */
   readonly action: 'created' | 'updated' | 'removed' | 'kept' | 'unchanged';
-  readonly kind: ObjectKind;
+  /** A `mount` is the source of a relative bind mount that the CLI sends, or replaces by a volume. */
+  readonly kind: ObjectKind | 'mount';
   readonly name: string;
   /** What an update changes, or why the object is kept. */
   readonly details?: readonly string[];
@@ -105,6 +106,8 @@ export type Plan = {
   readonly steps: readonly Step[];
   /** Every service of the files. */
   readonly services: readonly PlannedService[];
+  /** To be shown before the plan is applied. Absent if there are none. */
+  readonly warnings?: readonly string[];
 };
 
 export const encodeSpec = <T>(codec: Codec<T>, spec: T): EncodedSpec =>

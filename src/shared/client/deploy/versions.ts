@@ -10,6 +10,8 @@ import { withoutOwner } from '../../stack/labels.ts';
 export const NAME_LABEL = 'com.skein.name';
 /** Salt and digest of a secret's data, which the manager never shows. */
 export const DIGEST_LABEL = 'com.skein.digest';
+/** On a secret that holds a file of a relative bind mount: the file's path. */
+export const SENT_LABEL = 'com.skein.sent-file';
 
 type Labels = Readonly<Record<string, string>>;
 type Spec = { readonly annotations: { readonly name: string; readonly labels: Labels } };

@@ -4,6 +4,7 @@ import { modeName, SETTINGS_PARTS } from '../../model/volumes.ts';
 import { settingsTexts } from '../../spec/volume-settings.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
+import { checkVolumeOwners } from './volume-owners.ts';
 
 /** The changes in words; undefined if the leader refuses them. */
 type Details = readonly string[] | undefined;
@@ -46,9 +47,24 @@ function planSettings(draft: Draft, name: string): Details {
     );
 }
 
+function warnIfIgnored({ current, warnings }: Draft, name: string, owner: string): void {
+  const checks = [current.volumeModes.get(name), current.volumeSettings?.get(name)];
+  if (!checks.some((check) => check !== undefined && ('refusal' in check || check.changed))) return;
+  warnings.push(
+    `the settings of volume ${name} in these files are ignored, because it belongs to stack ${owner}. ` +
+      'Set them in that stack, or with "skein volume update"',
+  );
+}
+
 export function planVolumes(draft: Draft): void {
+  const otherOwners = checkVolumeOwners(draft);
   const { volumes, volumeProtections = [] } = draft.desired;
   for (const name of new Set([...volumes, ...volumeProtections].map((each) => each.name))) {
+    const owner = otherOwners.get(name);
+    if (owner !== undefined) {
+      warnIfIgnored(draft, name, owner);
+      continue;
+    }
     const ofMode = planMode(draft, name);
     const ofSettings = ofMode && planSettings(draft, name);
     if (ofMode === undefined || ofSettings === undefined) continue;

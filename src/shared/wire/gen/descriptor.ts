@@ -2793,6 +2793,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['unconfirmed', 'unconfirmed', 19, 'skein.v1.UnconfirmedPlace', 'optional'],
     ['superseded', 'superseded', 20, 'skein.v1.VolumePlace', 'optional'],
     ['trial', 'trial', 21, 'skein.v1.MoveTrial', 'optional'],
+    ['stack', 'stack', 22, 'string', 'optional'],
   ],
   'skein.v1.VolumeOperation': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -2951,7 +2952,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['protection_warnings', 'protectionWarnings', 20, 'string', 'repeated'],
   ],
   'skein.v1.VolumeSize': [['bytes', 'bytes', 1, 'uint64', 'optional']],
-  'skein.v1.ListNamedVolumesRequest': [['with_abilities', 'withAbilities', 1, 'bool', 'optional']],
+  'skein.v1.ListNamedVolumesRequest': [
+    ['with_abilities', 'withAbilities', 1, 'bool', 'optional'],
+    ['owners_of', 'ownersOf', 2, 'string', 'repeated'],
+  ],
   'skein.v1.NodeVolumeAbilities': [
     ['hostname', 'hostname', 1, 'string', 'optional'],
     ['abilities', 'abilities', 2, 'skein.v1.VolumeAbilities', 'optional'],
@@ -2960,6 +2964,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListNamedVolumesResponse': [
     ['volumes', 'volumes', 1, 'skein.v1.NamedVolume', 'repeated'],
     ['nodes', 'nodes', 2, 'skein.v1.NodeVolumeAbilities', 'repeated'],
+    ['owners', 'owners', 3, 'map<string,string>', 'map'],
   ],
   'skein.v1.SetVolumeModeRequest': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -3047,6 +3052,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['record_id', 'recordId', 3, 'string', 'optional'],
     ['epoch', 'epoch', 4, 'uint64', 'optional'],
     ['size', 'size', 5, 'skein.v1.VolumeSize', 'optional'],
+    ['stack', 'stack', 6, 'string', 'optional'],
   ],
   'skein.v1.ReportVolumesRequest': [
     ['volumes', 'volumes', 1, 'skein.v1.ReportedVolume', 'repeated'],

@@ -80,10 +80,11 @@ export type VolumeRecord = {
   readonly unconfirmed: UnconfirmedPlace | undefined;
   readonly superseded: VolumePlace | undefined;
   readonly trial: MoveTrial | undefined;
+  readonly stack: string;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -112,12 +113,17 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         init.unconfirmed === undefined ? undefined : UnconfirmedPlace.create(init.unconfirmed),
       superseded: init.superseded === undefined ? undefined : VolumePlace.create(init.superseded),
       trial: init.trial === undefined ? undefined : MoveTrial.create(init.trial),
+      stack: init.stack ?? '',
     };
   },
   encode: (message) => encodeWith(VolumeRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(178);
+    }
     if (m.trial !== undefined) {
       mark = w.length;
       MoveTrial.write(w, m.trial);
@@ -254,6 +260,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     let _unconfirmed: UnconfirmedPlace | undefined;
     let _superseded: VolumePlace | undefined;
     let _trial: MoveTrial | undefined;
+    let _stack: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -334,6 +341,9 @@ export const VolumeRecord: Codec<VolumeRecord> = {
           _trial = MoveTrial.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 178:
+          _stack = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeRecord);
       }
@@ -360,6 +370,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       unconfirmed: _unconfirmed,
       superseded: _superseded,
       trial: _trial,
+      stack: _stack,
     };
   },
 };

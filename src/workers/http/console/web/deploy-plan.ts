@@ -38,6 +38,7 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
     const plan = await planDeploy(cluster, desired, { prune: input.prune });
     if (plan.refusals.length > 0) return refusal(plan.refusals.map(({ text }) => text));
     const cautions = [
+      ...(plan.warnings ?? []),
       ...linesOf(await openPorts(cluster, desired.services)),
       ...socketNotes(desired.services),
       ...linesOf(await driverChangesIn(cluster.control, desired.services)),

@@ -58,6 +58,15 @@ test('[CNS9] relative bind mounts are refused', () => {
   assert.equal(errorsOf(upload(web('volumes: ["/srv:/d"]'))), '');
 });
 
+test("[CNS9] a volume's copies and backups are part of the upload", async () => {
+  const text = `${web('volumes: ["data:/d"]')}volumes: { data: { x-skein: { copies: 1 } } }`;
+  const { desired } = await readInThread(upload(text), new AbortController().signal);
+  assert.deepEqual(
+    desired?.volumeProtections?.map(({ name, parts }) => [name, parts]),
+    [['shop_data', ['copies']]],
+  );
+});
+
 test('[CNS9] input past a limit is refused with the limit', async () => {
   assert.match(errorsOf(upload(`#${'x'.repeat(256 << 10)}`)), /limit of 256 KiB/);
   assert.match(

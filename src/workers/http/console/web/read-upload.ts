@@ -35,7 +35,7 @@ function relativeBinds(spec: ServiceSpec): readonly string[] {
     .map(
       ({ target }) =>
         `service ${spec.annotations.name}: cannot mount a relative path at ${target}: uploaded ` +
-        'files are not copied to the nodes; use an absolute path, a config or a named volume',
+        'files are not copied to the nodes; use a named volume for data or a config for a file, or deploy with "skein stack deploy"',
     );
 }
 
@@ -68,22 +68,24 @@ export function readUpload(input: DeployInput): ReadUpload {
     if (clusterFile !== undefined) {
       return refused(`${clusterFile} is a cluster file; convert it with "skein stack config"`);
     }
-    const { owner, networks, volumes, secrets, configs, services, notes } = readStack({
+    const stack = readStack({
       name: input.stack,
       files: Object.fromEntries(files),
       composeFiles: [first, ...others],
       directory: DIRECTORY,
       variables: input.variables,
     });
+    const { owner, networks, volumes, volumeProtections = [], secrets, configs, services } = stack;
     if (services.length > SERVICES_MAX) {
       return refused(
         `the stack exceeds the limit of ${SERVICES_MAX} services; use "skein stack deploy"`,
       );
     }
     const errors = services.flatMap(relativeBinds).slice(0, PROBLEMS_MAX);
-    const warnings = withOwnNames(problemLines(notes));
+    const warnings = withOwnNames(problemLines(stack.notes));
     if (errors.length > 0) return { errors, warnings };
-    return { desired: { owner, networks, volumes, secrets, configs, services }, errors, warnings };
+    const desired = { owner, networks, volumes, volumeProtections, secrets, configs, services };
+    return { desired, errors, warnings };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     return refused(...withOwnNames(error.message.split('\n')));

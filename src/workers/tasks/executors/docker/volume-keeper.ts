@@ -7,6 +7,7 @@ import {
   type ToVolumes,
 } from '../../../../shared/lanes/volumes.ts';
 import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
+import { stackOf } from '../../../../shared/stack/labels.ts';
 import { call, callOptional, EngineError } from './calls.ts';
 import type { EngineClient } from './client.ts';
 import { TASK_ID_LABEL } from './settings.ts';
@@ -25,6 +26,7 @@ const ANONYMOUS = /^[0-9a-f]{64}$/;
 type Volume = {
   readonly name: string;
   readonly isLocal: boolean;
+  readonly stack: string;
   /** Its `_data` directory, in the engine's view of the file system. */
   readonly path: string;
   readonly marker: VolumeMarker | undefined;
@@ -80,13 +82,14 @@ export class VolumeKeeper {
     if (!this.#isWatching) void this.#watch();
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
-    for (const { name, isLocal, path, marker } of volumes) {
+    for (const { name, isLocal, stack, path, marker } of volumes) {
       const isMeasured = withSizes && marker !== undefined;
       if (isMeasured && !this.#sizes.has(name)) this.#sizes.set(name, await measure(path));
       const bytes = (isMeasured ? this.#sizes.get(name) : undefined) ?? -1;
       listed.push({
         name,
         isLocal,
+        stack,
         recordId: marker?.record ?? '',
         epoch: marker?.epoch ?? 0,
         bytes,
@@ -123,7 +126,14 @@ export class VolumeKeeper {
     for (const { Name: name, Driver, Mountpoint: path, Options, Labels } of listed.Volumes ?? []) {
       if (ANONYMOUS.test(name) || DIRECTORY_LABEL in (Labels ?? {})) continue;
       const isLocal = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
-      volumes.push({ name, isLocal, path, marker: isLocal ? await readMarker(path) : undefined });
+      const stack = stackOf({ spec: { annotations: { labels: Labels ?? {} } } }) ?? '';
+      volumes.push({
+        name,
+        isLocal,
+        stack,
+        path,
+        marker: isLocal ? await readMarker(path) : undefined,
+      });
     }
     return volumes.toSorted(
       (a, b) =>

@@ -1,0 +1,73 @@
+/** The relative bind mounts of a stack by their source, and the names of what replaces them. */
+import { createHash } from 'node:crypto';
+import { posix } from 'node:path';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import { bindKey, type RelativeBinds } from '../../../shared/stack/outside.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
+
+export type BindUse = {
+  readonly spec: ServiceSpec;
+  readonly service: string;
+  readonly mount: Mount;
+  /** The mount's target in normal form. */
+  readonly target: string;
+};
+
+export type BindSource = {
+  /** The same on every machine: `./data`, `../data` or `~/data`. */
+  readonly name: string;
+  /** On this machine. */
+  readonly path: string;
+  readonly uses: readonly BindUse[];
+};
+
+export const normalTarget = (target: string): string => posix.resolve('/', target);
+
+export const isWithin = (path: string, directory: string): boolean =>
+  `${path}/`.startsWith(posix.join(directory, '/'));
+
+export function bindSources(
+  services: readonly ServiceSpec[],
+  relativeBinds: RelativeBinds,
+): readonly BindSource[] {
+  const sources = new Map<string, BindSource & { readonly uses: BindUse[] }>();
+  for (const spec of services) {
+    for (const mount of containerOf(spec).mounts) {
+      const name = mount.type === MountType.BIND ? relativeBinds.get(bindKey(mount)) : undefined;
+      if (name === undefined) continue;
+      const { uses } = sources.getOrInsert(mount.source, { name, path: mount.source, uses: [] });
+      const service = spec.annotations.name;
+      uses.push({ spec, service, mount, target: normalTarget(mount.target) });
+    }
+  }
+  return [...sources.values()];
+}
+
+const hashOf = (text: string): string =>
+  createHash('sha256').update(text).digest('hex').slice(0, 12);
+
+const slugOf = (name: string, length: number): string =>
+  [...(name.toLowerCase().match(/[a-z0-9]+/g) ?? []), '']
+    .join('-')
+    .slice(-length)
+    .replace(/^-/, '');
+
+/**
+ * The key under `volumes` of the volume that replaces a directory: `dir-data.db` for `./data/db`. Users'
+ * data is found by this name, so the rule must never change. No two paths get the same key, and none
+ * contains `.skein-`, which marks a volume's copies.
+ */
+export function volumeKeyOf(name: string): string {
+  const isPlain = name.length <= 60 && /^\.(?:\/(?!skein-)[a-z0-9][a-z0-9_-]*)+$/.test(name);
+  return isPlain
+    ? `dir-${name.slice(2).replaceAll('/', '.')}`
+    : `dir--${slugOf(name, 40)}${hashOf(name)}`;
+}
+
+/** Begins the names of the secrets that hold a stack's sent files. */
+export const secretPrefixOf = (stack: string): string => `${stack.slice(0, 18)}_file-`;
+
+/** At most 55 characters, which leaves room for the suffix of a version. */
+export const secretNameOf = (stack: string, file: string): string =>
+  `${secretPrefixOf(stack)}${slugOf(posix.basename(file), 19)}${hashOf(`${stack}:${file}`)}`;

@@ -1,0 +1,332 @@
+/** Relative bind mounts, from a directory on disk to the control service over a store in memory. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { apply } from '../../../shared/client/deploy/apply.ts';
+import { removeStack } from '../../../shared/client/deploy/remove.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import { MountType } from '../../../shared/wire/gen/types.ts';
+import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { settingsOf, volumeRecords } from '../../volumes/records.ts';
+import { withCluster } from '../connection.ts';
+import { planOf } from '../present/plan.ts';
+import { desiredStack } from '../stack-files.ts';
+import { planStack } from '../stack-plan.ts';
+import { FakeTerminal, openControlSocket } from '../testing/control-socket.ts';
+import { volumeKeyOf } from './bind-sources.ts';
+
+const UP_TO_DATE = 'nothing to change: the cluster is up to date\n';
+
+/** Services by name, each with its mounts. */
+const stackWith = (services: Readonly<Record<string, readonly unknown[]>>, more = {}): string =>
+  JSON.stringify({
+    services: Object.fromEntries(
+      Object.entries(services).map(([name, volumes]) => [name, { image: 'a', volumes }]),
+    ),
+    ...more,
+  });
+
+const application = (name: string): string =>
+  fs.readFileSync(
+    join(import.meta.dirname, '../../../../test/fixtures/applications', name),
+    'utf8',
+  );
+
+async function open(t: TestContext) {
+  const root = fs.mkdtempSync(join(tmpdir(), 'skein-binds-'));
+  const socket = await openControlSocket();
+  t.after(async () => {
+    await socket[Symbol.asyncDispose]();
+    fs.rmSync(root, { recursive: true });
+  });
+  const { store } = socket;
+  const container = (service: string) =>
+    containerOf(
+      store.view((view) => view.services.byName(`shop_${service}`))?.spec ?? assert.fail(),
+    );
+  const laptop = (name: string) => {
+    const pathOf = (path: string): string => join(root, name, path);
+    const write = (path: string, data: string | Buffer, mode = 0o644): void => {
+      fs.mkdirSync(dirname(pathOf(path)), { recursive: true });
+      fs.writeFileSync(pathOf(path), data);
+      fs.chmodSync(pathOf(path), mode);
+    };
+    /** Resolves with the warnings and the plan. */
+    async function deploy(text: string, isRemote = true): Promise<string> {
+      write('compose.yaml', text);
+      const terminal = new FakeTerminal();
+      const files = { 'compose-file': [pathOf('compose.yaml')], profile: [], strict: false };
+      const written = await desiredStack('shop', files, terminal);
+      const flags = { prune: false, 'resolve-image': 'never', 'dry-run': false, isRemote } as const;
+      return withCluster(socket.path, async (cluster) => {
+        const { plan } = await planStack(cluster, written, flags, terminal);
+        await apply(cluster, plan);
+        return terminal.stderr + planOf(plan.changes);
+      });
+    }
+    return { pathOf, write, deploy };
+  };
+  return {
+    ...laptop('one'),
+    laptop,
+    store,
+    remove: () => withCluster(socket.path, (cluster) => removeStack(cluster, 'shop')),
+    mounts: (service: string): readonly string[] =>
+      container(service).mounts.map(({ type, source, target, readonly }) =>
+        [type === MountType.TMPFS ? 'tmpfs' : source, target, readonly ? 'ro' : 'rw'].join(':'),
+      ),
+    /** By target: the owner, the mode and the stored data. */
+    files: (service: string) =>
+      Object.fromEntries(
+        container(service).secrets.map(({ secretId, target }) => {
+          const { name, uid, mode } = target?.value ?? assert.fail();
+          const { spec } = store.view((view) => view.secrets.get(secretId)) ?? assert.fail();
+          const data = Buffer.from(spec.data).toString('latin1');
+          return [name, `${uid} ${mode.toString(8)} ${spec.templating?.name ?? 'plain'} ${data}`];
+        }),
+      ),
+    secretCount: (): number => store.view((view) => [...view.secrets.all()].length),
+  };
+}
+
+test('[REM4] [REM7] Gitea with Postgres deploys unchanged, with a volume for each directory', async (t) => {
+  const { deploy, mounts, pathOf } = await open(t);
+  fs.mkdirSync(pathOf('gitea'), { recursive: true });
+  assert.deepEqual((await deploy(application('gitea.yaml'))).split('\n').slice(0, 6), [
+    'create mount ./gitea',
+    '    use volume shop_dir-gitea: the directory is empty on this machine',
+    '    writable at /data in shop_server',
+    'create mount ./postgres',
+    '    use volume shop_dir-postgres: the directory is missing on this machine',
+    '    writable at /var/lib/postgresql/data in shop_db',
+  ]);
+  assert.deepEqual(mounts('server'), [
+    'shop_dir-gitea:/data:rw',
+    '/etc/timezone:/etc/timezone:ro',
+    '/etc/localtime:/etc/localtime:ro',
+  ]);
+  assert.deepEqual(mounts('db'), ['shop_dir-postgres:/var/lib/postgresql/data:rw']);
+  assert.equal(await deploy(application('gitea.yaml')), UP_TO_DATE);
+});
+
+test('[REM4] [REM6] WordPress with MariaDB deploys unchanged, and a changed file updates only its service', async (t) => {
+  const { deploy, write, mounts, files, store } = await open(t);
+  write('uploads.ini', 'size=1');
+  write('initdb/1.sql', 'select 1');
+  assert.deepEqual((await deploy(application('wordpress.yaml'))).split('\n'), [
+    'create mount ./uploads.ini',
+    '    send 1 file (6B)',
+    '    read-only at /usr/local/etc/php/conf.d/uploads.ini in shop_wordpress, although it has no ":ro"',
+    'create mount ./db_data',
+    '    use volume shop_dir-db_data: the directory is missing on this machine',
+    '    writable at /var/lib/mysql in shop_db',
+    'create mount ./initdb',
+    '    send 1 file (8B)',
+    '    read-only at /docker-entrypoint-initdb.d in shop_db',
+    'create network shop_default',
+    'create service shop_db',
+    'create service shop_wordpress',
+    '',
+  ]);
+  assert.deepEqual(mounts('db'), [
+    'shop_dir-db_data:/var/lib/mysql:rw',
+    'tmpfs:/docker-entrypoint-initdb.d:ro',
+  ]);
+  assert.deepEqual(
+    store.view((view) => [...view.configs.all()]),
+    [],
+  );
+  assert.equal(await deploy(application('wordpress.yaml')), UP_TO_DATE);
+  write('uploads.ini', 'size=2');
+  assert.deepEqual((await deploy(application('wordpress.yaml'))).match(/^\w.*/gm), [
+    'update mount ./uploads.ini',
+    'update service shop_wordpress',
+  ]);
+  assert.deepEqual(files('wordpress'), {
+    '/usr/local/etc/php/conf.d/uploads.ini': '0 444 plain size=2',
+  });
+});
+
+test('[REM6] a directory keeps its tree, names, bytes and permissions', async (t) => {
+  const { deploy, write, pathOf, mounts, files, laptop } = await open(t);
+  const fill = (put: typeof write, mode: number): void => {
+    put('site/run.sh', 'exit', mode | 0o111);
+    put('site/a/b/ü, {{x}}:"\n', Buffer.from([0, 255, 10]), mode);
+    put('site/empty', '', mode);
+    put('site/key', 'secret', 0o600);
+    put('site/link', 'exit', mode | 0o111);
+    put('site/cache/large', Buffer.alloc(600_000));
+  };
+  const other = laptop('two');
+  fill(write, 0o644);
+  fill(other.write, 0o664);
+  fs.rmSync(pathOf('site/link'));
+  fs.symlinkSync('run.sh', pathOf('site/link'));
+  for (const at of [pathOf, other.pathOf]) fs.mkdirSync(at('site/{{none'));
+  const volumes = ['./site/:/site/:ro', '/site/cache'];
+  const text = JSON.stringify({ services: { web: { image: 'a', user: '70:70', volumes } } });
+  await deploy(text);
+  assert.deepEqual(files('web'), {
+    '/site/a/b/ü, {{x}}:"\n': '70 444 plain \0\u00FF\n',
+    '/site/empty': '70 444 golang {{""}}',
+    '/site/key': '70 400 plain secret',
+    '/site/link': '70 555 plain exit',
+    '/site/run.sh': '70 555 plain exit',
+  });
+  assert.deepEqual(mounts('web'), [
+    'tmpfs:/site:ro',
+    'tmpfs:/site/{{"{{"}}none:ro',
+    ':/site/cache:rw',
+  ]);
+  assert.equal(await other.deploy(text), UP_TO_DATE);
+});
+
+test('[REM6] old versions and deleted files are kept for one rollback, also without --prune', async (t) => {
+  const { deploy, write, pathOf, secretCount, remove } = await open(t);
+  for (let round = 0; round < 4; round += 1) {
+    fs.rmSync(pathOf('conf'), { recursive: true, force: true });
+    write('conf/same', `version ${round}`);
+    write(`conf/only-${round}`, 'x');
+    await deploy(stackWith({ web: ['./conf:/conf:ro'] }));
+    assert.equal(secretCount(), round === 0 ? 2 : 4);
+  }
+  fs.rmSync(pathOf('conf/only-3'));
+  assert.match(await deploy(stackWith({ web: ['./conf:/conf:ro'] })), /^update mount \.\/conf\n/);
+  await remove();
+  assert.equal(secretCount(), 0);
+});
+
+test('[REM6] every source that cannot be sent is refused with its cause, before any change', async (t) => {
+  const { deploy, write, pathOf, secretCount } = await open(t);
+  write('fine', 'x');
+  write('large', Buffer.alloc(512_000));
+  for (let at = 0; at < 251; at += 1) write(`many/${at}`, 'x');
+  for (let at = 0; at < 5; at += 1) write(`heavy/${at}`, Buffer.alloc(511_999));
+  for (const [name, to] of Object.entries({ out: '../fine', loop: '.', broken: 'none' })) {
+    fs.mkdirSync(pathOf(name));
+    fs.symlinkSync(to, pathOf(`${name}/link`));
+  }
+  write('latin/a', 'x');
+  fs.writeFileSync(Buffer.concat([Buffer.from(pathOf('latin/')), Buffer.from([0xfc])]), 'x');
+  execFileSync('mkfifo', [pathOf('pipe')]);
+  const causes = {
+    large: /limit of 511,999 bytes/,
+    many: /limit of 250 sent files/,
+    heavy: /limit of 2 MiB/,
+    out: /\.\/out\/link is a link that leads out/,
+    loop: /forms a loop/,
+    broken: /cannot read \.\/broken\/link/,
+    latin: /not UTF-8/,
+    pipe: /a pipe/,
+    absent: /does not exist/,
+  };
+  const web = [...Object.keys(causes), 'fine'].map((name) => `./${name}:/${name}:ro`);
+  const error = await deploy(stackWith({ web: [...web, './nginx.conf:/n'] })).catch(String);
+  const lines = error.match(/cannot send .*/g) ?? [];
+  assert.equal(lines.length, 10, error);
+  for (const [at, cause] of [...Object.values(causes), /nginx.conf .* not exist/].entries()) {
+    assert.match(lines[at] ?? '', cause);
+  }
+  assert.equal(secretCount(), 0);
+});
+
+test('[REM6] a writable file that looks like data gets a warning', async (t) => {
+  const { deploy, write } = await open(t);
+  write('acme.json', '');
+  assert.match(
+    await deploy(stackWith({ web: ['./acme.json:/a'] })),
+    /^Warning: \.\/acme\.json is sent as a read-only/,
+  );
+});
+
+test('[REM7] services share the volume of a directory, and the file can protect it', async (t) => {
+  const { deploy, write, mounts, store } = await open(t);
+  write('data/.gitkeep', '');
+  const reader = { type: 'bind', source: '../one/data/', target: '/r', read_only: true };
+  const volumes = { data: {}, 'dir-data': { 'x-skein': { copies: 1 } } };
+  await deploy(stackWith({ a: [reader], b: ['./data:/w', 'data:/named'] }, { volumes }));
+  assert.deepEqual(mounts('a'), ['shop_dir-data:/r:ro']);
+  assert.deepEqual(mounts('b'), ['shop_dir-data:/w:rw', 'shop_data:/named:rw']);
+  const volume = { name: 'shop_dir-data', source: 'shop_dir-data' };
+  assert.equal(store.view((view) => settingsOf(view, volume))?.copies?.count, 1);
+});
+
+test('[REM7] the names of volumes never change, and differ for different paths', () => {
+  const names = ['./data/db', './data.db', './Data', '../data', '~/data', '.', './a/skein-b'];
+  assert.deepEqual(names.map(volumeKeyOf), [
+    'dir-data.db',
+    'dir--data-db-9822c16d1e16',
+    'dir--data-0670f851d467',
+    'dir--data-2af35ddd5942',
+    'dir--data-e719a73f7133',
+    'dir--cdb4ee2aea69',
+    'dir--a-skein-b-45c37fb7377a',
+  ]);
+});
+
+test('[REM7] a writable directory with content is refused with both ways out', async (t) => {
+  const { deploy, write } = await open(t);
+  write('data/deep/row', 'x');
+  await assert.rejects(
+    deploy(stackWith({ a: ['./data:/r:ro'], b: ['./data:/w'] })),
+    /has content, and service shop_b can write.*\n.*named volume: write "dir-data:\/w".*\n.*"\.\/data:\/w:ro"/,
+  );
+});
+
+test('[REM7] directories inside each other get a warning, unless they are mounted that way', async (t) => {
+  const { deploy } = await open(t);
+  assert.doesNotMatch(await deploy(stackWith({ a: ['./d:/d', './d/up:/d/up'] })), /Warning/);
+  const split = stackWith({ a: ['./d:/d'], b: ['./d/up:/up'] });
+  assert.match(await deploy(split), /^Warning: \.\/d\/up and \.\/d are separate/);
+});
+
+test('[REM8] a directory stays a volume on another machine, with content, on a manager and after stack rm', async (t) => {
+  const { deploy, laptop, mounts, remove, store } = await open(t);
+  const text = stackWith({ db: ['./data:/d'] });
+  await deploy(text);
+  const other = laptop('two');
+  other.write('data/row', 'x');
+  for (const isRemote of [true, false]) {
+    assert.match(
+      await other.deploy(text, isRemote),
+      /^nothing to change.*\nkeep mount[^]*is not used/,
+    );
+  }
+  const record = VolumeRecord.create({ name: 'shop_dir-data' });
+  await store.update((tx) => volumeRecords.create(tx, 'record', record));
+  await remove();
+  await other.deploy(text);
+  assert.deepEqual(mounts('db'), ['shop_dir-data:/d:rw']);
+  assert.match(
+    await other.deploy(stackWith({ db: ['./data:/d:ro'] })),
+    /^Warning: the files in \.\/data are not sent/,
+  );
+  assert.deepEqual(mounts('db'), ['shop_dir-data:/d:ro']);
+});
+
+test('[REM4] [REM8] on a manager a path is of that host, and a laptop does not replace data by an empty volume', async (t) => {
+  const { deploy, laptop, write, pathOf, mounts } = await open(t);
+  write('a.conf', 'x');
+  await deploy(
+    stackWith({ db: ['./data:/d', './a.conf:/a:ro'], app: ['old:/o'] }, { volumes: { old: {} } }),
+    false,
+  );
+  assert.deepEqual(mounts('db'), [`${pathOf('data')}:/d:rw`, `${pathOf('a.conf')}:/a:ro`]);
+  await assert.rejects(
+    laptop('two').deploy(stackWith({ db: ['./data:/d'], app: ['./new:/o'] })),
+    /keeps that data in \/.*\/one\/data on its node[^]*keeps that data in volume shop_old/,
+  );
+});
+
+test('[REM8] a file that another machine lacks does not become a volume', async (t) => {
+  const { deploy, laptop, write } = await open(t);
+  write('settings', 'x');
+  await deploy(stackWith({ web: ['./settings:/s'] }));
+  await assert.rejects(
+    laptop('two').deploy(stackWith({ web: ['./settings:/s'] })),
+    /does not exist/,
+  );
+});

@@ -1,0 +1,124 @@
+/** Reads the source of a relative bind mount on this machine. */
+import { readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { join, posix, sep } from 'node:path';
+import { whyOf } from '../../../shared/kit/why.ts';
+
+/** A file is stored as one secret and mounted by itself. The first two limits are for a whole stack. */
+const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as const;
+
+/** They keep an empty directory in Git, or the Finder leaves them behind. */
+const PLACEHOLDERS = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);
+
+export type SourceKind = 'missing' | 'file' | 'empty' | 'content';
+
+export type LocalEntry = {
+  /** Below the source; empty for the source itself. */
+  readonly path: string;
+  /** Undefined for an empty directory. */
+  readonly file?: { readonly data: Uint8Array; readonly mode: number };
+};
+
+/** The source cannot be sent. The message is the cause, without a fix. */
+export class Unsendable extends Error {}
+
+const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;
+
+function reading<T>(name: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (codeOf(error) === undefined) throw error;
+    throw new Unsendable(`cannot read ${name}: ${whyOf(error)}`, { cause: error });
+  }
+}
+
+function hasContent(directory: string): boolean {
+  try {
+    return readdirSync(directory, { withFileTypes: true }).some((entry) =>
+      entry.isDirectory() ? hasContent(join(directory, entry.name)) : !PLACEHOLDERS.has(entry.name),
+    );
+  } catch (error) {
+    // A container has taken it over, as Postgres does with its data, or its name is not UTF-8.
+    if (codeOf(error) === 'EACCES' || codeOf(error) === 'ENOENT') return true;
+    throw error;
+  }
+}
+
+/** @throws Unsendable */
+export const kindOf = (path: string, name: string): SourceKind =>
+  reading(name, () => {
+    const stats = statSync(path, { throwIfNoEntry: false });
+    if (stats === undefined) return 'missing';
+    if (!stats.isDirectory()) return 'file';
+    return hasContent(path) ? 'content' : 'empty';
+  });
+
+/** Reads the sources of one stack, and stops as soon as they exceed a limit. */
+export class LocalFiles {
+  #entries = 0;
+  #bytes = 0;
+
+  /**
+   * A link is read as what it points to. Inside a directory it must not lead out, because a bind mount
+   * would not expose that file either.
+   *
+   * @param name the source in messages
+   * @param isHidden whether other mounts cover this path below the source
+   * @throws Unsendable
+   */
+  read(source: string, name: string, isHidden: (path: string) => boolean): readonly LocalEntry[] {
+    const root = reading(name, () => realpathSync(source));
+    const walk = (path: string, parents: readonly string[]): readonly LocalEntry[] => {
+      const shown = path === '' ? name : `${name}/${path}`;
+      const real = reading(shown, () => realpathSync(join(root, path)));
+      if (real !== root && !real.startsWith(root + sep)) {
+        throw new Unsendable(`${shown} is a link that leads out of the directory`);
+      }
+      if (parents.includes(real)) throw new Unsendable(`${shown} is a link that forms a loop`);
+      const stats = reading(shown, () => statSync(real));
+      if (!stats.isDirectory()) return [{ path, file: this.#file(real, shown, stats) }];
+      const names = reading(shown, () => readdirSync(real, { encoding: 'buffer' }));
+      if (names.some((each) => !Buffer.from(each.toString()).equals(each))) {
+        throw new Unsendable(`${shown} contains a name that is not UTF-8`);
+      }
+      const below = names
+        .map((each) => posix.join(path, each.toString()))
+        .filter((each) => posix.basename(each) !== '.DS_Store' && !isHidden(each))
+        .toSorted();
+      if (below.length > 0) return below.flatMap((each) => walk(each, [...parents, real]));
+      this.#count(0);
+      return [{ path }];
+    };
+    const [entries, bytes] = [this.#entries, this.#bytes];
+    try {
+      return walk('', []);
+    } catch (error) {
+      // One large directory must not be held against the other sources.
+      [this.#entries, this.#bytes] = [entries, bytes];
+      throw error;
+    }
+  }
+
+  #file(path: string, shown: string, stats: Stats): NonNullable<LocalEntry['file']> {
+    if (!stats.isFile()) throw new Unsendable(`${shown} is a socket, a pipe or a device`);
+    if (stats.size > LIMITS.fileBytes) {
+      const limit = LIMITS.fileBytes.toLocaleString('en');
+      throw new Unsendable(`${shown} exceeds the limit of ${limit} bytes for one file`);
+    }
+    this.#count(stats.size);
+    return { data: reading(shown, () => readFileSync(path)), mode: stats.mode };
+  }
+
+  #count(bytes: number): void {
+    this.#entries += 1;
+    this.#bytes += bytes;
+    if (this.#entries > LIMITS.entries) {
+      throw new Unsendable(`the stack exceeds the limit of ${LIMITS.entries} sent files`);
+    }
+    if (this.#bytes > LIMITS.totalBytes) {
+      const limit = LIMITS.totalBytes / 2 ** 20;
+      throw new Unsendable(`the stack exceeds the limit of ${limit} MiB of sent files`);
+    }
+  }
+}
