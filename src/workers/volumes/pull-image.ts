@@ -1,12 +1,13 @@
-/** Gets a task's image before the task is stopped on its old node. */
+/** Gets a task's image, and checks its bind mounts, before the task is stopped on its old node. */
 import type Docker from 'dockerode';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../tasks/executors/cancellation.ts';
 import { EngineImages, imageReference } from '../tasks/executors/docker/images.ts';
 import { callOptional } from '../tasks/executors/docker/calls.ts';
+import { checkBindMounts } from './check-mounts.ts';
 import type { VolumeLog } from './tools.ts';
 
-/** @throws if the engine then lacks the image */
+/** @throws if the engine then lacks the image, or the source of a bind mount */
 export async function pullImage(
   { docker, log }: { readonly docker: Docker; readonly log: VolumeLog },
   task: Task,
@@ -25,6 +26,7 @@ export async function pullImage(
     .ensure(task, runtime.value, cancellation)
     .finally(() => images.close());
   const { image } = runtime.value;
-  if (await callOptional(() => docker.getImage(imageReference(image)).inspect())) return;
+  if (await callOptional(() => docker.getImage(imageReference(image)).inspect()))
+    return checkBindMounts(docker, task);
   throw new Error(`cannot pull image ${image}: ${problem ?? 'the node does not have it'}`);
 }
