@@ -152,3 +152,33 @@ test('[PRB15] a move that is stuck or has failed', async () => {
   await becomes(NodeSpecAvailability.ACTIVE);
   assert.deepEqual(await lab.after(0), []);
 });
+
+test('[VAPI19] [VAPI21] a volume whose node may not have the newest data is a problem that names the fix', async () => {
+  const lab = await new Lab().begin();
+  const other = { nodeId: 'b', hostname: 'b' };
+  const listed = async (fields: Init<VolumeRecord>): Promise<string> => {
+    await lab.record(fields);
+    await lab.pass(1000);
+    return lab.source
+      .read()
+      .found.map(({ code, command, reason }) => `${code} (${command}) ${reason}`)
+      .join();
+  };
+  assert.match(
+    await listed({ unconfirmed: { awaited: [other] } }),
+    /^volume-unconfirmed \(skein volume confirm shop_db\) .*node b may have newer data/,
+  );
+  assert.match(
+    await listed({ home: other, unconfirmed: { awaited: [other] } }),
+    /^volume-unconfirmed \(skein backup restore --lost\)/,
+  );
+  assert.match(
+    await listed({ leftBehind: true, formerHomes: [other] }),
+    /^volume-diverged .*without the data, which is on node b/,
+  );
+  assert.match(
+    await listed({ superseded: other }),
+    /^volume-diverged .*node a has newer data than node b/,
+  );
+  assert.equal(await listed({}), '');
+});

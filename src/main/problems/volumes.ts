@@ -7,6 +7,7 @@ import {
   operationText,
   operationVerb,
 } from '../../shared/model/volume-moves.ts';
+import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../shared/model/volume-place.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import {
   type VolumeFailure,
@@ -19,7 +20,7 @@ import type { Stored } from '../store/record-kind.ts';
 import type { Change } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { backupHealthOf } from '../volumes/backup-state.ts';
-import { causeToMove } from '../volumes/moves/wishes.ts';
+import { causeToMove, isLost } from '../volumes/moves/wishes.ts';
 import { settingsOf, volumePolicies, volumeRecords } from '../volumes/records.ts';
 import type { StoreContext } from './context.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
@@ -99,8 +100,23 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
       outcome.cause === VolumeOperationCause.USER
         ? nowMs - sinceMs < FAILED_MOVE_MS
         : causeToMove(view, volume) !== undefined;
-    const reason = `cannot ${operationVerb(outcome.kind)} the volume: ${outcome.error}`;
+    const reason = `cannot ${operationVerb(outcome)} the volume: ${outcome.error}`;
     if (isListed) yield { code: 'move-failed', sinceMs, reason, command };
+  }
+}
+
+function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
+  // A restore or failover is about to settle it.
+  if (record.operation !== undefined) return;
+  const doubts = [
+    ['volume-unconfirmed', unconfirmedDoubt(record, isLost(view, record)), record.unconfirmed],
+    ['volume-diverged', divergedDoubt(record), record],
+  ] as const;
+  for (const [code, doubt, dated] of doubts) {
+    if (doubt === undefined) continue;
+    const { command } = doubt;
+    const reason = doubtText(doubt);
+    yield { code, sinceMs: millisOf(dated?.since), reason, command: skeinCommand(...command) };
   }
 }
 
@@ -112,7 +128,7 @@ export function stackOfVolume(view: View, { users }: VolumeRecord): string | und
 }
 
 const problemsOf = (view: View, volume: Volume, nowMs: number): Found[] =>
-  [ofBackups, ofCopies, ofMoves]
+  [ofPlace, ofBackups, ofCopies, ofMoves]
     .flatMap((find) => [...find(view, volume, nowMs)])
     .map((finding) => ({
       ...finding,

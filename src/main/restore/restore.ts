@@ -30,8 +30,10 @@ import { toConfState } from '../raft/core/configuration.ts';
 import { newRaftId } from '../raft/raft-id.ts';
 import { Role } from '../rpc/authorise.ts';
 import { readStore } from '../store/entry-codec.ts';
-import { loneEntry } from '../store/lone-entry.ts';
+import { entriesAfter, loneEntry } from '../store/lone-entry.ts';
 import type { Kind } from '../store/view.ts';
+import { volumeRecords } from '../volumes/records.ts';
+import { markUnconfirmed } from '../volumes/unconfirmed.ts';
 import type { BackupFile } from '../backup/backup-file.ts';
 import { BackupError } from '../backup/records.ts';
 
@@ -178,7 +180,7 @@ async function makeIdentity(
   return readIdentity({ certificatePem, keyPem, rootPem: root.certificatePem }, nowMs);
 }
 
-/** A log that begins with the backup as its snapshot, and whose one entry adds this manager's node. */
+/** A log that begins with the backup as its snapshot, and whose entries hold the volumes and add this manager's node. */
 async function makeLog(
   directory: string,
   { identity, raftId }: { readonly identity: NodeIdentity; readonly raftId: bigint },
@@ -191,7 +193,15 @@ async function makeLog(
   const term = lastTerm + 1;
   const confState = toConfState([raftId]);
   const metadata = { index, term: lastTerm, confState };
-  const data = await loneEntry(index + 1, env, (tx) =>
+  const held = await entriesAfter(file.pieces(), index + 1, env, (view) =>
+    volumeRecords.all(view).map(
+      ({ id }) =>
+        (tx) =>
+          markUnconfirmed(tx, env, id),
+    ),
+  );
+  const lastIndex = index + held.length + 1;
+  const data = await loneEntry(lastIndex, env, (tx) =>
     tx.nodes.create(newNode({ identity, availability })),
   );
   const raftDirectory = join(directory, 'raft');
@@ -203,9 +213,11 @@ async function makeLog(
   await using log = openRaftLog(raftDirectory, keys);
   await log.save(
     {
-      hardState: { term, vote: 0n, commit: index + 1 },
+      hardState: { term, vote: 0n, commit: lastIndex },
       snapshot: { data: undefined, metadata },
-      entries: [Entry.create({ index: index + 1, term, data })],
+      entries: [...held, data].map((bytes, at) =>
+        Entry.create({ index: index + 1 + at, term, data: bytes }),
+      ),
       mustSync: true,
     },
     {

@@ -32,14 +32,16 @@ export function progressOf(
   return operation && reports.statusOf(place?.nodeId ?? '', stepJobId(operation))?.progress;
 }
 
-function statusOf({ home, state }: VolumeRecord, nodes: readonly Node[]): NamedVolumeStatus {
-  if (home === undefined) return NamedVolumeStatus.NEW;
+function statusOf(record: VolumeRecord, nodes: readonly Node[]): NamedVolumeStatus {
+  const { home, state, unconfirmed } = record;
+  if (home === undefined) return NamedVolumeStatus[unconfirmed ? 'UNCONFIRMED' : 'NEW'];
   if (nodes.length === 0) return NamedVolumeStatus.NODE_REMOVED;
   if (state === VolumeRecordState.MISSING) return NamedVolumeStatus.MISSING;
   const up = nodes.filter(({ status }) => status.state !== NodeStatusState.DOWN);
   if (up.length === 0) return NamedVolumeStatus.NODE_DOWN;
   if (up.every(({ spec }) => spec.availability === NodeSpecAvailability.DRAIN))
     return NamedVolumeStatus.NODE_DRAINED;
+  if (unconfirmed !== undefined) return NamedVolumeStatus.UNCONFIRMED;
   return state === VolumeRecordState.NEW ? NamedVolumeStatus.NEW : NamedVolumeStatus.READY;
 }
 

@@ -5,6 +5,8 @@ import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../shared/wire/gen/volume_records.ts';
 import type { ReportedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../store/transaction.ts';
+import { isSameMachine } from './machines.ts';
+import { stopElsewhere } from './operations.ts';
 import { placeOf, rehomed, volumeRecords } from './records.ts';
 
 /** Whether the node was removed or has left the cluster. A node that is only down may come back. */
@@ -21,7 +23,7 @@ function isFormerHome({ home, formerHomes }: VolumeRecord, node: Node): boolean 
   );
 }
 
-/** Makes this node the home of each record whose current data its markers prove it to have. */
+/** Makes this node the home of each record whose current data its markers prove it to have, and stops its tasks elsewhere. */
 export function believeMarkers(
   tx: Transaction,
   nodeId: string,
@@ -36,8 +38,22 @@ export function believeMarkers(
     const { home } = record;
     const hasRejoined =
       home !== undefined && isGone(tx.nodes.get(home.nodeId)) && !isFormerHome(record, node);
-    if (epoch === record.epoch && !hasRejoined) continue;
-    const moved = rehomed(record, placeOf(node), nowMs);
-    volumeRecords.update(tx, recordId, { ...moved, epoch, state: VolumeRecordState.BOUND });
+    // A restored record may be from before the volume's first use.
+    const isNewer =
+      epoch > record.epoch ||
+      (record.unconfirmed !== undefined && record.state === VolumeRecordState.NEW);
+    if (!isNewer && !hasRejoined) continue;
+    const stoppedOn = isNewer ? stopElsewhere(tx, record, nodeId) : [];
+    // While the place is unconfirmed, only a task that has run all along can have used the older data.
+    const wasUsed =
+      record.unconfirmed === undefined ||
+      stoppedOn.some((id) => tx.nodes.get(id)?.status.state === NodeStatusState.READY);
+    const isSplit = isNewer && wasUsed && !isSameMachine(tx, nodeId, home?.nodeId ?? '');
+    volumeRecords.update(tx, recordId, {
+      ...rehomed(record, placeOf(node), nowMs),
+      epoch,
+      state: VolumeRecordState.BOUND,
+      superseded: isSplit ? home : record.superseded,
+    });
   }
 }

@@ -17,6 +17,8 @@ import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';
 import type { VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
+import { volumeRecords } from './records.ts';
+import { noteReport } from './unconfirmed.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
 const ORDER_TIMEOUT_MS = 45_000;
@@ -112,6 +114,12 @@ export class NodeVolumes implements VolumeInventory {
     const byName = new Map(volumes.map((volume) => [volume.name, volume]));
     this.#reports.set(nodeId, { volumes: byName, isComplete: !truncated });
     await this.#believe(nodeId);
+    const records = this.#store.head((view) => volumeRecords.all(view));
+    await Promise.all(
+      records
+        .filter(({ value }) => value.unconfirmed !== undefined)
+        .map(({ id }) => this.#store.update((tx) => noteReport(tx, id, nodeId, byName))),
+    );
   }
 
   /** Has the node delete a volume. Resolves with the reason if it did not, and otherwise with ''. */

@@ -44,7 +44,8 @@ import {
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 
-const usersOf = ({ users }: VolumeRecord): readonly string[] => users.map(({ service }) => service);
+export const usersOf = ({ users }: VolumeRecord): readonly string[] =>
+  users.map(({ service }) => service);
 
 function recordOf(view: View, id: string): VolumeRecord {
   const record = volumeRecords.get(view, id)?.value;
@@ -158,14 +159,27 @@ export function planSettings(view: View, { name, settings, parts }: SetVolumeSet
 }
 
 /** The services controller replaces them, and placement sends the replacements to the new home. */
-function shutDown(tx: Transaction, tasks: readonly TaskRow[]): void {
+export function shutDown(tx: Transaction, tasks: readonly TaskRow[]): void {
   for (const id of tasks.map((task) => task.id)) {
     tx.tasks.patch(id, { desiredState: TaskState.SHUTDOWN });
   }
 }
 
-const givenUp = (view: View, record: VolumeRecord): VolumeRecord =>
-  isLost(view, record) ? withLastCopyKept(record) : record;
+/** Shuts down the tasks of the record's users on other machines than this node's. Returns the ids of their nodes. */
+export function stopElsewhere(tx: Transaction, record: VolumeRecord, nodeId: string): string[] {
+  const tasks = placedTasks(tx, usersOf(record), record.name).filter(
+    (task) => !isSameMachine(tx, nodeId, task.nodeId),
+  );
+  const nodeIds = tasks.map((task) => task.nodeId);
+  shutDown(tx, tasks);
+  return nodeIds;
+}
+
+const givenUp = (view: View, record: VolumeRecord): VolumeRecord => ({
+  ...(isLost(view, record) ? withLastCopyKept(record) : record),
+  unconfirmed: undefined,
+  superseded: undefined,
+});
 
 /** Declares the volume on this node to be the record's data. */
 export function adopt(tx: Transaction, recordId: string, nodeId: string, nowMs: number): void {
@@ -191,11 +205,7 @@ export function adopt(tx: Transaction, recordId: string, nodeId: string, nowMs: 
     epoch: record.epoch + 1,
     state: VolumeRecordState.BOUND,
   });
-  const tasks = placedTasks(tx, usersOf(record), name);
-  shutDown(
-    tx,
-    tasks.filter((task) => !isSameMachine(tx, nodeId, task.nodeId)),
-  );
+  stopElsewhere(tx, record, nodeId);
 }
 
 const isUsable = ({ status, spec }: Node): boolean =>

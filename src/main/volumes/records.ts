@@ -68,5 +68,6 @@ export function rehomed(
   const formerHomes = [...(record.home === undefined ? [] : [record.home]), ...record.formerHomes]
     .filter(({ nodeId }) => nodeId !== home?.nodeId)
     .slice(0, FORMER_HOMES_MAX);
-  return { ...record, home, formerHomes, since: timestampOf(nowMs), leftBehind: false };
+  const since = timestampOf(nowMs);
+  return { ...record, home, formerHomes, since, leftBehind: false, trial: undefined };
 }

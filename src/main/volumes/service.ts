@@ -21,6 +21,7 @@ import { nodesOfMachine } from './machines.ts';
 import { beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
 import { beginFailover, planFailover } from './moves/failover.ts';
 import type { JobReports } from './moves/job-board.ts';
+import { revert } from './moves/revert.ts';
 import type { NodeVolumes } from './node-volumes.ts';
 import {
   adopt,
@@ -33,6 +34,7 @@ import {
   setMode,
 } from './operations.ts';
 import { placeOf, updatePolicy, volumeRecords } from './records.ts';
+import { confirmPlace } from './unconfirmed.ts';
 
 export type VolumesContext = {
   readonly store: Store;
@@ -40,7 +42,9 @@ export type VolumesContext = {
   readonly nodes: NodeVolumes;
   readonly reports: JobReports;
   /** Rejects unless every manager has the feature. */
-  readonly requireSupport: (feature: 'volumes' | 'volume-moves') => Promise<void>;
+  readonly requireSupport: (
+    feature: 'volumes' | 'volume-moves' | 'volume-recovery',
+  ) => Promise<void>;
 };
 
 export function volumesService(context: VolumesContext): Implementation {
@@ -86,6 +90,14 @@ export function volumesService(context: VolumesContext): Implementation {
     Adopt: async (request) => {
       await adoptOnNode(context, request);
       return {};
+    },
+    Confirm: async ({ id }) => {
+      await store.update((tx) => confirmPlace(tx, required(id, 'the volume ID')));
+      return {};
+    },
+    Revert: async (request) => {
+      await requireSupport('volume-recovery');
+      return await store.update((tx) => revert(tx, env, request));
     },
     Reset: async ({ id }) => {
       await store.update((tx) => reset(tx, required(id, 'the volume ID'), env.nowMs()));

@@ -62,14 +62,19 @@ const VERBS = {
   [VolumeOperationKind.RESTORE]: 'restore',
 } as const;
 
-export const operationVerb = (kind: VolumeOperationKind): string => VERBS[kind];
+export const operationVerb = (of: {
+  readonly kind: VolumeOperationKind;
+  readonly isRevert?: boolean;
+}): string => (of.isRevert === true ? 'revert' : VERBS[of.kind]);
 
 /** Such as `moving from a to b`. */
-export function operationTitle({ kind, from, target }: VolumeOperation): string {
+export function operationTitle(operation: VolumeOperation): string {
+  const { kind, from, target, isRevert, undoes } = operation;
   const to = (word: string): string => (target === undefined ? '' : ` ${word} ${target.hostname}`);
   if (kind === VolumeOperationKind.RESTORE) return `being restored${to('on')}`;
+  if (isRevert) return `being reverted${to('on')}`;
   if (kind === VolumeOperationKind.FAILOVER) return `failing over${to('to')}`;
-  return `moving from ${from?.hostname ?? ''}${to('to')}`;
+  return `moving ${undoes === undefined ? '' : 'back '}from ${from?.hostname ?? ''}${to('to')}`;
 }
 
 const STEPS = {

@@ -46,6 +46,8 @@ export class SimulatedEngine {
   readonly volumes = new Map<string, string>();
   readonly containers = new Map<string, Container>();
   isCutOff = false;
+  /** If set, the error with which it rejects every task. */
+  rejection = '';
   /** How long a container takes to stop. */
   stopMs = 3000;
   readonly #around: EngineContext;
@@ -189,6 +191,7 @@ export class SimulatedEngine {
   }
 
   #prepare(container: Container): void {
+    if (this.rejection !== '') return this.#set(container, TaskState.REJECTED, this.rejection);
     const { runtime } = container.task.spec;
     if (runtime?.case === 'container' && runtime.value.image === 'missing') {
       return this.#set(container, TaskState.REJECTED, 'No such image: missing');

@@ -1,5 +1,6 @@
 /** Begins restores. The volumes controller carries them out. */
 import { whyOf } from '../../../shared/kit/why.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
 import { volumeNameProblem } from '../../../shared/model/volumes.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type {
@@ -11,8 +12,8 @@ import type {
 import type { VolumeSnapshot } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import { backupStateOf, changeBackupState } from '../../volumes/backup-state.ts';
-import { beginRestore, createRestoredRecord } from '../../volumes/moves/begin.ts';
-import { settingsOf, volumeRecords } from '../../volumes/records.ts';
+import { beginRestore, createRestoredRecord, volumeOf } from '../../volumes/moves/begin.ts';
+import { settingsOf } from '../../volumes/records.ts';
 import { openRepository } from '../local-restic.ts';
 import { existingTarget, volumeAccess } from '../targets.ts';
 import type { Term } from './term.ts';
@@ -30,28 +31,42 @@ async function snapshotOf(
   const stored = term.store.view((view) => existingTarget(view, target));
   try {
     const repository = await openRepository(volumeAccess(stored, { name, recordId }), signal);
-    return { id, name, recordId, target, bytes: await repository.size(id) };
+    return { id, name, recordId, target, bytes: await repository.size(id), holeBytes: 0 };
   } catch (error) {
     throw failedPrecondition(`cannot restore backup ${id} of volume ${name}: ${whyOf(error)}`);
   }
 }
 
+type Planned = readonly [RestoreBackupRequest, VolumeSnapshot];
+
+/** The volumes of one task get one operation, so that no task starts on some of them (BAK20). */
 function begin(
   tx: Transaction,
   { env }: Term,
-  { backup, nodeId, newName, ...request }: RestoreBackupRequest,
-  snapshot: VolumeSnapshot,
-) {
-  const recordId = request.recordId || createRestoredRecord(tx, env, newName);
-  const dataAt = backup.createdAt;
-  const operationId = beginRestore(tx, env, { recordId, snapshot, dataAt, nodeId });
-  const stored = volumeRecords.get(tx, recordId);
-  const hook = stored && settingsOf(tx, stored.value)?.backup?.afterRestore;
-  if (stored !== undefined && (hook?.length || backupStateOf(tx, recordId))) {
-    const hookOperationId = hook?.length ? operationId : '';
-    changeBackupState(tx, stored, () => ({ hookOperationId, hookError: '' }));
-  }
-  return { recordId, operationId };
+  planned: readonly Planned[],
+): RestoreBackupsResponse {
+  const restores = planned.map(([{ backup, nodeId, newName, ...request }, snapshot]) => {
+    const recordId = request.recordId || createRestoredRecord(tx, env, newName);
+    return { recordId, snapshot, dataAt: backup.createdAt, nodeId, volume: volumeOf(tx, recordId) };
+  });
+  if (new Set(restores.map(({ recordId }) => recordId)).size < restores.length)
+    throw invalidArgument('cannot restore: a volume is given twice');
+  const groups = tiedGroups(
+    restores,
+    (a, b) => a.nodeId === b.nodeId && shareTask(a.volume.value, b.volume.value),
+  );
+  for (const group of groups) beginRestore(tx, env, ...group);
+  const started = restores.map(({ recordId }) => {
+    const stored = volumeOf(tx, recordId);
+    const operationId = stored.value.operation?.id ?? '';
+    const hook = settingsOf(tx, stored.value)?.backup?.afterRestore;
+    if (hook?.length || backupStateOf(tx, recordId)) {
+      const hookOperationId = hook?.length ? operationId : '';
+      changeBackupState(tx, stored, () => ({ hookOperationId, hookError: '' }));
+    }
+    return { recordId, operationId };
+  });
+  return { started };
 }
 
 export async function beginRestores(
@@ -60,14 +75,12 @@ export async function beginRestores(
   signal: AbortSignal,
 ): Promise<RestoreBackupsResponse> {
   await term.requireSupport();
-  const planned: [RestoreBackupRequest, VolumeSnapshot][] = [];
+  const planned: Planned[] = [];
   for (const restore of restores) {
     const problem = restore.recordId === '' ? volumeNameProblem(restore.newName) : undefined;
     if (problem !== undefined) throw invalidArgument(`cannot restore a backup: ${problem}`);
     planned.push([restore, await snapshotOf(term, restore.backup, signal)]);
   }
   signal.throwIfAborted();
-  return term.store.update((tx) => ({
-    started: planned.map(([restore, snapshot]) => begin(tx, term, restore, snapshot)),
-  }));
+  return term.store.update((tx) => begin(tx, term, planned));
 }

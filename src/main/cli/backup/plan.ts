@@ -5,10 +5,11 @@ import { shortBackupId } from '../../../shared/model/backups.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupSelector, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
-import { listVolumes } from '../volume/lookup.ts';
+import { isLost } from '../volume/notes.ts';
 import { backupAge, backupTime } from './present.ts';
+import { defaultsOf } from './same-pause.ts';
 
 export type PlannedRestore = {
   readonly backup: VolumeBackup;
@@ -27,7 +28,10 @@ export async function chooseBackup(
   const { backups, errors } = await cluster.backups.ListBackups(selector);
   const named = backups.find((each) => id !== undefined && each.id === shortBackupId(id));
   if (named !== undefined) return named;
-  const newest = id === undefined && errors.length === 0 ? backups.at(-1) : undefined;
+  const newest =
+    id === undefined && errors.length === 0
+      ? defaultsOf({ ...selector, backups }).at(-1)
+      : undefined;
   if (newest !== undefined) return newest;
   const other =
     id === undefined && backups.length > 0 ? '; choose another target with --target' : '';
@@ -39,14 +43,10 @@ export async function chooseBackup(
   throw new CommandError(`cannot restore volume ${name}: ${cause}${other}`);
 }
 
-const { MISSING, NODE_DOWN, NODE_REMOVED } = NamedVolumeStatus;
-const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
-export const isLost = ({ status }: NamedVolume): boolean => LOST.has(status);
-
 const SETTLE_MS = 180_000;
 
 /** A restored or new leader needs a while to tell the nodes that are down from those that have yet to connect. */
-async function nodesSettled(
+export async function nodesSettled(
   { control, clock }: Cluster,
   note: (text: string) => void,
 ): Promise<void> {
@@ -58,41 +58,13 @@ async function nodesSettled(
       .map(({ id, description }) => description?.hostname ?? id)
       .join(', ');
     if (names === '') return;
-    if (polls === 0) note(`Waiting until these nodes are ready or down: ${names}\n`);
+    if (polls === 0) note(`Waiting until these nodes are ready or down: ${names}`);
     if (clock.nowMs() > endMs) {
       const text = `cannot find the lost volumes: these nodes are neither ready nor down: ${names}`;
       throw new CommandError(text, ExitCode.TIMEOUT);
     }
     await clock.sleep(POLL_MS);
   }
-}
-
-/** The newest backup of each lost volume, and an error for each that has none or is busy. */
-export async function planLost(cluster: Cluster, target: string, note: (text: string) => void) {
-  await nodesSettled(cluster, note);
-  const planned: PlannedRestore[] = [];
-  const failures: CommandError[] = [];
-  for (const volume of await listVolumes(cluster)) {
-    const { id: recordId, name } = volume;
-    if (!isLost(volume)) continue;
-    // The leader begins all restores or none, so this one would hold up the others.
-    if (volume.record?.operation !== undefined) {
-      const cause = `it is already being restored or moved; see "skein volume inspect ${name}"`;
-      failures.push(new CommandError(`cannot restore volume ${name}: ${cause}`));
-      continue;
-    }
-    try {
-      planned.push({
-        volume,
-        name,
-        backup: await chooseBackup(cluster, { name, recordId, target }),
-      });
-    } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
-      failures.push(error);
-    }
-  }
-  return { planned, failures };
 }
 
 /** What the user confirms. */

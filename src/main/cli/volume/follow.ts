@@ -127,7 +127,8 @@ export class VolumeWatch {
 
 function lineOf({ name, record, progress }: NamedVolume): string {
   const error = record?.outcome?.error ?? '';
-  const idle = error === '' ? 'waiting for its turn' : `trying again, because ${error}`;
+  const waiting = record?.trial ? 'waiting for its tasks to start' : 'waiting for its turn';
+  const idle = error === '' ? waiting : `trying again, because ${error}`;
   return escapeNewlines(
     `${name}: ${record?.operation === undefined ? idle : operationText(record, progress)}`,
   );
@@ -152,10 +153,11 @@ export async function followOperation(
 ): Promise<NamedVolume> {
   const { volumeId, operationId, waitsForServices = true } = followed;
   const watch = new VolumeWatch(cluster, terminal, followed);
-  const [volume] = await watch.volumes(
-    [volumeId],
-    ({ record }) => record?.operation?.id === operationId,
-  );
+  const [volume] = await watch.volumes([volumeId], ({ record }) => {
+    const { operation, outcome, trial } = record ?? {};
+    const ids = [operation?.id, operation?.undoes?.operationId, trial && outcome?.operationId];
+    return ids.includes(operationId);
+  });
   if (volume === undefined) throw new CommandError('the volume was removed meanwhile');
   const outcome = volume.record?.outcome;
   if (outcome?.operationId !== operationId) {
@@ -165,7 +167,7 @@ export async function followOperation(
   }
   if (outcome.error !== '')
     throw new CommandError(
-      `cannot ${operationVerb(outcome.kind)} volume ${volume.name}: ${outcome.error}`,
+      `cannot ${operationVerb(outcome)} volume ${volume.name}: ${outcome.error}`,
     );
   if (waitsForServices) await watch.services([volume]);
   return volume;

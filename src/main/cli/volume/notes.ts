@@ -1,6 +1,7 @@
 /** Warnings and hints about volumes, for the commands that deploy, scale, list and drain (VAPI14). */
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { operationText } from '../../../shared/model/volume-moves.ts';
+import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { isSticky, localVolumesOf, modeName } from '../../../shared/model/volumes.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { UpdateConfigUpdateOrder } from '../../../shared/wire/gen/types.ts';
@@ -65,6 +66,24 @@ export const looseHint = ({ name, mode, writtenMode }: NamedVolume): string | un
     ? `Note: volume ${name} has mode loose, so its task may start on another node without the data. ` +
       `To keep the task with its data: skein volume update --mode follow ${name}`
     : undefined;
+
+const { MISSING, NODE_DOWN, NODE_REMOVED } = NamedVolumeStatus;
+const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
+export const isLost = ({ status }: NamedVolume): boolean => LOST.has(status);
+
+/** For a volume whose node may not have the newest data. */
+export function placeNotes(volume: NamedVolume): readonly string[] {
+  const { name, record } = volume;
+  if (record === undefined || record.operation !== undefined) return [];
+  const unconfirmed = unconfirmedDoubt(record, isLost(volume));
+  const diverged = divergedDoubt(record);
+  return [
+    ...(unconfirmed
+      ? [`Warning: no task starts on volume ${name}: ${doubtText(unconfirmed)}`]
+      : []),
+    ...(diverged ? [`Warning: volume ${name}: ${doubtText(diverged)}`] : []),
+  ].map(escapeNewlines);
+}
 
 /** What a table's cell has no room for. */
 export function workNotes({ name, record, progress }: NamedVolume): readonly string[] {

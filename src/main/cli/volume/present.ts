@@ -8,6 +8,7 @@ import {
 import { directoryVolumeName, modeName } from '../../../shared/model/volumes.ts';
 import type { Timestamp } from '../../../shared/wire/gen/well-known.ts';
 import {
+  type SetAsideData,
   SetAsideDataReason,
   VolumeOperationKind,
   VolumeSettings,
@@ -20,7 +21,11 @@ import type { Column } from '../present/table.ts';
 
 /** A volume, or with `kept` one of its directories on other nodes. */
 export type VolumeRow = NamedVolume & {
-  readonly kept?: { readonly state: string; readonly at: Timestamp | undefined };
+  readonly kept?: {
+    readonly state: string;
+    readonly at: Timestamp | undefined;
+    readonly reason: string;
+  };
 };
 
 const OPERATIONS = {
@@ -32,10 +37,11 @@ const OPERATIONS = {
 export function stateText({ status, record, kept }: VolumeRow): string {
   const operation = record?.operation;
   const isActive = operation !== undefined && operation.error === '';
-  return (
-    kept?.state ?? (isActive ? OPERATIONS[operation.kind] : wordFor(NamedVolumeStatus, status))
-  );
+  if (kept !== undefined || !isActive) return kept?.state ?? wordFor(NamedVolumeStatus, status);
+  return operation.isRevert ? 'reverting' : OPERATIONS[operation.kind];
 }
+
+export const reasonText = ({ reason }: SetAsideData): string => wordFor(SetAsideDataReason, reason);
 
 const ago = (at: Timestamp | undefined): string => `${ageText(Date.now() - millisOf(at))} ago`;
 
@@ -60,19 +66,21 @@ export function keptRows({ name, record }: NamedVolume): readonly VolumeRow[] {
     ...copy,
     at: copy.capturedAt,
     state: 'standby',
+    reason: '',
   }));
   const aside = record.setAside.map((data) => ({
     ...data,
     state: data.pending ? 'to-set-aside' : 'set-aside',
+    reason: reasonText(data),
   }));
-  return [...copies, ...aside].map(({ place, directory, bytes, at, state }) => ({
+  return [...copies, ...aside].map(({ place, directory, bytes, at, state, reason }) => ({
     ...NamedVolume.create({
       name: directoryVolumeName(name, directory),
       hostname: place?.hostname ?? '',
       nodeIds: [place?.nodeId ?? ''],
       size: bytes === 0 ? undefined : { bytes },
     }),
-    kept: { state, at },
+    kept: { state, at, reason },
   }));
 }
 
@@ -86,6 +94,12 @@ export const VOLUME_COLUMNS: readonly Column<VolumeRow>[] = [
   { title: 'backup', cell: backupText },
   { title: 'state', cell: stateText },
 ];
+
+/** With `--all`: why data was set aside. */
+export const REASON_COLUMN: Column<VolumeRow> = {
+  title: 'reason',
+  cell: ({ kept }) => kept?.reason ?? '',
+};
 
 const timeJson = (at: Timestamp | undefined): Json => (at === undefined ? null : timeText(at));
 
@@ -127,6 +141,7 @@ export function volumeJson(volume: VolumeRow): Json {
     mode: modeName(mode),
     writtenMode: modeName(writtenMode),
     state: stateText(volume),
+    ...(volume.kept && { reason: volume.kept.reason }),
     sizeBytes: size?.bytes ?? null,
     usedBy,
     epoch: record?.epoch ?? 0,

@@ -1,69 +1,74 @@
 /** `skein backup restore`. */
-import { Args, Flags } from '@oclif/core';
+import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { selectBackups, targetFlag } from '../../cli/backup/lookup.ts';
-import {
-  chooseBackup,
-  consequenceOf,
-  isLost,
-  planLost,
-  type PlannedRestore,
-} from '../../cli/backup/plan.ts';
+import { type Choice, type Plan, planLost, planNamed } from '../../cli/backup/plan-volumes.ts';
+import { chooseBackup, consequenceOf, type PlannedRestore } from '../../cli/backup/plan.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { asCommandError, combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation, VolumeWatch, type WaitFlags } from '../../cli/volume/follow.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
+import { isLost } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 
-type Choice = Readonly<Record<'id' | 'as' | 'target', string | undefined>>;
 type Started = { readonly recordId: string; readonly operationId: string };
 
-async function planOne(
+async function planOf(
   cluster: Cluster,
-  reference: string,
-  flags: Choice,
-): Promise<PlannedRestore> {
-  const { selector, volume } = await selectBackups(cluster, reference, flags.target);
-  const backup = await chooseBackup(cluster, selector, flags.id);
-  return flags.as === undefined
-    ? { backup, volume, name: selector.name }
-    : { backup, volume: undefined, name: flags.as };
+  references: readonly string[],
+  newName: string | undefined,
+  choice: Choice,
+): Promise<Plan> {
+  const [first] = references;
+  if (first === undefined) return planLost(cluster, choice);
+  if (newName === undefined) return planNamed(cluster, references, choice);
+  const { selector } = await selectBackups(cluster, first, choice.target);
+  const backup = await chooseBackup(cluster, selector, choice.id);
+  return { planned: [{ backup, volume: undefined, name: newName }], failures: [] };
 }
 
 export class BackupRestoreCommand extends ClientCommand {
-  static override summary = 'Restore a volume from a backup';
+  static override summary = 'Restore volumes from their backups';
   static override description =
     'The backup is downloaded while the tasks keep running. Then they are stopped, and start again on the ' +
-    'restored data. The replaced data is set aside, not deleted. The restore continues if the command is interrupted.';
+    'restored data. The replaced data is set aside, not deleted. The restore continues if the command is interrupted. ' +
+    'Name all volumes of a task that have backups: they are restored together, from the same pause. A volume is a ' +
+    'name, or NAME@NODE if several volumes have the name.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop_data --id 4f2a9c1e',
+    '<%= config.bin %> <%= command.id %> shop_data shop_wal',
     '<%= config.bin %> <%= command.id %> shop_data --as shop_yesterday',
     '<%= config.bin %> <%= command.id %> --lost',
   ];
 
-  static override args = {
-    volume: Args.string({
-      description: 'Volume name, or NAME@NODE if several volumes have the name',
-      ignoreStdin: true,
-    }),
-  };
+  static override usage = 'backup restore [FLAGS] [VOLUME...]';
+  static override strict = false;
 
   static override flags = {
-    id: Flags.string({ description: 'ID of the backup (default: the newest)' }),
+    id: Flags.string({
+      description:
+        'ID of the backup; other volumes get their backups of the same pause (default: the newest)',
+    }),
     to: Flags.string({
       description:
         "Node for the restored volume (default: the volume's node, or any if that is lost)",
     }),
     as: Flags.string({ description: 'Restore into a new volume of this name' }),
     lost: Flags.boolean({
-      description: 'Restore every volume whose node is down or removed, or whose data is missing',
+      description:
+        'Restore every volume whose node is down or removed, or whose data is missing or was left behind',
       exclusive: ['id', 'as'],
+    }),
+    separately: Flags.boolean({
+      description:
+        "Allow restoring only some of a task's volumes, or from backups of different times",
+      exclusive: ['as'],
     }),
     ...targetFlag,
     ...yesFlag,
@@ -71,19 +76,23 @@ export class BackupRestoreCommand extends ClientCommand {
   };
 
   async run(): Promise<void> {
-    const { args, flags } = await this.parse(BackupRestoreCommand);
-    if ((args.volume === undefined) === !flags.lost) {
+    const { argv, flags } = await this.parse(BackupRestoreCommand);
+    if ((argv.length === 0) === !flags.lost) {
       throw new CommandError('specify either a volume or --lost', ExitCode.USAGE);
     }
+    if (flags.as !== undefined && argv.length > 1)
+      throw new CommandError('specify one volume with --as', ExitCode.USAGE);
     const wait = { timeoutMs: timeoutMsOf(flags.timeout), quiet: flags.quiet };
     await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups', 'managers');
       const nodeId =
         flags.to === undefined ? '' : (await findLiveNode(cluster.control, flags.to)).id;
-      const { planned, failures } =
-        args.volume === undefined
-          ? await planLost(cluster, flags.target ?? '', (text) => this.terminal.err(text))
-          : { planned: [await planOne(cluster, args.volume, flags)], failures: [] };
+      const { planned, failures } = await planOf(cluster, argv.map(String), flags.as, {
+        id: flags.id,
+        target: flags.target ?? '',
+        separately: flags.separately,
+        note: (line) => this.terminal.err(`${line}\n`),
+      });
       if (planned.length + failures.length === 0) this.print('No volume is lost.');
       const started = await this.#begin(cluster, planned, { nodeId, yes: flags.yes });
       for (const [index, restore] of planned.entries()) {

@@ -95,7 +95,8 @@ const hasStayed = (volume: NamedVolume, nodeId: string): boolean =>
   isLeaving(volume, nodeId) && volume.status !== NamedVolumeStatus.READY;
 
 function isPending(volume: NamedVolume, nodeId: string): boolean {
-  const { operation, outcome, staysDuringDrain } = volume.record ?? {};
+  const { operation, outcome, staysDuringDrain, trial } = volume.record ?? {};
+  if (trial !== undefined) return true;
   // An operation that waits for a node that is down may wait for ever.
   if (operation !== undefined) return volume.status !== NamedVolumeStatus.NODE_DOWN;
   const isDrained = hasStayed(volume, nodeId) && volume.status === NamedVolumeStatus.NODE_DRAINED;

@@ -6,8 +6,14 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
-import { looseHint, workNotes } from '../../cli/volume/notes.ts';
-import { keptRows, stateText, VOLUME_COLUMNS, volumeJson } from '../../cli/volume/present.ts';
+import { looseHint, placeNotes, workNotes } from '../../cli/volume/notes.ts';
+import {
+  keptRows,
+  REASON_COLUMN,
+  stateText,
+  VOLUME_COLUMNS,
+  volumeJson,
+} from '../../cli/volume/present.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
   name: ({ name }, value) => name.startsWith(value),
@@ -24,7 +30,7 @@ export class VolumeLsCommand extends ClientCommand {
     ...listFlags,
     all: Flags.boolean({
       char: 'a',
-      description: 'Also list standby copies and data that was set aside',
+      description: 'Also list standby copies and data that was set aside, with the reason',
     }),
     quiet: Flags.boolean({ char: 'q', description: 'Print only volume names' }),
   };
@@ -40,11 +46,13 @@ export class VolumeLsCommand extends ClientCommand {
     this.list(flags, {
       rows,
       id: (volume) => referenceOf(volume, all),
-      columns: () => VOLUME_COLUMNS,
+      columns: () => (flags.all ? [...VOLUME_COLUMNS, REASON_COLUMN] : VOLUME_COLUMNS),
       json: volumeJson,
     });
     if (flags.quiet || flags.format !== 'table') return;
-    for (const hint of new Set(rows.flatMap((row) => [looseHint(row), ...workNotes(row)]))) {
+    for (const hint of new Set(
+      rows.flatMap((row) => [looseHint(row), ...placeNotes(row), ...workNotes(row)]),
+    )) {
       if (hint !== undefined) this.terminal.err(`${hint}\n`);
     }
   }

@@ -14,7 +14,8 @@ export class VolumeMoveCommand extends ClientCommand {
   static override summary = 'Move a volume and its tasks to another node';
   static override description =
     'Copies the data while the tasks run, stops them, sends the last changes, and starts them on the new ' +
-    'node. Other volumes of the same tasks move too. If the move fails, the tasks stay where they are.';
+    'node. Other volumes of the same tasks move too. If the move fails, the tasks stay where they are. If they ' +
+    'cannot start on the new node, the volume moves back.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data worker-2'];
   static override args = {

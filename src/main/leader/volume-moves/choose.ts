@@ -41,7 +41,8 @@ const RETRY_MS = 5000;
 
 export type Route = { readonly source: End | undefined; readonly target: End };
 
-type Request = Pick<VolumeOperation, 'kind' | 'source' | 'target'>;
+type Request = Pick<VolumeOperation, 'kind' | 'source' | 'target'> &
+  Partial<Pick<VolumeOperation, 'isRevert' | 'undoes'>>;
 
 /** One move leaves a node at a time. */
 export const isSending = (view: View, { value: { home } }: Volume): boolean =>
@@ -78,12 +79,13 @@ function sourceOf(
     : endOn(context, node, undefined);
 }
 
-function candidatesOf(view: View, first: Volume, { kind, target }: Request): readonly Node[] {
+function candidatesOf(view: View, first: Volume, request: Request): readonly Node[] {
+  const { kind, target, isRevert = false } = request;
   if (target !== undefined)
     return [view.nodes.get(target.nodeId)].filter((node) => node !== undefined);
   if (kind === MOVE) return otherNodes(view, first);
   const homes = homeNodesOf(view, first.value).filter(isUp);
-  return kind === FAILOVER || homes.length === 0 ? [...view.nodes.all()] : homes;
+  return (kind === FAILOVER && !isRevert) || homes.length === 0 ? [...view.nodes.all()] : homes;
 }
 
 const spareOn = ({ value }: Volume, nodeId: string) =>
@@ -114,6 +116,7 @@ export function routeOf(
     volumes,
     sourceId,
     candidates: candidatesOf(view, first, request),
+    isReturn: request.undoes !== undefined,
     needs: ({ id }) => {
       if (id === sourceId) return { program: undefined, bytes: 0 };
       const sizes = volumes.map(

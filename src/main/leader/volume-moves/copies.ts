@@ -264,12 +264,15 @@ export function keepCopies(context: Context, volume: Volume): Action {
   if (record.copyRun !== undefined) return followRun(context, record.copyRun);
   const own = countOf(view, record);
   if (own === 0 && record.standbys.length === 0 && record.copyFailure === undefined) return NOTHING;
+  // Its copies may be newer than the data on its home.
+  if (record.unconfirmed !== undefined) return NOTHING;
   // Its copies are all that is left of a lost volume.
   if (own > 0 && (record.state !== VolumeRecordState.BOUND || isLost(view, record))) return NOTHING;
   const volumes = groupOf(view, volume).filter(
     ({ value }) =>
       countOf(view, value) > 0 &&
       value.state === VolumeRecordState.BOUND &&
+      value.unconfirmed === undefined &&
       isSameMachine(view, record.home?.nodeId ?? '', value.home?.nodeId ?? ''),
   );
   const count = own === 0 ? 0 : Math.max(...volumes.map(({ value }) => countOf(view, value)));

@@ -33,9 +33,10 @@ import { hasEnded, isDead, isDrained, isWanted } from '../services/core/tasks.ts
 import { beginCopying, isSending, POLL_MS, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING, partyOf } from './context.ts';
 import { type Decision, type Facts, nextStep } from './core/next-step.ts';
+import { servicesOnTrial } from './trial.ts';
 
 const { MOVE, FAILOVER, RESTORE } = VolumeOperationKind;
-const { COPYING, SWAPPING } = VolumeOperationStep;
+const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
 
 /** No event announces that a node has been silent for too long. */
 const CHECK_MS = 5000;
@@ -55,7 +56,7 @@ const isSame = (view: View, a: VolumePlace | undefined, b: VolumePlace | undefin
   a !== undefined && b !== undefined && isSameMachine(view, b.nodeId, a.nodeId);
 
 function whyNeedless(view: View, members: Members, operation: VolumeOperation): string | undefined {
-  if (operation.kind === FAILOVER) {
+  if (operation.kind === FAILOVER && !operation.isRevert) {
     const back = members.find(({ value }) => value.unswapped === undefined && !isLost(view, value));
     return back && `node ${back.value.home?.hostname ?? ''} is back with the data`;
   }
@@ -110,7 +111,8 @@ function factsOf(context: Context, members: Members, operation: VolumeOperation)
     source:
       source === undefined || isInPlace(operation) ? undefined : partyOf(context, source, jobId),
     target: partyOf(context, target, jobId),
-    isTargetDrained: isDrained(view.nodes.get(target?.nodeId ?? '')),
+    isTargetDrained:
+      operation.undoes === undefined && isDrained(view.nodes.get(target?.nodeId ?? '')),
     pull: reports.statusOf(target?.nodeId ?? '', pullJobId(operation)),
     deletedCopies: members
       .filter((each) => isCopyDeleted(context, each))
@@ -141,6 +143,7 @@ function transitionOf(
         step: decision.step,
         stepAt: timestampOf(nowMs),
         bytes: filled ?? operation.bytes,
+        ...(decision.step === STOPPING && { services: servicesOnTrial(view, operation) }),
       });
     case 'suspend':
       return changed({ error: decision.error });
@@ -152,7 +155,7 @@ function transitionOf(
     case 'commit': {
       const leavesData =
         view.nodes.get(home?.nodeId ?? '') !== undefined && !isSame(view, home, target);
-      const isLastCopy = operation.kind === RESTORE && isLost(view, value);
+      const isLastCopy = (operation.kind === RESTORE || operation.isRevert) && isLost(view, value);
       const record = isLastCopy ? { ...withLastCopyKept(value), operation } : value;
       return committed(record, { leavesData, bytes: filled ?? operation.bytes, nowMs });
     }
@@ -186,10 +189,7 @@ function logEnd({ log }: Context, { name, operation }: Operated, decision: Chang
   if (decision.do === 'finish')
     log.info(fields, 'a volume has its data on a new node or from a copy');
   if (decision.do === 'fail' || decision.do === 'call off')
-    log.warn(
-      { ...fields, reason: decision.error },
-      `cannot ${operationVerb(operation.kind)} a volume`,
-    );
+    log.warn({ ...fields, reason: decision.error }, `cannot ${operationVerb(operation)} a volume`);
 }
 
 /** The member with the lowest id acts for all. */

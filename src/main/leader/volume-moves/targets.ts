@@ -77,6 +77,8 @@ export type Search = {
   /** What a candidate needs: the program, and room for so many more bytes. */
   readonly needs: (node: Node) => { readonly program: Program; readonly bytes: number };
   readonly candidates: readonly Node[];
+  /** The volumes go back to the node that they have just left, which may be drained. */
+  readonly isReturn?: boolean;
   /** Lower is better. It counts before the services' own preferences. */
   readonly penalty: (node: Node) => number;
 };
@@ -179,7 +181,7 @@ export function findTarget(context: Context, search: Search): End | Refusal {
   const fitting: { readonly end: End; readonly rank: readonly number[] }[] = [];
   for (const node of search.candidates.toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
     // Data that is restored in place goes where its tasks are already.
-    const isHome = isSameMachine(view, node.id, homeId);
+    const isHome = search.isReturn === true || isSameMachine(view, node.id, homeId);
     const end =
       (isHome || !isUp(node) ? undefined : whyUnavailable(node)) ?? asTarget(context, search, node);
     if (isRefusal(end)) refusals.push(end);

@@ -42,6 +42,7 @@ function tend(context: Context, volume: Volume, data: SetAsideData): Action {
     const mayExpire =
       data.reason === SetAsideDataReason.MOVED &&
       record.operation === undefined &&
+      record.unconfirmed === undefined &&
       !isLost(view, record);
     const againMs = millisOf(data.at) + MOVED_KEEP_MS;
     if (!mayExpire) return NOTHING;

@@ -11,6 +11,7 @@ import { moveUnasked } from './choose.ts';
 import { type Action, type Context, NOTHING, type VolumeWork } from './context.ts';
 import { keepCopies } from './copies.ts';
 import { operate } from './operate.ts';
+import { watchTrial } from './trial.ts';
 import { forgetMoves, tendDiscard, tendSetAside } from './upkeep.ts';
 
 /** For a leader that no node reports to. */
@@ -31,8 +32,8 @@ export class VolumeMoves implements Controller {
   readonly #leading: Leading;
   readonly #work: VolumeWork;
   readonly #keys = new Set<string>();
-  /** Records whose operation waits for tasks to end. */
-  readonly #stopping = new Set<string>();
+  /** Records that wait for tasks to end or to start. */
+  readonly #awaitingTasks = new Set<string>();
   readonly #waitingSinceMs = new Map<string, number>();
 
   constructor(leading: Leading, work: VolumeWork) {
@@ -50,7 +51,7 @@ export class VolumeMoves implements Controller {
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
     for (const change of changes) {
       if (change.kind === 'task') {
-        for (const id of this.#stopping) enqueue(id);
+        for (const id of this.#awaitingTasks) enqueue(id);
         continue;
       }
       const own = volumeRecords.of(change) ?? volumeDiscards.of(change);
@@ -94,8 +95,9 @@ export class VolumeMoves implements Controller {
     const context: Context = { ...this.#work, view, env, log, hasWaited };
     const volume = volumeRecords.get(view, id);
     const operation = volume?.value.operation;
-    if (operation?.step === VolumeOperationStep.STOPPING) this.#stopping.add(id);
-    else this.#stopping.delete(id);
+    const isOnTrial = volume?.value.trial !== undefined;
+    if (operation?.step === VolumeOperationStep.STOPPING || isOnTrial) this.#awaitingTasks.add(id);
+    else this.#awaitingTasks.delete(id);
     if (volume === undefined) {
       const discard = volumeDiscards.get(view, id);
       if (discard === undefined) this.#keys.delete(id);
@@ -103,6 +105,7 @@ export class VolumeMoves implements Controller {
     }
     const upkeep = tendSetAside(context, volume);
     if (operation !== undefined) return firstOf([operate(context, id, operation), ...upkeep]);
+    if (isOnTrial) return firstOf([...upkeep, watchTrial(context, volume)]);
     const cause = causeToMove(view, volume);
     const move =
       cause === undefined ? forgetMoves(context, volume) : moveUnasked(context, volume, cause);

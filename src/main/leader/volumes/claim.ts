@@ -144,7 +144,8 @@ export class VolumeClaims {
   }
 }
 
-const isStopped = ({ record }: Binding): boolean => record !== undefined && isHalted(record.value);
+const isStopped = ({ record }: Binding): boolean =>
+  record !== undefined && (isHalted(record.value) || record.value.unconfirmed !== undefined);
 
 /** A Docker Engine does not report its volumes, and one that no stack declares may be an NFS share. */
 const defaultModeOf = ({ mount }: Binding, node: Node): VolumeMode =>

@@ -1,6 +1,7 @@
 /** Where a task's volumes let it run, and why it waits if they let it run nowhere (VOL1, VOL4). */
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { fallbacksOf, isHalted, operationText } from '../../../shared/model/volume-moves.ts';
+import { doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -34,9 +35,11 @@ const isHomed = (record: VolumeRecord | undefined): record is Homed => record?.h
 
 export function pinOf(view: View, claimant: Claimant): Pin {
   const bound = bindingsOf(view, claimant).flatMap(({ record }) => record?.value ?? []);
-  const halted = bound.find(isHalted);
-  if (halted !== undefined) {
-    const problem = `${VOLUME_WAIT}${halted.name}, which is ${operationText(halted)}${failoverHint(view, halted)}`;
+  const held = bound.find(isHalted) ?? bound.find(({ unconfirmed }) => unconfirmed !== undefined);
+  if (held !== undefined) {
+    const doubt = held.operation ? undefined : unconfirmedDoubt(held, isLost(view, held));
+    const why = doubt === undefined ? `, which is ${operationText(held)}` : `: ${doubtText(doubt)}`;
+    const problem = `${VOLUME_WAIT}${held.name}${why}${failoverHint(view, held)}`;
     return { homes: [], preferred: undefined, lead: problem, problem };
   }
   const records = bound.filter(isHomed);

@@ -157,7 +157,8 @@ export class Volumes implements Controller {
     const { store } = this.#leading;
     const record = store.head((view) => volumeRecords.get(view, id))?.value;
     if (record?.state !== VolumeRecordState.NEW || record.home === undefined) return;
-    if (record.operation !== undefined || store.head((view) => isInUse(view, record))) return;
+    if (record.operation !== undefined || record.unconfirmed !== undefined) return;
+    if (store.head((view) => isInUse(view, record))) return;
     yield (tx) => {
       // After a reset the record must stay, or the old tasks would bind the volume again.
       if (record.epoch > 1) volumeRecords.update(tx, id, { ...record, home: undefined });

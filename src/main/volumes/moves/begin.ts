@@ -56,7 +56,8 @@ export function startOperation(
     const base = VolumeOperation.create({ id, from, epoch, startedAt, stepAt: startedAt });
     const operation = { ...base, ...fieldsOf(volume) };
     const unswapped = record.operation?.step === SWAPPING ? record.operation : record.unswapped;
-    volumeRecords.update(tx, volume.id, { ...record, operation, unswapped, copyRun: undefined });
+    const next = { ...record, operation, unswapped, copyRun: undefined, trial: undefined };
+    volumeRecords.update(tx, volume.id, next);
   }
   return id;
 }
@@ -80,6 +81,8 @@ export function whyImmovable(view: View, group: readonly Volume[]): string | und
     if (home === undefined || state === VolumeRecordState.NEW) return `${it} has no data yet`;
     if (state === VolumeRecordState.MISSING) return `${it} is missing on node ${home.hostname}`;
     if (isLost(view, record)) return `${it} is on node ${home.hostname}, which is down or removed`;
+    if (record.unconfirmed !== undefined)
+      return `${it} may have newer data on another node since the cluster's restore; see "skein volume ls"`;
     // A drain stops such tasks.
     const other = writersOn(view, home.nodeId, name).find(
       (row) => row.desiredState <= TaskState.RUNNING && !isBoundTo(view, row, id),
@@ -138,16 +141,16 @@ export function beginMove(
 }
 
 /** An operation that waits for a lost node, or cannot swap, gives way to a failover or a restore. */
+export const isStuck = (view: View, record: VolumeRecord): boolean =>
+  record.operation?.step === SWAPPING
+    ? record.operation.error !== '' || isLost(view, record)
+    : record.operation?.kind === MOVE && isLost(view, record);
+
 export function refuseBusy(view: View, { value }: Volume, kind: VolumeOperationKind): void {
   const { name, operation } = value;
-  if (operation === undefined) return;
-  const isStuck =
-    operation.step === SWAPPING
-      ? operation.error !== '' || isLost(view, value)
-      : operation.kind === MOVE && isLost(view, value);
-  if (isStuck) return;
+  if (operation === undefined || isStuck(view, value)) return;
   throw failedPrecondition(
-    `cannot ${operationVerb(kind)} volume ${name}: it is ${operationTitle(operation)}. Wait for that, ` +
+    `cannot ${operationVerb({ kind })} volume ${name}: it is ${operationTitle(operation)}. Wait for that, ` +
       `or run "skein volume cancel ${name}"`,
   );
 }
@@ -169,15 +172,16 @@ export type Restore = {
   readonly nodeId: string;
 };
 
-/** Returns the id of the operation. */
-export function beginRestore(tx: Transaction, env: Env, restore: Restore): string {
-  const { recordId, snapshot, dataAt, nodeId } = restore;
-  const volume = volumeOf(tx, recordId);
-  const target = targetOf(tx, nodeId);
-  refuseBusy(tx, volume, RESTORE);
-  makeWay(tx, env, [volume]);
-  const fields = { kind: RESTORE, target, snapshot, dataAt, bytes: snapshot.bytes };
-  return startOperation(tx, env, [volume], () => fields);
+/** Restores the volumes in one operation, on the node of the first. Returns the id of the operation. */
+export function beginRestore(tx: Transaction, env: Env, ...restores: readonly Restore[]): string {
+  const volumes = restores.map(({ recordId }) => volumeOf(tx, recordId));
+  const target = targetOf(tx, restores[0]?.nodeId ?? '');
+  for (const volume of volumes) refuseBusy(tx, volume, RESTORE);
+  makeWay(tx, env, volumes);
+  return startOperation(tx, env, volumes, ({ id }) => {
+    const { snapshot, dataAt } = restores.find(({ recordId }) => recordId === id) ?? {};
+    return { kind: RESTORE, target, snapshot, dataAt, bytes: snapshot?.bytes ?? 0 };
+  });
 }
 
 /** A record without data, for a restore under a new name. Returns its id. */

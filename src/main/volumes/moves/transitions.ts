@@ -37,6 +37,9 @@ const REASONS = {
   [RESTORE]: SetAsideDataReason.RESTORE,
 } as const;
 
+const reasonOf = ({ kind, isRevert }: VolumeOperation): SetAsideDataReason =>
+  isRevert ? SetAsideDataReason.REVERT : REASONS[kind];
+
 /** Short, because users see it in the names of engine volumes. */
 export const directoryOf = (id: string): string => id.slice(0, 12);
 
@@ -47,8 +50,8 @@ export const replacedDirectoryOf = ({ id }: VolumeOperation): string => `${direc
 export const isInPlace = ({ kind, source, target }: VolumeOperation): boolean =>
   kind === FAILOVER && source?.nodeId === target?.nodeId;
 
-const outcomeOf = ({ id, kind, cause }: VolumeOperation, nowMs: number): VolumeOutcome =>
-  VolumeOutcome.create({ operationId: id, kind, cause, at: timestampOf(nowMs) });
+const outcomeOf = ({ id, kind, cause, isRevert }: VolumeOperation, nowMs: number): VolumeOutcome =>
+  VolumeOutcome.create({ operationId: id, kind, cause, isRevert, at: timestampOf(nowMs) });
 
 /** Data that may be the only one of its state, and so is never deleted automatically. */
 const kept = (
@@ -58,10 +61,24 @@ const kept = (
 ): SetAsideData =>
   SetAsideData.create({ place: target, directory, bytes, epoch, reason, at: timestampOf(nowMs) });
 
+/** The outcome of a move whose task cannot start, and whose volume stays on the new node all the same. */
+export const stranded = (undone: VolumeOutcome, why: string, nowMs: number): VolumeOutcome => ({
+  ...undone,
+  // As for a user's move, since the leader does not try again.
+  cause: VolumeOperationCause.USER,
+  at: timestampOf(nowMs),
+  error: `${undone.error}. The volume cannot go back: ${why}`,
+  failedNodeIds: [],
+  gaveUp: false,
+});
+
 /** Ends the operation without its effect. It does not count as a failed attempt. */
 export function calledOff(record: Operated, error: string, nowMs: number): Transition {
   const { operation, unswapped } = record;
-  const outcome = { ...outcomeOf(operation, nowMs), error };
+  const outcome =
+    operation.undoes === undefined
+      ? { ...outcomeOf(operation, nowMs), error }
+      : stranded(operation.undoes, error, nowMs);
   const next = { ...record, operation: unswapped, unswapped: undefined, outcome };
   if (operation.step === VolumeOperationStep.SWAPPING) {
     const staged = kept(operation, SetAsideDataReason.NAMESAKE, nowMs);
@@ -71,18 +88,28 @@ export function calledOff(record: Operated, error: string, nowMs: number): Trans
   return { record: next, discards: isInPlace(operation) ? [] : [{ place, directory }] };
 }
 
+/** The outcome with its error. An automatic move counts as one more failed attempt. */
+export function afterFailure(
+  outcome: VolumeOutcome,
+  error: string,
+  failedNodeIds: readonly string[],
+): VolumeOutcome {
+  if (outcome.cause === VolumeOperationCause.USER) return { ...outcome, error };
+  const gaveUp = failedNodeIds.length >= MOVE_ATTEMPTS;
+  return {
+    ...outcome,
+    error: gaveUp ? `${failedNodeIds.length} moves failed, the last because ${error}` : error,
+    failedNodeIds,
+    gaveUp,
+  };
+}
+
 export function failed(record: Operated, error: string, nowMs: number): Transition {
   const { operation } = record;
   const ended = calledOff(record, error, nowMs);
   if (operation.cause === VolumeOperationCause.USER) return ended;
   const failedNodeIds = [...(record.outcome?.failedNodeIds ?? []), operation.target?.nodeId ?? ''];
-  const gaveUp = failedNodeIds.length >= MOVE_ATTEMPTS;
-  const outcome = {
-    ...outcomeOf(operation, nowMs),
-    error: gaveUp ? `${failedNodeIds.length} moves failed, the last because ${error}` : error,
-    failedNodeIds,
-    gaveUp,
-  };
+  const outcome = afterFailure(outcomeOf(operation, nowMs), error, failedNodeIds);
   return { ...ended, record: { ...ended.record, outcome } };
 }
 
@@ -128,7 +155,7 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
   const former = SetAsideData.create({
     place: home,
     directory: `${directoryOf(operation.id)}-former`,
-    reason: REASONS[kind],
+    reason: reasonOf(operation),
     // A move's source has not changed since its tasks stopped, which is when the final pass began.
     at: kind === MOVE ? operation.stepAt : timestampOf(nowMs),
     bytes: kind === MOVE ? bytes : 0,
@@ -144,13 +171,14 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       state: VolumeRecordState.BOUND,
       operation: { ...operation, ...step, epoch, bytes },
       unswapped: undefined,
+      unconfirmed: undefined,
       standbys: record.standbys.map((each) =>
         isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each,
       ),
       setAside: [
         ...record.setAside.filter((each) => !isUsed(each)),
         ...(leavesData ? [former] : []),
-        ...(unswapped === undefined ? [] : [kept(unswapped, REASONS[kind], nowMs)]),
+        ...(unswapped === undefined ? [] : [kept(unswapped, reasonOf(operation), nowMs)]),
       ],
     },
   };
@@ -169,14 +197,19 @@ export function finished(record: Operated, { replacedBytes, wasHome, nowMs }: Sw
   const replaced = SetAsideData.create({
     place: operation.target,
     directory: replacedDirectoryOf(operation),
-    reason: wasHome ? REASONS[operation.kind] : SetAsideDataReason.NAMESAKE,
+    reason: wasHome ? reasonOf(operation) : SetAsideDataReason.NAMESAKE,
     at: timestampOf(nowMs),
     bytes: replacedBytes ?? 0,
     epoch: wasHome ? record.epoch - 1 : 0,
   });
   const setAside = [...record.setAside, ...(replacedBytes === undefined ? [] : [replaced])];
-  const outcome = outcomeOf(operation, nowMs);
-  return { record: { ...record, operation: undefined, outcome, setAside } };
+  const { undoes, services, from, target } = operation;
+  const done = outcomeOf(operation, nowMs);
+  const back = `The volume went back to node ${target?.hostname ?? ''}`;
+  const outcome = undoes ? { ...undoes, at: done.at, error: `${undoes.error}. ${back}` } : done;
+  const failedNodeIds = record.outcome?.failedNodeIds ?? [];
+  const trial = services.length === 0 ? undefined : { from, services, failedNodeIds };
+  return { record: { ...record, operation: undefined, outcome, setAside, trial } };
 }
 
 /** The directories of the standbys, complete or not. */

@@ -108,10 +108,10 @@ function inMove({ step, error }: Operation, facts: Facts): Decision {
   if (error !== '') return source.state === 'up' && source.silentMs === 0 ? { do: 'repeat' } : WAIT;
   if (isAway) return { do: 'suspend', error: `waiting for node ${source.hostname}` };
   if (step === STOPPING) return facts.haveTasksStopped() ? { do: 'advance', step: FINAL } : WAIT;
+  if (pull?.state === FAILED)
+    return { do: 'fail', error: `node ${target.hostname} cannot run the task: ${pull.error}` };
   if (target.job?.state !== DONE)
     return failure === undefined ? WAIT : { do: 'fail', error: failure };
-  if (pull?.state === FAILED)
-    return { do: 'fail', error: `node ${target.hostname} cannot get an image: ${pull.error}` };
   // Tasks stop only while both nodes can get their next jobs.
   const isReady = pull?.state === DONE && source.silentMs === 0 && target.silentMs === 0;
   return isReady ? { do: 'advance', step: STOPPING } : WAIT;

@@ -1,0 +1,185 @@
+/** Chooses the volumes that `skein backup restore` restores, and keeps those of one task together (BAK20, BAK21). */
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { requireFeature } from '../../../shared/client/features.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { CommandError } from '../command-error.ts';
+import { listVolumes, referenceOf } from '../volume/lookup.ts';
+import { isLost, placeNotes } from '../volume/notes.ts';
+import { type Selected, selectBackups } from './lookup.ts';
+import { chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
+import { choosePause, hasData, type History } from './same-pause.ts';
+
+export type Choice = {
+  readonly id: string | undefined;
+  readonly target: string;
+  /** The user accepts volumes of one task whose data is from different times. */
+  readonly separately: boolean;
+  readonly note: (line: string) => void;
+};
+
+export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
+
+/** A record keeps its users. One that a service no longer mounts is not tied to those that it does mount. */
+const areSiblings = (a: NamedVolume, b: NamedVolume): boolean =>
+  a.record !== undefined &&
+  b.record !== undefined &&
+  shareTask(a.record, b.record) &&
+  (a.usedBy.length + b.usedBy.length === 0 || a.usedBy.some((each) => b.usedBy.includes(each)));
+
+const selected = (volume: NamedVolume, target: string): Selected => ({
+  selector: { name: volume.name, recordId: volume.id, target },
+  volume,
+});
+
+async function historyOf({ backups }: Cluster, { selector }: Selected): Promise<History> {
+  const listed = await backups.ListBackups(selector);
+  const [error] = listed.errors;
+  if (error === undefined) return { ...selector, backups: listed.backups };
+  throw new CommandError(
+    `cannot find the backups of volume ${selector.name}: ${error}. Choose another target with --target, ` +
+      'or add --separately to restore each volume by itself',
+  );
+}
+
+/** The volumes of one task that the user wants restored, and the task's others. */
+type Group = { readonly chosen: readonly Selected[]; readonly others: readonly NamedVolume[] };
+
+async function refusePart(
+  cluster: Cluster,
+  { chosen, others }: Group,
+  all: readonly NamedVolume[],
+): Promise<void> {
+  const backedUp: string[] = [];
+  for (const other of others) {
+    // In any target: a backup elsewhere shows that the volume's data matters too.
+    if (hasData(await historyOf(cluster, selected(other, ''))))
+      backedUp.push(referenceOf(other, all));
+  }
+  if (backedUp.length === 0) return;
+  const names = chosen.map(({ volume, selector }) =>
+    volume === undefined ? selector.name : referenceOf(volume, all),
+  );
+  throw new CommandError(
+    `cannot restore only ${names.join(', ')}: the same task also uses ${backedUp.join(', ')}, whose data would ` +
+      `be from another time. Run "skein backup restore ${[...names, ...backedUp].join(' ')}", or add --separately`,
+  );
+}
+
+async function planGroup(
+  cluster: Cluster,
+  group: Group,
+  all: readonly NamedVolume[],
+  { id, separately, note }: Choice,
+): Promise<Plan> {
+  const { chosen } = group;
+  const histories = new Map<Selected, History>();
+  if (!separately) {
+    await refusePart(cluster, group, all);
+    for (const each of chosen.length > 1 ? chosen : []) {
+      const history = await historyOf(cluster, each);
+      if (history.backups.length > 0) histories.set(each, history);
+    }
+  }
+  const together = histories.size > 1 ? [...histories.keys()] : [];
+  const pause = together.length > 0 ? choosePause([...histories.values()], id) : undefined;
+  for (const line of pause?.notes ?? []) note(line);
+  const plan: Plan = { planned: [], failures: [] };
+  for (const each of chosen) {
+    const { selector, volume } = each;
+    await collect(plan, async () => {
+      const backup =
+        pause?.backups[together.indexOf(each)] ?? (await chooseBackup(cluster, selector, id));
+      return { planned: [{ backup, volume, name: selector.name }], failures: [] };
+    });
+  }
+  // An older leader would restore them one after the other, and start the task in between.
+  if (plan.planned.length > 1 && !separately) await requireFeature(cluster, 'volume-recovery');
+  return plan;
+}
+
+async function collect(plan: Plan, work: () => Promise<Plan>): Promise<void> {
+  try {
+    const { planned, failures } = await work();
+    plan.planned.push(...planned);
+    plan.failures.push(...failures);
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    plan.failures.push(error);
+  }
+}
+
+/** Nothing says which removed volumes belonged together, so those that are named together count as one task's. */
+function groupsOf(wanted: readonly Selected[], all: readonly NamedVolume[]): readonly Group[] {
+  const tracked = tiedGroups(all, areSiblings).map((volumes) => ({
+    chosen: wanted.filter(({ volume }) => volumes.some(({ id }) => id !== '' && id === volume?.id)),
+    others: volumes.filter(({ id }) => wanted.every(({ volume }) => volume?.id !== id)),
+  }));
+  const removed = { chosen: wanted.filter(({ volume }) => volume === undefined), others: [] };
+  return [...tracked, removed].filter(({ chosen }) => chosen.length > 0);
+}
+
+/** Plans all of the named volumes or none. */
+export async function planNamed(
+  cluster: Cluster,
+  references: readonly string[],
+  choice: Choice,
+): Promise<Plan> {
+  const wanted = new Map<string, Selected>();
+  for (const reference of references) {
+    const each = await selectBackups(cluster, reference, choice.target);
+    wanted.set(`${each.selector.name} ${each.selector.recordId}`, each);
+  }
+  const all = await listVolumes(cluster);
+  const groups = groupsOf([...wanted.values()], all);
+  if (choice.id !== undefined && (choice.separately ? wanted.size : groups.length) > 1) {
+    throw new CommandError(
+      'cannot restore these volumes with --id: it selects one backup, or one pause of the volumes of one task. ' +
+        'Restore them one after the other',
+    );
+  }
+  const plan: Plan = { planned: [], failures: [] };
+  for (const group of groups) await collect(plan, () => planGroup(cluster, group, all, choice));
+  return plan.failures.length > 0 ? { ...plan, planned: [] } : plan;
+}
+
+/** Why `--lost` leaves a volume to the user; undefined if it restores it. */
+function whyNotLost(volume: NamedVolume, upNodeIds: ReadonlySet<string>): string | undefined {
+  const { name, record, backupAt } = volume;
+  // The leader begins all restores or none, so this one would hold up the others.
+  if (record?.operation !== undefined)
+    return `it is already being restored or moved; see "skein volume inspect ${name}"`;
+  const [former] = record?.formerHomes ?? [];
+  if (record?.leftBehind !== true || former === undefined) return undefined;
+  const keep = `or keep the present data with "skein volume confirm ${name}"`;
+  if (upNodeIds.has(former.nodeId))
+    return `its data was left on node ${former.hostname}, which is up. Return to it with "skein volume adopt ${name} ${former.hostname}", ${keep}`;
+  return millisOf(backupAt) > millisOf(record.since) && !isLost(volume)
+    ? `its newest backup is from after its task started without the data. Choose an older one with --id, ${keep}`
+    : undefined;
+}
+
+/** The volumes that are lost or were left behind, and an error for each that cannot be restored. */
+export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> {
+  await nodesSettled(cluster, choice.note);
+  const { nodes } = await cluster.control.ListNodes({});
+  const up = nodes.filter(({ status }) => status.state === NodeStatusState.READY);
+  const upNodeIds = new Set(up.map(({ id }) => id));
+  const all = await listVolumes(cluster);
+  const plan: Plan = { planned: [], failures: [] };
+  const wanted: Selected[] = [];
+  for (const volume of all) {
+    if (!isLost(volume) && volume.record?.leftBehind !== true) {
+      for (const line of placeNotes(volume)) choice.note(line);
+      continue;
+    }
+    const cause = whyNotLost(volume, upNodeIds);
+    if (cause === undefined) wanted.push(selected(volume, choice.target));
+    else plan.failures.push(new CommandError(`cannot restore volume ${volume.name}: ${cause}`));
+  }
+  for (const group of groupsOf(wanted, all))
+    await collect(plan, () => planGroup(cluster, group, all, choice));
+  return plan;
+}

@@ -1,0 +1,115 @@
+/** Finds the backups of a task's volumes that were captured in one pause (BAK20). */
+import { shortBackupId } from '../../../shared/model/backups.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
+import { CommandError } from '../command-error.ts';
+import { backupTime } from './present.ts';
+
+/** Older versions stored the volumes of a pause one after the other, without saying that they belong together. */
+const UNTAGGED_APART_MS = 10 * 60_000;
+
+/** A volume and its backups, the oldest first. */
+export type History = {
+  readonly name: string;
+  /** Empty for a volume that was removed. */
+  readonly recordId: string;
+  readonly backups: readonly VolumeBackup[];
+};
+
+const timeOf = ({ createdAt }: VolumeBackup): number => millisOf(createdAt);
+
+/** A volume that has always been empty keeps one backup, which fits every pause. */
+export const hasData = ({ backups }: History): boolean => backups.some(({ isEmpty }) => !isEmpty);
+
+const nearest = (to: VolumeBackup, among: readonly VolumeBackup[]): VolumeBackup | undefined =>
+  among
+    .filter(({ pauseId, node, target }) => !pauseId && node === to.node && target === to.target)
+    .map((backup) => ({ backup, apartMs: Math.abs(timeOf(backup) - timeOf(to)) }))
+    .filter(({ apartMs }) => apartMs <= UNTAGGED_APART_MS)
+    .toSorted((a, b) => a.apartMs - b.apartMs)[0]?.backup;
+
+function partnerOf(anchor: VolumeBackup, own: History, other: History): VolumeBackup | undefined {
+  if (other === own) return anchor;
+  const found =
+    anchor.pauseId === ''
+      ? nearest(anchor, other.backups)
+      : other.backups.findLast(({ pauseId }) => pauseId === anchor.pauseId);
+  const isMutual = found && (found.pauseId !== '' || nearest(found, own.backups) === anchor);
+  if (isMutual) return found;
+  return hasData(other) ? undefined : other.backups.at(-1);
+}
+
+function setOf(anchor: VolumeBackup, own: History, all: readonly History[]) {
+  const set = all.flatMap((each) => partnerOf(anchor, own, each) ?? []);
+  return set.length === all.length ? set : undefined;
+}
+
+/** What is restored unless an ID says otherwise: preferably the volume's own backups, and none that is empty. */
+export function defaultsOf({ recordId, backups }: History): readonly VolumeBackup[] {
+  const filled = backups.filter(({ isEmpty }) => !isEmpty);
+  const own = filled.filter((each) => each.recordId === recordId);
+  return [own, filled].find(({ length }) => length > 0) ?? backups;
+}
+
+export type PauseChoice = {
+  /** In the order of the volumes. */
+  readonly backups: readonly VolumeBackup[];
+  readonly notes: readonly string[];
+};
+
+const SEPARATELY = 'add --separately to restore backups of different times';
+
+function choiceById(all: readonly History[], id: string, refuse: (cause: string) => Error) {
+  for (const own of all) {
+    const anchor = own.backups.find((each) => each.id === shortBackupId(id));
+    if (anchor === undefined) continue;
+    const set = setOf(anchor, own, all);
+    if (set !== undefined) return set;
+    const lacking = all.filter((each) => partnerOf(anchor, own, each) === undefined);
+    throw refuse(
+      `no backup of ${lacking.map(({ name }) => name).join(', ')} is from the same pause as backup ` +
+        `${anchor.id}. Choose another ID, or ${SEPARATELY}`,
+    );
+  }
+  throw refuse(`none of them has a backup ${id}; see "skein backup ls ${all[0]?.name ?? ''}"`);
+}
+
+/**
+ * The backups of the newest pause that captured all the volumes, or of the pause of one backup.
+ * @throws CommandError if there is none
+ */
+export function choosePause(volumes: readonly History[], id: string | undefined): PauseChoice {
+  const names = volumes.map(({ name }) => name).join(', ');
+  const refuse = (cause: string): Error =>
+    new CommandError(`cannot restore volumes ${names} together: ${cause}`);
+  const assumed = (backups: readonly VolumeBackup[]): readonly string[] =>
+    backups.some(({ pauseId, isEmpty }) => pauseId === '' && !isEmpty)
+      ? [
+          `Note: an older version made these backups of ${names}. They are matched by their times, ` +
+            'and may be from different pauses.',
+        ]
+      : [];
+  if (id !== undefined) {
+    const backups = choiceById(volumes, id, refuse);
+    return { backups, notes: assumed(backups) };
+  }
+  const all = volumes.map((each) => ({ ...each, backups: defaultsOf(each) }));
+  const own = all.find(hasData) ?? all[0];
+  const sets = own?.backups.map((anchor) => setOf(anchor, own, all)) ?? [];
+  const backups = sets.findLast((set) => set !== undefined);
+  const [first] = backups ?? [];
+  if (backups === undefined || first === undefined)
+    throw refuse(`they have no backups from one pause. To use the newest of each, ${SEPARATELY}`);
+  const ahead = all.filter((each, at) => hasData(each) && each.backups.at(-1) !== backups[at]);
+  if (ahead.length > 0 && ahead.length === all.filter(hasData).length) {
+    throw refuse(
+      `each has a newer backup than their last common pause, of ${backupTime(first)}. ` +
+        `Use that pause with --id ${first.id}, or ${SEPARATELY}`,
+    );
+  }
+  const skipped = ahead.map(
+    ({ name }) =>
+      `Note: volume ${name} has a newer backup, which is not used because the others have none from its pause.`,
+  );
+  return { backups, notes: [...skipped, ...assumed(backups)] };
+}

@@ -1,0 +1,153 @@
+/** `backup restore` for the volumes of one task, `volume confirm` and `volume revert`. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { timestampOf } from '../../shared/model/time.ts';
+import { ListBackupsResponse } from '../../shared/wire/gen/backups.ts';
+import { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import {
+  SetAsideDataReason,
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
+import type { Init } from '../../shared/wire/runtime.ts';
+import {
+  type ControlSocket,
+  FakeTerminal,
+  openControlSocket,
+} from '../cli/testing/control-socket.ts';
+import { implement } from '../rpc/service.ts';
+import { volumeRecords } from '../volumes/records.ts';
+import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
+
+const UP = { nodeId: 'node1', hostname: 'm1' };
+const DOWN = { nodeId: 'node2', hostname: 'w1' };
+const OF_DB = { users: [{ service: 'db', slot: 1 }] };
+
+type Records = Readonly<Record<string, Init<VolumeRecord>>>;
+
+function addRecords({ store }: ControlSocket, records: Records): Promise<void> {
+  return store.update((tx) => {
+    for (const [name, init] of Object.entries(records)) {
+      const usual = { mode: VolumeMode.FOLLOW, state: VolumeRecordState.BOUND, epoch: 1, home: UP };
+      volumeRecords.create(
+        tx,
+        name,
+        VolumeRecord.create({ ...usual, name, source: name, ...init }),
+      );
+    }
+  });
+}
+
+const recordOf = (id: string): VolumeRecord =>
+  socket.store.view((view) => volumeRecords.get(view, id)?.value) ?? assert.fail(id);
+
+/** Volumes `data` and `wal` have backups of pauses 1 and 2. Returns the backups that are restored, and the error. */
+async function restored(records: Records, ...argv: readonly string[]): Promise<string> {
+  const ids: string[] = [];
+  const backups = implement('Backups', {
+    ListBackups: ({ name, recordId }) =>
+      ListBackupsResponse.create({
+        backups: (['data', 'wal'].includes(name) ? ['1', '2'] : []).map((pauseId) => {
+          const createdAt = timestampOf(Number(pauseId) * 1000);
+          return { id: name + pauseId, name, recordId, pauseId, createdAt };
+        }),
+      }),
+    Restore: ({ restores }) => {
+      ids.push(restores.map(({ backup }) => backup.id).join('+'));
+      return { started: [] };
+    },
+  });
+  const nodes = [
+    Node.create({ id: UP.nodeId, status: ready }),
+    Node.create({ id: DOWN.nodeId, status: { state: NodeStatusState.DOWN } }),
+  ];
+  await using own = await openControlSocket({ nodes, services: [backups] });
+  await addRecords(own, records);
+  const error = await run('backup:restore', ['-dy', ...argv], new FakeTerminal(), own).then(
+    () => [],
+    (cause: unknown) => [cause instanceof Error ? cause.message : String(cause)],
+  );
+  return [...ids, ...error].join(' ');
+}
+
+describe('commands for recovery', () => {
+  useCluster();
+
+  test('[BAK20] the volumes of a task are restored in one request, and a part of them only by choice', async () => {
+    const both = { data: OF_DB, wal: OF_DB, cache: OF_DB };
+    assert.equal(await restored(both, 'data', 'wal'), 'data2+wal2');
+    assert.equal(await restored(both, 'data', 'wal', '--id', 'wal1'), 'data1+wal1');
+    assert.match(
+      await restored(both, 'data'),
+      /^cannot restore only data: .*"skein backup restore data wal"/,
+    );
+    assert.equal(await restored(both, 'data', '--separately'), 'data2');
+    assert.equal(await restored(both, 'data', '--as', 'drill'), 'data2');
+    assert.match(
+      await restored(both, 'data', 'wal', 'cache'),
+      /^cannot restore volume cache: it has no backups/,
+    );
+    assert.equal(await restored({ data: OF_DB, cache: OF_DB, wal: {} }, 'data'), 'data2');
+    assert.match(
+      await restored({ data: {}, wal: {} }, 'data', 'wal', '--id', 'wal1'),
+      /^cannot .* with --id/,
+    );
+  });
+
+  test('[BAK20] --lost restores the lost volumes of a task together, or says what else that needs', async () => {
+    const lost = { ...OF_DB, home: DOWN };
+    assert.match(
+      await restored({ data: lost, wal: lost, cache: lost }, '--lost'),
+      /^data2\+wal2 cannot restore volume cache: it has no backups/,
+    );
+    assert.match(await restored({ data: lost, wal: OF_DB }, '--lost'), /^cannot restore only data/);
+    assert.equal(await restored({ data: lost, wal: OF_DB }, '--lost', '--separately'), 'data2');
+  });
+
+  test('[BAK21] --lost restores a volume that was left behind, unless its data can be reached', async () => {
+    const left = { mode: VolumeMode.LOOSE, leftBehind: true };
+    assert.equal(await restored({ data: { ...left, formerHomes: [DOWN] } }, '--lost'), 'data2');
+    assert.match(
+      await restored({ data: { ...left, formerHomes: [UP] } }, '--lost'),
+      /^cannot restore volume data: .*skein volume adopt data m1/,
+    );
+  });
+
+  test('[VAPI19] [VAPI21] ls says why a volume is in doubt, and confirm ends that', async () => {
+    await addRecords(socket, {
+      data: { unconfirmed: { awaited: [DOWN] } },
+      left: { leftBehind: true, formerHomes: [DOWN] },
+    });
+    const { stdout, stderr } = await run('volume:ls', []);
+    assert.match(stdout, /^data .* unconfirmed$/m);
+    assert.match(stderr, /node w1 may have newer data .*: skein volume confirm data$/m);
+    assert.match(stderr, /volume left: its task started on node m1 without the data/);
+    await fails('volume:confirm', ['data'], /as it is on node m1.*--yes/);
+    assert.deepEqual(await lines('volume:confirm', '--all', '-y'), ['data']);
+    assert.deepEqual(
+      [recordOf('data').unconfirmed, recordOf('left').leftBehind],
+      [undefined, true],
+    );
+    await lines('volume:confirm', '-y', 'left');
+    assert.equal((await run('volume:ls', [])).stderr, '');
+  });
+
+  test('[VMOV13] ls --all gives the reason, and revert takes all that was set aside together', async () => {
+    const old = { place: UP, directory: 'x-old', reason: SetAsideDataReason.RESTORE };
+    const former = { place: DOWN, directory: 'y-former', reason: SetAsideDataReason.FAILOVER };
+    await addRecords(socket, { data: { setAside: [old, former] }, wal: { setAside: [old] } });
+    assert.match(
+      (await run('volume:ls', ['--all'])).stdout,
+      /^data.skein-x-old .* set-aside +restore$/m,
+    );
+    await fails('volume:revert', ['data'], /name one of data.skein-x-old, data.skein-y-former/);
+    await fails('volume:revert', ['data.skein-z'], /no such data is set aside/);
+    await fails('volume:revert', ['data.skein-y-former'], /node w1, which is down/);
+    await fails('volume:revert', ['wal'], /tasks of data, wal will restart .*--yes/);
+    assert.deepEqual(await lines('volume:revert', '-dy', 'data.skein-x-old'), ['data', 'wal']);
+    assert.equal(recordOf('data').operation?.id, recordOf('wal').operation?.id ?? 'none');
+    await fails('volume:revert', ['wal'], /is being reverted/);
+  });
+});
