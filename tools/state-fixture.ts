@@ -1,127 +1,146 @@
 /**
- * `node tools/state-fixture.ts NAME [COMMIT]` writes test/fixtures/state/NAME: the state directories of a manager
- * and a worker, and a backup, as that commit stores them (default: the working tree).
- * See docs/contributing/testing.md.
+ * `node tools/state-fixture.ts NAME [COMMIT]` writes test/fixtures/state/NAME: a host with one of everything that
+ * this commit stores (default: the working tree). It needs root. See docs/contributing/testing.md.
  */
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { durationOf } from '../src/shared/model/time.ts';
-import { NodeRole, TaskState } from '../src/shared/wire/gen/types.ts';
-import { type ManagerProcess, Managers } from '../test/support/managers.ts';
-import { oldVersion } from '../test/support/old-version.ts';
-import { run } from '../test/support/run.ts';
-import { contentsOf, FILES, FIXTURES, PAYLOAD } from '../test/support/stored-state.ts';
 import { filesContaining } from '../test/support/files-containing.ts';
+import { LabNetwork } from '../test/support/lab-network.ts';
+import { oldVersion } from '../test/support/old-version.ts';
+import { startPebble } from '../test/support/pebble.ts';
+import { run } from '../test/support/run.ts';
+import {
+  HOME,
+  HOST_ARCHIVE,
+  makeHome,
+  readImage,
+  type Recorded,
+  StoredHost,
+} from '../test/support/stored-host.ts';
+import { FILES, FIXTURES, PAYLOAD } from '../test/support/stored-state.ts';
 import { Undo } from '../test/support/undo.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
-/** The root certificate is valid for 20 years. The default for nodes, 90 days, would make the fixture expire. */
-const CERTIFICATE_LIFE_MS = 19 * 365 * 24 * 3_600_000;
+const STACK = `
+services:
+  db:
+    image: busybox
+    command: [sh, -c, 'test -e /data/row || cp /run/secrets/key /data/row; cat /data/row; exec sleep 9999']
+    stop_grace_period: 1s
+    secrets: [key]
+    volumes: ['data:/data']
+  web:
+    image: busybox
+    command: [httpd, -f, -h, /site]
+    stop_grace_period: 1s
+    configs: [{ source: site, target: /site/index.html }]
+    ports: ['18080:80']
+    deploy: { placement: { constraints: [node.labels.zone==a] } }
+    x-skein:
+      routes: [shop.localhost, acme.example.com, { host: own.example.com, tls: own }]
+  nightly:
+    image: busybox
+    command: ['true']
+    deploy: { mode: replicated-job }
+    x-skein: { schedule: '0 0 29 2 *' }
+secrets: { key: { file: payload } }
+configs: { site: { file: payload } }
+volumes:
+  data:
+    x-skein:
+      max_pause: 1m
+      copies: { count: 1, every: 1h }
+      backup: { to: vault, schedule: '0 0 29 2 *', keep: { last: 5 }, before: ['true'], exclude: ['*.tmp'] }
+`;
 
-/** The founder's certificate has the default lifetime, so a second manager takes its place. */
-async function longLivedManager(managers: Managers): Promise<ManagerProcess> {
-  await managers.start(2, { caConfig: { nodeCertExpiry: durationOf(CERTIFICATE_LIFE_MS) } });
-  const [founder = assert.fail(), manager = assert.fail()] = managers.all;
-  const { control } = manager;
-  const { id } = await nodeOf(manager, founder.name);
-  await managers.until('the founder is demoted', async () => {
-    const { meta, spec } = await nodeOf(manager, founder.name);
-    const demoted = { ...spec, desiredRole: NodeRole.WORKER };
-    return control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: demoted });
-  });
-  await managers.until('the founder is a worker', async () => {
-    const { role, managerStatus } = await nodeOf(manager, founder.name);
-    return role === NodeRole.WORKER && managerStatus === undefined;
-  });
-  await founder.daemon.stop();
-  await managers.until('the founder is removed', () =>
-    control.RemoveNode({ nodeId: id, force: true }),
+/** Everything but volumes and services. Resolves with the API token. */
+async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
+  const challenges = { host: a.namespace.address, port: 80 };
+  const pebble = await startPebble(undo, { challenges, prefix: a.namespace.prefix });
+  await a.sh(`
+    skein cluster update --acme-directory ${pebble.directoryUrl} --acme-ca-file ${pebble.caFile}
+    skein node update --label-add zone=a a
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -keyout own.key -out own.pem \\
+      -subj /CN=own -addext subjectAltName=DNS:own.example.com
+    skein cert add own --cert own.pem --key own.key
+    echo 'for this fixture only' >passphrase
+    skein backup target create vault ${HOME}/vault --passphrase-file passphrase
+    echo password | skein registry login registry.example.com -u ana --password-stdin
+    echo http://127.0.0.1:9/hook | skein alert add team --url-file - --after 1s --only node-down
+    skein console --print
+    tar -cf - payload | docker -H unix://${a.engine.socketPath} import - note:1
+    skein image push note:1
+    ${readImage('note')}`);
+  return a.sh('skein token create ana --role operator --allow exec --stack shop --expires 90d -q');
+}
+
+/** Leaves `shop_data` on `a`, with a backup, a standby copy and data that was set aside, and `b` down. */
+async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
+  await a.sh(`
+    skein volume update --mode pinned later
+    skein volume update --mode follow shop_data
+    skein node update --availability pause b
+    skein stack deploy --resolve-image never -c compose.yaml shop
+    skein node update --availability active b
+    skein volume move shop_data b
+    skein volume move shop_data a
+    skein backup create shop_data
+    skein backup restore --yes shop_data`);
+  await a.until(`skein volume ls --all | grep -i 'standby'`);
+  await a.until(`test "$(skein cert ls | grep -c valid)" = 3`);
+  assert.equal((await b.daemon.stop()).code, 0);
+  await a.until(`skein alert ls --format json | grep '"failingSince":"'`);
+  await a.sh('skein alert mute team --for 2d');
+  // The order to delete this stays stored while the node is down.
+  await a.sh(
+    `skein volume rm --yes $(skein volume ls --all | awk '$2 == "b" && !/standby/ { print $1; exit }')`,
   );
-  return manager;
-}
-
-async function nodeOf({ control }: ManagerProcess, name: string) {
-  const { nodes } = await control.ListNodes({}, { timeoutMs: 5000 });
-  return nodes.find(({ description }) => description?.hostname === name) ?? assert.fail(name);
-}
-
-const file = (name: string) =>
-  ({ case: 'file', value: { name, uid: '0', gid: '0', mode: 0o444 } }) as const;
-
-/** Creates one object of each kind, and waits for the three tasks. */
-async function fill(managers: Managers, manager: ManagerProcess): Promise<void> {
-  const { control } = manager;
-  await managers.until('the worker has a label', async () => {
-    const { id, meta, spec } = await nodeOf(manager, 'worker');
-    const labelled = { ...spec, annotations: { ...spec.annotations, labels: { zone: 'a' } } };
-    return control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: labelled });
-  });
-  const data = Buffer.from(PAYLOAD);
-  const { secret } = await control.CreateSecret({ spec: { annotations: { name: 'key' }, data } });
-  const { config } = await control.CreateConfig({ spec: { annotations: { name: 'site' }, data } });
-  const { network } = await control.CreateNetwork({ spec: { annotations: { name: 'front' } } });
-  const labels = { 'com.skein.runtime': 'simulated' };
-  const placement = { constraints: ['node.labels.zone==a'] };
-  const container = {
-    image: 'web:1',
-    env: ['MODE=fixture'],
-    secrets: [{ secretId: secret?.id ?? '', secretName: 'key', target: file('key') }],
-    configs: [{ configId: config?.id ?? '', configName: 'site', target: file('site') }],
-  };
-  await control.CreateService({
-    spec: {
-      annotations: { name: 'web', labels },
-      task: {
-        runtime: { case: 'container', value: container },
-        networks: [{ target: network?.id ?? '' }],
-        placement,
-      },
-      mode: { case: 'replicated', value: { replicas: 2n } },
-      endpoint: { ports: [{ targetPort: 80, publishedPort: 18080 }] },
-    },
-  });
-  await control.CreateService({
-    spec: {
-      annotations: { name: 'agent', labels },
-      task: { runtime: { case: 'container', value: { image: 'agent:1' } }, placement },
-      mode: { case: 'global', value: {} },
-    },
-  });
-  await managers.until('three tasks run', async () => {
-    const { tasks } = await control.ListTasks({});
-    return tasks.filter(({ status }) => status.state === TaskState.RUNNING).length === 3;
-  });
 }
 
 async function write(folder: string, commit: string | undefined): Promise<void> {
   using undo = new Undo();
   const entry = commit === undefined ? join(ROOT, 'bin/skein.ts') : oldVersion(commit, undo);
   if (entry === undefined) throw new Error(`cannot find commit ${commit} in this checkout`);
-  const managers = new Managers(undo, { entry });
-  const manager = await longLivedManager(managers);
-  const worker = await managers.addWorker('worker', { executor: 'simulated', env: {} });
-  await fill(managers, manager);
-  const contents = await contentsOf(manager);
+  makeHome(undo);
+  writeFileSync(join(HOME, 'payload'), `${PAYLOAD}\n`);
+  writeFileSync(join(HOME, 'compose.yaml'), STACK);
+  const network = new LabNetwork(undo);
+  const a = await StoredHost.start(undo, network, 'a', ['manager'], { entry });
+  await a.until('skein node ls | grep ready');
+  const joins = [
+    `--join-addr=${a.namespace.address}:2377`,
+    `--join-token=${await a.sh('skein cluster token -q worker')}`,
+  ];
+  const b = await StoredHost.start(undo, network, 'b', ['worker', ...joins], { entry });
+  await a.until(`skein node ls | grep ' b .*ready'`);
+  const token = await addSettings(a, undo);
+  await addVolumes(a, b);
 
-  const { directory } = manager.place;
-  const backup = join(directory, FILES.backup);
-  run(process.execPath, entry, 'cluster', 'backup', backup, '--socket', manager.socketPath);
-  for (const { daemon } of [worker, manager]) assert.equal((await daemon.stop()).code, 0);
-  renameSync(manager.stateDir, join(directory, 'manager'));
-  const local = [directory, join(entry, '../..'), ...(hostname().length > 8 ? [hostname()] : [])];
-  for (const name of ['manager', 'worker', FILES.backup]) {
-    const found = filesContaining(join(directory, name), ...local);
+  const ownRoot = readFileSync(join(HOME, 'own.pem'), 'utf8');
+  const recorded: Recorded = { rows: await a.rows(), writtenAtMs: Date.now(), token, ownRoot };
+  await a.sh(`skein cluster backup ${FILES.backup}`);
+  assert.equal((await a.daemon.stop()).code, 0);
+  await a.engine.stop();
+  const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault'];
+  const local = [join(entry, '../..'), ...(hostname().length > 8 ? [hostname()] : [])];
+  for (const part of [...parts, FILES.backup]) {
+    const found = filesContaining(join(HOME, part), ...local);
     assert.deepEqual(found, [], 'a fixture must not contain paths or the name of this machine');
   }
 
   mkdirSync(folder, { recursive: true });
-  const anonymous = ['--owner=0', '--group=0', '--numeric-owner', '--mtime=@0', '--sort=name'];
-  run('tar', '-czf', join(folder, FILES.state), ...anonymous, '-C', directory, 'manager', 'worker');
-  copyFileSync(backup, join(folder, FILES.backup));
-  writeFileSync(join(folder, FILES.contents), JSON.stringify(contents, null, 2));
+  const flags = [
+    '--numeric-owner',
+    '--sort=name',
+    '--exclude=restic-cache',
+    '--exclude=backingFsBlockDev',
+  ];
+  run('tar', '-czf', join(folder, HOST_ARCHIVE), ...flags, '-C', HOME, ...parts);
+  copyFileSync(join(HOME, FILES.backup), join(folder, FILES.backup));
+  writeFileSync(join(folder, FILES.contents), JSON.stringify(recorded, null, 2));
   run(join(ROOT, 'node_modules/.bin/oxfmt'), join(folder, FILES.contents));
 }
 

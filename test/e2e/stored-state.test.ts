@@ -1,6 +1,6 @@
 /** The state directories and backups that older versions wrote (test/fixtures/state) open in this one. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
@@ -40,7 +40,7 @@ const warningsAboutFiles = ({ place, name, stateDir }: ManagerProcess): readonly
     .split('\n')
     .filter((line) => /"level":[456]0/.test(line) && line.includes(stateDir));
 
-const names = readdirSync(FIXTURES);
+const names = readdirSync(FIXTURES).filter((name) => existsSync(join(FIXTURES, name, FILES.state)));
 assert.ok(names.length >= 4, 'the fixtures were not found');
 
 for (const name of names) {

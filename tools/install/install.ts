@@ -34,6 +34,7 @@ const PACKAGES = {
   chromium: 'chromium',
   conntrack: 'conntrack',
   curl: 'curl',
+  faketime: 'faketime',
   git: 'git',
   iproute2: 'ip',
   iptables: 'iptables',

@@ -1,0 +1,89 @@
+/** A host with one of everything, as an older version stored it (test/fixtures/state), works in this version. */
+import assert from 'node:assert/strict';
+import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import { whyNoEngine } from '../support/dockerd.ts';
+import { LabNetwork } from '../support/lab-network.ts';
+import { missingCommands, run } from '../support/run.ts';
+import {
+  HOME,
+  HOST_ARCHIVE,
+  makeHome,
+  privateObjects,
+  readImage,
+  type Recorded,
+  StoredHost,
+  withoutVolatile,
+} from '../support/stored-host.ts';
+import { FILES, FIXTURES, PAYLOAD } from '../support/stored-state.ts';
+import { Undo } from '../support/undo.ts';
+
+const missing = missingCommands('faketime', 'restic', 'rsync', 'curl');
+const skip = whyNoEngine() ?? (missing.length > 0 && `needs ${missing.join(', ')}`);
+const names = globSync(`*/${HOST_ARCHIVE}`, { cwd: FIXTURES }).map((path) => dirname(path));
+
+test('some fixture has an object of each kind that the source stores', () => {
+  const source = join(import.meta.dirname, '../../src');
+  const declared =
+    /new (?<kind>Record|Secret)Kind\(\s*'(?<name>[\w-]+)'|PREFIX = '(?<prefix>com\.skein\.[\w-]+\/)'/g;
+  const kinds = globSync('{main,shared}/**/*.ts', { cwd: source, exclude: ['**/*.test.ts'] })
+    .flatMap((file) => Array.from(readFileSync(join(source, file), 'utf8').matchAll(declared)))
+    .map(
+      ({ groups: { kind, name, prefix } = {} }) =>
+        prefix ?? (kind === 'Record' ? `com.skein.${name}.` : `/${name}/`),
+    );
+  const stored = names.flatMap((name) =>
+    Array.from(privateObjects(join(FIXTURES, name, FILES.backup)).keys()),
+  );
+  assert.ok(kinds.length >= 15, kinds.join());
+  assert.deepEqual(
+    kinds.filter((kind) => !stored.some((name) => name.includes(kind))),
+    [],
+  );
+});
+
+for (const name of names) {
+  test(`${name}: everything is still there, and can be used`, { skip }, async () => {
+    const folder = join(FIXTURES, name);
+    const recorded: Recorded = JSON.parse(
+      readFileSync(join(folder, FILES.contents), 'utf8'),
+      withoutVolatile,
+    );
+    using undo = new Undo();
+    makeHome(undo);
+    run('tar', '-xmzf', join(folder, HOST_ARCHIVE), '-C', HOME);
+    const options = { nowMs: recorded.writtenAtMs + 60_000 };
+    const host = await StoredHost.start(undo, new LabNetwork(undo), 'a', ['manager'], options);
+    await host.until(`skein exec shop_db -- grep '${PAYLOAD}' /data/row`);
+
+    // A later version may add fields, and the restart adds events and log lines.
+    const rows = await host.rows();
+    assert.ok(Object.values(recorded.rows).every(({ length }) => length > 0));
+    assert.partialDeepStrictEqual(rows, recorded.rows);
+    await host.sh('skein cluster backup now.backup');
+    const before = [...privateObjects(join(folder, FILES.backup))];
+    const now = privateObjects(join(HOME, 'now.backup'));
+    assert.deepEqual(
+      before.filter(([key, content]) => now.get(key) !== content),
+      [],
+    );
+
+    writeFileSync(join(HOME, 'own.pem'), recorded.ownRoot);
+    const curl = `curl -fsS --noproxy '*' --connect-to ::${host.namespace.address}:`;
+    await host.until(`${curl} --cacert own.pem https://own.example.com | grep '${PAYLOAD}'`);
+    await host.sh(`
+      skein cert root >local.pem
+      ${curl} --cacert local.pem https://shop.localhost | grep '${PAYLOAD}'
+      ${curl} http://a:18080 | grep '${PAYLOAD}'
+      curl -fsS --noproxy '*' -X POST -H 'Authorization: Bearer ${recorded.token}' \\
+        http://127.0.0.1:7950/api/Control/ListServices | grep shop_db
+      ${readImage('again')}
+      skein backup restore shop_data --as restored
+      grep '${PAYLOAD}' a/data/volumes/restored/_data/row`);
+    const warnings = readFileSync(join(HOME, 'a/skein.log'), 'utf8')
+      .split('\n')
+      .filter((line) => /"level":[456]0/.test(line) && line.includes(join(HOME, 'a/state')));
+    assert.deepEqual(warnings, [], 'a node that cannot read one of its files warns with its path');
+  });
+}
