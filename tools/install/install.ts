@@ -23,6 +23,7 @@ import { BACKUP_PACKAGES, BACKUP_PROGRAMS } from '../../test/support/backup-prog
 import { CLIENT_IMAGES, CLIENT_PACKAGES } from '../../test/support/client-images.ts';
 import { imagesDirectory } from '../../test/support/images.ts';
 import { suiteDirectory, SUITES } from '../../test/support/program-versions.ts';
+import { OLD_RSYNCS } from '../../test/support/rsync-versions.ts';
 import { SSHD_DIRECTORY } from '../../test/support/ssh-hosts.ts';
 
 /** Each package, with the program that shows it is installed. Debian 12's `docker.io` is 20.10. */
@@ -30,10 +31,12 @@ const PACKAGES = {
   'docker.io': 'dockerd',
   acl: 'getfacl',
   attr: 'getfattr',
+  'btrfs-progs': 'mkfs.btrfs',
   'busybox-static': 'busybox',
   chromium: 'chromium',
   conntrack: 'conntrack',
   curl: 'curl',
+  e2fsprogs: 'chattr',
   faketime: 'faketime',
   git: 'git',
   iproute2: 'ip',
@@ -50,6 +53,7 @@ const PACKAGES = {
   tmux: 'tmux',
   'wireguard-go': 'wireguard-go',
   'wireguard-tools': 'wg',
+  xfsprogs: 'mkfs.xfs',
 } as const;
 
 const hasProgram = (name: string): boolean =>
@@ -121,6 +125,19 @@ function installResticAndNft(): void {
   }
 }
 
+/** The tests with a version of rsync are skipped on hosts that lack its source. */
+function installOldRsyncs(): void {
+  for (const { source, version, directory } of OLD_RSYNCS) {
+    if (existsSync(directory)) continue;
+    if (source === 'debian' ? !aptOffers('rsync', version) : !hasMicromamba()) continue;
+    process.stderr.write(`unpacking rsync ${version} in ${directory} ...\n`);
+    build(directory, 'rsync.sh', source, version);
+  }
+}
+
+const aptOffers = (name: string, version: string): boolean =>
+  execFileSync('apt-cache', ['madison', name], { encoding: 'utf8' }).includes(` ${version}-`);
+
 function installCli(cli: Cli): void {
   const directory = cliDirectory(cli);
   if (existsSync(directory) || !hasMicromamba()) return;
@@ -180,5 +197,6 @@ export function installTestDependencies(): void {
   installClientImages();
   installBackupPrograms();
   installResticAndNft();
+  installOldRsyncs();
   installCli(DEFAULT_CLI);
 }

@@ -1,7 +1,7 @@
 /** One pass: makes a destination equal to a directory, with rsync. */
 import type { Duplex } from 'node:stream';
 import { failureOf, run, type Exit } from './programs.ts';
-import type { Changes, Survey } from './survey.ts';
+import { type Changes, isWithin, LARGE_BYTES, type Survey } from './survey.ts';
 import type { OnProgress } from './tools.ts';
 
 /** A pass fails after this long without progress. */
@@ -16,7 +16,7 @@ export const MODULE = 'volume';
 const RELAY = `sh -c "exec 4<&0; cat <&4 >&3 2>/dev/null & exec cat <&3" sh`;
 
 const COMMON = [
-  '-aHAXS',
+  '-aHAX',
   '--numeric-ids',
   '--force',
   '--modify-window=-1',
@@ -58,35 +58,73 @@ export type Pass = {
 const blockSize = (largestFile: number): number =>
   Math.min(128 << 10, Math.max(8 << 10, 2 ** Math.ceil(Math.log2(largestFile / 2 ** 20))));
 
-export async function runPass(pass: Pass, signal: AbortSignal): Promise<void> {
-  const { changes, survey, isLive, onProgress } = pass;
-  const total = changes?.length ?? survey.length;
-  const report = (bytes: number): void => onProgress?.(Math.min(bytes, total), total);
-  report(0);
-  if (changes === undefined) {
-    await rsync(pass, ['--ignore-times', '--delete'], { report, signal });
-  } else {
-    if (changes.paths.length > 0) {
-      const args = ['--ignore-times', '-r', '--from0', '--files-from=-'];
-      const input = Buffer.from(`${changes.paths.join('\0')}\0`, 'latin1');
-      if (isLive) args.push('--ignore-missing-args');
-      await rsync(pass, args, { input, report, signal });
-    }
-    // Deletions and directories. What has changed again meanwhile is left to the next pass.
-    await rsync(pass, ['--delete', ...(isLive ? ['--ignore-existing'] : [])], { signal });
-  }
-  report(total);
+/** One run of rsync. Without `paths` it covers the whole directory. */
+type Run = { readonly args: readonly string[]; readonly paths?: readonly string[] };
+
+/** With `--whole-file`, rsync empties a file before it writes to it, so no old bytes can remain. */
+function localRuns({ changes, to }: Pass): readonly Run[] {
+  const args = ['--sparse', ...(to.hasHardLinks ? [] : ['--inplace'])];
+  return [changes ? { args: [...args, '-r'], paths: changes.paths } : { args }];
 }
 
+/**
+ * A transfer of differences never combines `--sparse` with `--inplace`: rsync 3.2.7 then keeps the old bytes where a
+ * file now ends in zeros, and 3.2.3 fails. Files without holes are updated in place, so that a small change to a
+ * large file writes little. The others are written anew, as are the small files of a whole tree.
+ */
+function remoteRuns({ changes, survey, to }: Pass): readonly Run[] {
+  const small = ['--sparse', '-r', `--max-size=${LARGE_BYTES - 1}`];
+  const files = changes
+    ? [...changes.files, ...survey.large.filter(({ path }) => isWithin(changes.trees, path))]
+    : survey.large;
+  const pathsOf = (isSparse: boolean): string[] =>
+    files.filter((file) => file.isSparse === isSparse).map(({ path }) => path);
+  return [
+    { args: small, ...(changes && { paths: [...changes.trees] }) },
+    { args: to.hasHardLinks ? [] : ['--inplace'], paths: pathsOf(false) },
+    { args: ['--sparse'], paths: pathsOf(true) },
+  ];
+}
+
+/** For a program that reads names which end with a zero byte. */
+export const pathList = (paths: readonly string[]): Buffer =>
+  Buffer.from(`${paths.join('\0')}\0`, 'latin1');
+
+export async function runPass(pass: Pass, signal: AbortSignal): Promise<void> {
+  const { changes, survey, to, isLive, onProgress } = pass;
+  const total = changes?.length ?? survey.length;
+  const runs = ('path' in to ? localRuns : remoteRuns)(pass).filter(
+    ({ paths }) => paths?.length !== 0,
+  );
+  let done = 0;
+  onProgress?.(0, total);
+  for (const { args, paths } of runs) {
+    const before = done;
+    const report = (bytes: number): void =>
+      onProgress?.(Math.min((done = before + bytes), total), total);
+    const scope = paths
+      ? ['--from0', '--files-from=-', ...(isLive ? ['--ignore-missing-args'] : [])]
+      : ['--delete'];
+    const input = paths && pathList(paths);
+    await rsync(pass, ['--ignore-times', ...args, ...scope], { input, report, signal });
+  }
+  if (changes !== undefined || 'connect' in to) await settle(pass, signal);
+  onProgress?.(total, total);
+}
+
+/** Deletions, hard links and the attributes of directories. What has changed again meanwhile is left to the next pass. */
+export const settle = (pass: Pass, signal: AbortSignal): Promise<void> =>
+  rsync(pass, ['--sparse', '--delete', ...(pass.isLive ? ['--ignore-existing'] : [])], { signal });
+
 type Step = {
-  readonly input?: Uint8Array;
+  readonly input?: Uint8Array | undefined;
   readonly report?: (bytes: number) => void;
   readonly signal: AbortSignal;
 };
 
 async function rsync(pass: Pass, own: readonly string[], step: Step): Promise<void> {
   const { source, survey, to, lowPriority, stallMs = STALL_MS } = pass;
-  const args = [...COMMON, ...own, ...(to.hasHardLinks ? [] : ['--inplace'])];
+  const args = [...COMMON, ...own];
   if ('path' in to) {
     args.push('--whole-file', `${source}/`, `${to.path}/`);
   } else {

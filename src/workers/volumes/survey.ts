@@ -2,13 +2,16 @@
  * Finds the files that changed since an earlier pass. Size and modification time, which rsync compares, miss a file
  * that is rewritten with both unchanged. A program cannot set a file's ctime, so that is compared instead.
  */
-import { lstatSync, readdirSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { codeOf, syncFileSystem } from './programs.ts';
 
 /** Some file systems store whole seconds, and the kernel's file clock lags by a tick. */
 const CTIME_SLACK_MS = 1100;
 const ENTRIES_PER_TURN = 500;
+/** A survey lists the files from this size on, whether or not they have changed. */
+export const LARGE_BYTES = 8 << 20;
 
 /** A time after which every write changes a ctime. */
 export type Mark = {
@@ -24,12 +27,23 @@ export type Baseline = {
   readonly directories: ReadonlyMap<string, bigint>;
 };
 
-type RecentFile = { readonly path: string; readonly ctimeMs: number; readonly size: number };
+/** Anything but a directory. */
+export type ListedFile = {
+  readonly path: string;
+  readonly ctimeMs: number;
+  readonly size: number;
+  readonly isSparse: boolean;
+};
 
 export type Survey = Baseline & {
   /** `recent` has the files with a ctime from this time on. */
   readonly sinceMs: number;
-  readonly recent: readonly RecentFile[];
+  readonly recent: readonly ListedFile[];
+  readonly large: readonly ListedFile[];
+  /** A hash of all names, types, sizes and targets of symbolic links. */
+  readonly listing: string;
+  /** The latest ctime of a directory. */
+  readonly directoriesCtimeMs: number;
   /** On disk. */
   readonly bytes: number;
   /** The sum of the files' lengths. */
@@ -38,8 +52,15 @@ export type Survey = Baseline & {
   readonly hasHardLinks: boolean;
 };
 
-/** Files, and directories with all that is in them. */
-export type Changes = { readonly paths: readonly string[]; readonly length: number };
+export type Changes = {
+  /** New or renamed directories. All that is in them counts as changed. */
+  readonly trees: ReadonlySet<string>;
+  /** The changed files outside of those. */
+  readonly files: readonly ListedFile[];
+  /** The paths of both. */
+  readonly paths: readonly string[];
+  readonly length: number;
+};
 
 export const markNow = (): Mark => ({
   atMs: Date.now(),
@@ -53,45 +74,93 @@ export async function markAndFlush(path: string, signal: AbortSignal): Promise<M
   return mark;
 }
 
-const thresholdOf = ({ mark }: Baseline, now: Mark): number =>
+/** A file with an earlier ctime has not changed since the mark. */
+export const thresholdOf = (mark: Mark, now: Mark = markNow()): number =>
   mark.atMs - CTIME_SLACK_MS + Math.min(0, now.clockOffsetMs - mark.clockOffsetMs);
 
 export const baselineOf = ({ mark, directories }: Survey): Baseline => ({ mark, directories });
 
+/** `ELOOP`: a symbolic link has taken the place. `EINVAL`: something else has taken the place of one. */
+const GONE = new Set<unknown>(['ENOENT', 'ENOTDIR', 'ELOOP', 'EINVAL']);
+
 /** A running task may delete or replace anything at any time. */
-function unlessGone<T>(read: () => T): T | undefined {
+export function unlessGone<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined;
+    if (GONE.has(codeOf(error))) return undefined;
     throw error;
   }
 }
 
+/** Returns a function that makes the paths of a survey absolute. */
+export function pathsIn(root: string): (path: string) => Buffer {
+  const prefix = Buffer.from(`${root}/`).toString('latin1');
+  return (path) => Buffer.from(prefix + path, 'latin1');
+}
+
+export const parentOf = (path: string): string => path.slice(0, path.lastIndexOf('/'));
+
+/** The directories that contain the path, without the top one. */
+export function ancestorsOf(path: string): string[] {
+  const all: string[] = [];
+  for (let at = parentOf(path); at.includes('/'); at = parentOf(at)) all.push(at);
+  return all;
+}
+
+export const isWithin = (trees: ReadonlySet<string>, path: string): boolean =>
+  trees.size > 0 && ancestorsOf(path).some((each) => trees.has(each));
+
+/** More than a sixteenth of it is holes. A small file may be stored in its inode. */
+const isSparse = ({ size, blocks }: BigIntStats): boolean =>
+  size > 4096n && blocks * 512n < size - size / 16n;
+
 /** @param baselines those that the survey will be compared with */
-export async function survey(
+export function survey(
   root: string,
   mark: Mark,
   baselines: readonly Baseline[],
   signal: AbortSignal,
 ): Promise<Survey> {
-  const prefix = Buffer.from(`${root}/`).toString('latin1');
-  const absolute = (path: string): Buffer => Buffer.from(prefix + path, 'latin1');
-  const now = markNow();
-  const sinceMs = Math.min(...baselines.map((each) => thresholdOf(each, now))) - CTIME_SLACK_MS;
-  const directories = new Map([['.', lstatSync(root, { bigint: true }).ino]]);
-  const recent: RecentFile[] = [];
+  const sinceMs = Math.min(...baselines.map((each) => thresholdOf(each.mark))) - CTIME_SLACK_MS;
+  return surveySince(root, mark, sinceMs, signal);
+}
+
+export async function surveySince(
+  root: string,
+  mark: Mark,
+  sinceMs: number,
+  signal: AbortSignal,
+): Promise<Survey> {
+  const absolute = pathsIn(root);
+  const top = lstatSync(root, { bigint: true });
+  const directories = new Map([['.', top.ino]]);
+  const recent: ListedFile[] = [];
+  const large: ListedFile[] = [];
   const linked = new Set<bigint>();
+  const listing = createHash('sha256');
+  let directoriesCtimeMs = Number(top.ctimeMs);
   let [entries, bytes, length, largestFile] = [0, 0, 0, 0];
   for (const directory of directories.keys()) {
-    for (const name of unlessGone(() => readdirSync(absolute(directory), 'latin1')) ?? []) {
+    const names = unlessGone(() => readdirSync(absolute(directory), 'latin1')) ?? [];
+    for (const name of names.toSorted()) {
       if ((entries += 1) % ENTRIES_PER_TURN === 0) await nextTurn(undefined, { signal });
       const path = `${directory}/${name}`;
       const stats = unlessGone(() => lstatSync(absolute(path), { bigint: true }));
       if (stats === undefined) continue;
       const [ctimeMs, size] = [Number(stats.ctimeMs), Number(stats.size)];
-      if (stats.isDirectory()) directories.set(path, stats.ino);
-      else if (ctimeMs >= sinceMs) recent.push({ path, ctimeMs, size });
+      const content = stats.isSymbolicLink()
+        ? unlessGone(() => readlinkSync(absolute(path), 'latin1'))
+        : stats.isFile() && size;
+      listing.update(`${path}\0${stats.mode >> 12n}\0${content}\0`, 'latin1');
+      if (stats.isDirectory()) {
+        directories.set(path, stats.ino);
+        directoriesCtimeMs = Math.max(directoriesCtimeMs, ctimeMs);
+      } else if (ctimeMs >= sinceMs || size >= LARGE_BYTES) {
+        const file = { path, ctimeMs, size, isSparse: isSparse(stats) };
+        if (ctimeMs >= sinceMs) recent.push(file);
+        if (size >= LARGE_BYTES) large.push(file);
+      }
       if (linked.has(stats.ino)) continue;
       bytes += Number(stats.blocks) * 512;
       if (stats.isDirectory()) continue;
@@ -100,28 +169,37 @@ export async function survey(
       largestFile = Math.max(largestFile, size);
     }
   }
-  const hasHardLinks = linked.size > 0;
-  return { mark, directories, sinceMs, recent, bytes, length, largestFile, hasHardLinks };
+  return {
+    mark,
+    directories,
+    sinceMs,
+    recent,
+    large,
+    listing: listing.digest('base64'),
+    directoriesCtimeMs,
+    bytes,
+    length,
+    largestFile,
+    hasHardLinks: linked.size > 0,
+  };
 }
 
 /** Undefined if every file may have changed. */
 export function changesSince(baseline: Baseline | undefined, now: Survey): Changes | undefined {
   if (baseline === undefined) return undefined;
-  const thresholdMs = thresholdOf(baseline, markNow());
+  const thresholdMs = thresholdOf(baseline.mark);
   const replaced = [...now.directories]
     .filter(([path, inode]) => baseline.directories.get(path) !== inode)
     .map(([path]) => path);
   if (thresholdMs < now.sinceMs || replaced.includes('.')) return undefined;
-  const files = now.recent.filter(({ ctimeMs }) => ctimeMs >= thresholdMs);
-  const whole = new Set(replaced);
-  const isCovered = (path: string): boolean => {
-    for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) {
-      if (whole.has(path.slice(0, end))) return true;
-    }
-    return false;
-  };
+  const changed = now.recent.filter(({ ctimeMs }) => ctimeMs >= thresholdMs);
+  const all = new Set(replaced);
+  const trees = new Set(replaced.filter((path) => !isWithin(all, path)));
+  const files = changed.filter(({ path }) => !isWithin(trees, path));
   return {
-    paths: [...replaced, ...files.map(({ path }) => path)].filter((path) => !isCovered(path)),
-    length: files.reduce((sum, { size }) => sum + size, 0),
+    trees,
+    files,
+    paths: [...trees, ...files.map(({ path }) => path)],
+    length: changed.reduce((sum, { size }) => sum + size, 0),
   };
 }
