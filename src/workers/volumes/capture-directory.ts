@@ -1,13 +1,13 @@
 /**
- * Where one volume is captured. With reflinks (XFS, btrfs) the pause clones the files. Otherwise a mirror is filled
- * beforehand, and the pause copies only the files that have changed since.
+ * Where one volume is captured. It is filled beforehand, and the pause updates only the files that have changed since:
+ * as clones where the file system has reflinks (XFS, btrfs), and otherwise as a mirror that rsync copies.
  */
-import { constants, copyFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { canClone, cloneAll, cloneChanges, cloneLive } from './clones.ts';
+import { CopyReader } from './copy-reader.ts';
 import type { Directory } from './directories.ts';
 import { isEmpty } from './files.ts';
-import { runPass } from './pass.ts';
-import { runChecked } from './programs.ts';
+import { type Pass, runPass, settle } from './pass.ts';
+import { run } from './programs.ts';
 import { requireSpace, whileSpaceLasts } from './space.ts';
 import {
   type Baseline,
@@ -18,62 +18,148 @@ import {
   markNow,
   type Survey,
   survey,
+  thresholdOf,
 } from './survey.ts';
+import { DeferredVerification, MismatchError, verifyLive } from './verify.ts';
 
-async function canClone(directory: string): Promise<boolean> {
-  const [original, clone] = [join(directory, 'probe'), join(directory, 'probe-clone')];
-  try {
-    await writeFile(original, '0');
-    return await copyFile(original, clone, constants.COPYFILE_FICLONE_FORCE).then(
-      () => true,
-      () => false,
-    );
-  } finally {
-    await Promise.all([original, clone].map((path) => rm(path, { force: true })));
-  }
-}
+type Unverified = {
+  readonly verification: DeferredVerification;
+  readonly reader: CopyReader;
+  readonly baseline: Baseline;
+};
 
 export class CaptureDirectory {
   readonly directory: Directory;
-  readonly isClone: boolean;
+  #isClone: boolean;
+  /** Of the last pass that was verified, or of the clone. */
   #baseline: Baseline | undefined;
+  #verifiedMs: number | undefined;
+  #unverified: Unverified | undefined;
   #mark: Mark = markNow();
   #hasHardLinks = false;
 
   private constructor(directory: Directory, isClone: boolean) {
     this.directory = directory;
-    this.isClone = isClone;
+    this.#isClone = isClone;
   }
 
   static async open(directory: Directory): Promise<CaptureDirectory> {
     await directory.clear();
-    return new CaptureDirectory(directory, await canClone(dirname(directory.path)));
+    return new CaptureDirectory(directory, await canClone(directory.path));
+  }
+
+  /** `prepare` may find that the volume needs a mirror after all. */
+  get isClone(): boolean {
+    return this.#isClone;
   }
 
   /** Does all that can be done while the volume is written to. */
   async prepare(source: string, signal: AbortSignal): Promise<void> {
-    const { path } = this.directory;
     this.#mark = await markAndFlush(source, signal);
-    if (this.isClone) return;
-    // `docker volume prune` may have removed the mirror.
-    if (await isEmpty(path)) this.#baseline = undefined;
-    const found = await this.#survey(source, [], signal);
-    await requireSpace(path, found.bytes - (await this.#inspect(signal)));
-    await this.#copy(source, found, true, signal);
-    await this.#inspect(signal);
+    // `docker volume prune` may have removed the directory.
+    if (await isEmpty(this.directory.path)) this.#baseline = undefined;
+    if (this.#isClone) await this.#prepareClone(source, signal);
+    if (!this.#isClone) await this.#prepareMirror(source, signal);
   }
 
-  /** In the pause. The survey can be compared with the given baselines. */
+  /** In the pause. The survey can be compared with the given baselines. `verify` must follow. */
   async finish(
     source: string,
     baselines: readonly Baseline[],
     signal: AbortSignal,
   ): Promise<Survey> {
     const found = await this.#survey(source, baselines, signal);
-    const clone = ['-a', '--reflink=always', '-T', '--', source, this.directory.path];
-    if (this.isClone) await runChecked('cp', clone, { signal });
-    else await this.#copy(source, found, false, signal);
+    const pass = this.#pass(source, found, false);
+    const verification = new DeferredVerification(pass);
+    const reader = this.#isClone
+      ? await this.#finishClone(pass, signal)
+      : await this.#finishMirror(pass, verification, signal);
+    if (reader === undefined) return found;
+    // Only after a change to a directory may rsync have a reason to write a file that has not changed.
+    if (
+      found.directoriesCtimeMs >= (this.#baseline ? thresholdOf(this.#baseline.mark) : Infinity)
+    ) {
+      await verification.readSource(signal, (await reader.inspect(signal)).unread);
+    }
+    this.#unverified = { verification, reader, baseline: baselineOf(found) };
     return found;
+  }
+
+  /** After the pause. @throws MismatchError */
+  async verify(signal: AbortSignal): Promise<void> {
+    if (this.#unverified === undefined) return;
+    const { verification, reader, baseline } = this.#unverified;
+    this.#unverified = undefined;
+    const compared = verification.compare(reader, signal).then(() => baseline);
+    await this.#accept(compared, reader, signal);
+  }
+
+  async #prepareClone(source: string, signal: AbortSignal): Promise<void> {
+    // Without rsync, the pause clones everything.
+    if (this.#baseline || (await run('rsync', ['--version'], { signal })).code !== 0) return;
+    const found = await this.#survey(source, [], signal);
+    this.#isClone = await cloneLive(source, this.directory.path, signal);
+    if (this.#isClone) this.#baseline = baselineOf(found);
+    else await this.directory.clear();
+  }
+
+  /** A clone shares the source's blocks, so only what rsync writes needs to be verified. */
+  async #finishClone(pass: Pass, signal: AbortSignal): Promise<CopyReader | undefined> {
+    const { source, changes } = pass;
+    const { path } = this.directory;
+    const clonedMs = changes && (await cloneChanges(source, path, changes.paths, signal));
+    if (clonedMs === undefined) {
+      await this.directory.clear();
+      await cloneAll(source, path, signal);
+      return undefined;
+    }
+    const reader = await CopyReader.open(path, clonedMs);
+    await this.#whileSpaceLasts(signal, (limited) => settle(pass, limited));
+    return reader;
+  }
+
+  async #prepareMirror(source: string, signal: AbortSignal): Promise<void> {
+    const { path } = this.directory;
+    const found = await this.#survey(source, [], signal);
+    const present = await survey(path, markNow(), [], signal);
+    this.#hasHardLinks = present.hasHardLinks;
+    await requireSpace(path, found.bytes - present.bytes);
+    const pass = this.#pass(source, found, true);
+    const reader = await CopyReader.open(path, pass.changes && this.#verifiedMs);
+    await this.#whileSpaceLasts(signal, (limited) => runPass(pass, limited));
+    await this.#accept(verifyLive(pass, reader, signal), reader, signal);
+  }
+
+  async #finishMirror(
+    pass: Pass,
+    verification: DeferredVerification,
+    signal: AbortSignal,
+  ): Promise<CopyReader> {
+    const reader = await CopyReader.open(this.directory.path, pass.changes && this.#verifiedMs);
+    // The source is hashed while rsync copies it.
+    const results = await Promise.allSettled([
+      this.#whileSpaceLasts(signal, (limited) => runPass(pass, limited)),
+      verification.readSource(signal),
+    ]);
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    return reader;
+  }
+
+  async #accept(
+    verified: Promise<Baseline>,
+    reader: CopyReader,
+    signal: AbortSignal,
+  ): Promise<void> {
+    try {
+      const baseline = await verified;
+      const { stampMs, survey: present } = await reader.inspect(signal);
+      [this.#baseline, this.#verifiedMs] = [baseline, stampMs];
+      this.#hasHardLinks = present.hasHardLinks;
+    } catch (error) {
+      // The next pass then copies and verifies every file.
+      if (error instanceof MismatchError) this.#baseline = undefined;
+      throw error;
+    }
   }
 
   #survey(source: string, others: readonly Baseline[], signal: AbortSignal): Promise<Survey> {
@@ -81,24 +167,20 @@ export class CaptureDirectory {
     return survey(source, this.#mark, [...own, ...others], signal);
   }
 
-  /** Returns the mirror's size. */
-  async #inspect(signal: AbortSignal): Promise<number> {
-    const { bytes, hasHardLinks } = await survey(this.directory.path, markNow(), [], signal);
-    this.#hasHardLinks = hasHardLinks;
-    return bytes;
+  #pass(source: string, found: Survey, isLive: boolean): Pass {
+    const changes = changesSince(this.#baseline, found);
+    const to = { path: this.directory.path, hasHardLinks: this.#hasHardLinks };
+    return { source, survey: found, changes, to, isLive, lowPriority: isLive };
   }
 
-  async #copy(source: string, found: Survey, isLive: boolean, outer: AbortSignal): Promise<void> {
-    const { path } = this.directory;
-    const changes = changesSince(this.#baseline, found);
-    const to = { path, hasHardLinks: this.#hasHardLinks };
+  #whileSpaceLasts(
+    signal: AbortSignal,
+    work: (signal: AbortSignal) => Promise<void>,
+  ): Promise<void> {
     const undo = (): Promise<void> => {
       this.#baseline = undefined;
       return this.directory.clear();
     };
-    await whileSpaceLasts({ path, undo }, outer, (signal) =>
-      runPass({ source, survey: found, changes, to, isLive, lowPriority: isLive }, signal),
-    );
-    this.#baseline = baselineOf(found);
+    return whileSpaceLasts({ path: this.directory.path, undo }, signal, work);
   }
 }

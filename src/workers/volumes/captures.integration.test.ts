@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync } from 'node:fs';
+import { readdirSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { describe, test, type TestContext } from 'node:test';
@@ -13,14 +13,14 @@ import { Leftovers } from './leftovers.ts';
 import { runPass } from './pass.ts';
 import { Pauses } from './pause.ts';
 import { baselineOf, changesSince, markNow, survey } from './survey.ts';
-import { FakeEngine } from './testing/fake-engine.ts';
+import { type Disk, FakeEngine, FILE_SYSTEMS, whyNoDisk } from './testing/fake-engine.ts';
 import { describeTree, fill, shell, whyNoCopies } from './testing/trees.ts';
 import type { CaptureRequest } from './tools.ts';
 
 const WAIT_MS = 120_000;
 
-async function setUp(t: TestContext, diskBytes?: number) {
-  const engine = await FakeEngine.start(diskBytes);
+async function setUp(t: TestContext, disk?: Disk) {
+  const engine = await FakeEngine.start(disk);
   const leftovers = new Leftovers(engine.directory);
   const pauses = new Pauses(engine, engine.socket, leftovers);
   const options = { engine, markersDir: undefined, pauses, leftovers, log: () => undefined };
@@ -71,6 +71,56 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     await restarted.recover(t.signal);
     assert.deepEqual(engine.names, ['data', 'wal']);
   });
+
+  for (const type of FILE_SYSTEMS) {
+    test(
+      `[VND7] on ${type}, the pause updates only what has changed`,
+      { skip: whyNoDisk(type) },
+      async (t) => {
+        const { engine, path, capture } = await setUp(t, type);
+        fill(path);
+        shell(
+          path,
+          'head -c 20M /dev/urandom >table; echo linked >one/left; ln one/left right; sync -f .',
+        );
+        // A younger file counts as changed.
+        await sleep(1200);
+        const free = (): number => statfsSync(path).bfree * statfsSync(path).bsize;
+        const freeBefore = free();
+        const copy = engine.pathOf('data.skein-capture-rec');
+        const unchanged = (): bigint => statSync(join(copy, 'own'), { bigint: true }).ctimeNs;
+        let [expected, prepared] = ['', 0n];
+        engine.onCall = (call) => {
+          if (call === 'unpause db') shell(path, 'echo later | tee -a page right 1<>table');
+          if (call !== 'pause db') return;
+          prepared = unchanged();
+          shell(
+            path,
+            `echo 111 1<>page; touch -t 202001010000 page; echo row 1<>table
+          mv one three; mv two one; rm link; mkdir link; echo in >link/f; rmdir empty; ln -s / empty
+          echo more >>"$(printf 'line\\nbreak \\377')"; rm ./-n; setfattr -n user.top -v 1 .`,
+          );
+          expected = describeTree(path);
+        };
+        await using _ = await capture();
+        assert.equal(describeTree(copy), expected);
+        assert.equal(unchanged(), prepared);
+        shell(path, 'sync -f .');
+        assert.equal(freeBefore - free() > 15 << 20, type === 'ext4', 'only a mirror takes space');
+      },
+    );
+  }
+
+  test(
+    '[VND7] a volume that btrfs cannot clone is mirrored',
+    { skip: whyNoDisk('btrfs') },
+    async (t) => {
+      const { path, capture } = await setUp(t, 'btrfs');
+      shell(path, 'mkdir db; chattr +C db; head -c 1M /dev/urandom | tee db/table >plain');
+      await using made = await capture();
+      assert.equal(describeTree(join(made.directories[0] ?? '', '_data')), describeTree(path));
+    },
+  );
 
   test('[VND7] without a pause the volume itself is read, and "after" follows the reading', async (t) => {
     const { engine, path, capture } = await setUp(t);

@@ -117,7 +117,7 @@ export class Captures {
     const maxMs = request.maxPauseMs ?? DEFAULT_MAX_PAUSE_MS;
     const surveys: Survey[] = [];
     let atMs = 0;
-    for (const { source, into } of parts) if (!into.isClone) await into.prepare(source, signal);
+    for (const { source, into } of parts) await into.prepare(source, signal);
     await this.#withAfterOnFailure(request, async () => {
       await this.#hook(request, 'before', signal);
       for (const { source, into } of parts) await into.prepare(source, signal);
@@ -129,6 +129,7 @@ export class Captures {
       });
     });
     await this.#after(request);
+    for (const { into } of parts) await into.verify(signal);
     // A restore may have replaced a volume meanwhile.
     for (const volume of request.volumes) await ownData(this.#options, volume);
     return { atMs, surveys };

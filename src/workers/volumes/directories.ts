@@ -19,6 +19,8 @@ const State = v.object({
   bytes: v.optional(v.number()),
   /** Identifies the sender's baseline of the last pass that succeeded. */
   token: v.optional(v.string()),
+  /** The file system's time when that pass was verified. Older versions did not verify. */
+  verifiedMs: v.optional(v.number()),
   /** Of the original volume. */
   labels: v.optional(v.record(v.string(), v.string())),
   /** The inode of `_data`, noted before a swap renames it. */

@@ -128,6 +128,8 @@ async function rsync(pass: Pass, own: readonly string[], step: Step): Promise<vo
   if ('path' in to) {
     args.push('--whole-file', `${source}/`, `${to.path}/`);
   } else {
+    // An unfinished file stays, as a start for the next pass and as the sign of a full disk.
+    args.push('--partial');
     // Holes travel as zeros.
     if (to.compress) args.push('--compress', '--compress-choice=lz4');
     args.push(`--block-size=${blockSize(survey.largestFile)}`, `--timeout=${STALL_MS / 1000}`);

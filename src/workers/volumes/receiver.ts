@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { JobVolume } from '../../shared/wire/gen/volume_jobs.ts';
+import { CopyReader } from './copy-reader.ts';
 import { Directory, type DirectoryState } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
 import { writeDurably } from './files.ts';
@@ -12,7 +13,12 @@ import { hasLz4, MODULE, splice, STALL_MS } from './pass.ts';
 import { run, syncFileSystem } from './programs.ts';
 import { isNearlyFull, requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
-import { lineOf, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
+import {
+  CANNOT_VERIFY,
+  lineOf,
+  type TransferRequest,
+  type TransferResponse,
+} from './transfer-protocol.ts';
 
 type Request<Op> = Extract<TransferRequest, { op: Op }>;
 
@@ -21,6 +27,13 @@ export type ReceiverOptions = {
   readonly jobId: string;
   readonly volumes: readonly JobVolume[];
   readonly lowPriority: boolean;
+};
+
+type Pass = {
+  readonly directory: Directory;
+  readonly reader: CopyReader;
+  /** The copy is written to disk while it is verified. */
+  synced?: Promise<void>;
 };
 
 /** Beside the directory's `_data`, out of the server's reach. */
@@ -53,6 +66,9 @@ export async function completed(
   for (const { name, directory } of volumes) {
     const state = await (await Directory.find(engine, name, directory))?.state();
     if (state?.completedBy !== jobId) return undefined;
+    if (state.verifiedMs === undefined) {
+      throw new Error('an older version of Skein made the copy and did not verify it; try again');
+    }
     states.push(state);
   }
   return states;
@@ -65,7 +81,7 @@ export class Receiver {
   readonly #locks = new Locks();
   readonly #finished = Promise.withResolvers<readonly DirectoryState[]>();
   /** By record id, from the beginning of a pass. */
-  readonly #directories = new Map<string, Directory>();
+  readonly #passes = new Map<string, Pass>();
   readonly #committed = new Set<string>();
   #server: AbortController | undefined;
   #serverError: string | undefined;
@@ -107,19 +123,34 @@ export class Receiver {
     if (request.op === 'begin') return this.#begin(request);
     if (request.op === 'finish') return this.#finish(request);
     if (request.op === 'commit') return this.#commit(request);
-    const directory = this.#directory(request);
-    this.#directories.delete(request.recordId);
+    if (request.op === 'written') return this.#reader(request).written(this.#signal);
+    if (request.op === 'hash') {
+      return { hashes: await this.#reader(request).hash(request.pieces, this.#signal) };
+    }
+    const { directory } = this.#pass(request);
+    this.#passes.delete(request.recordId);
     if (await isNearlyFull(directory.path)) await this.#undo(directory);
     return { error: this.#serverError };
   }
 
-  #directory({ recordId }: { readonly recordId: string }): Directory {
-    const directory = this.#directories.get(recordId);
-    if (directory === undefined) throw new Error('the transfer was interrupted');
-    return directory;
+  #pass({ recordId }: { readonly recordId: string }): Pass {
+    const pass = this.#passes.get(recordId);
+    if (pass === undefined) throw new Error('the transfer was interrupted');
+    return pass;
   }
 
-  async #begin({ recordId, bytes, token, labels }: Request<'begin'>): Promise<TransferResponse> {
+  #reader(request: Request<'hash' | 'written'>): CopyReader {
+    if (this.#serverError !== undefined) throw new Error(this.#serverError);
+    const pass = this.#pass(request);
+    pass.synced ??= syncFileSystem(pass.directory.path, this.#signal);
+    // The commit reports the error.
+    pass.synced.catch(() => undefined);
+    return pass.reader;
+  }
+
+  async #begin(request: Request<'begin'>): Promise<TransferResponse> {
+    const { recordId, bytes, token, labels, verifies } = request;
+    if (verifies !== true) throw new Error(`the sending node ${CANNOT_VERIFY}`);
     const { engine, volumes } = this.#options;
     const volume = volumes.find((each) => each.recordId === recordId);
     if (volume === undefined) throw new Error('the job has no such volume');
@@ -130,16 +161,20 @@ export class Receiver {
     const directory = await Directory.open(engine, volume.name, volume.directory);
     const present = await survey(directory.path, markNow(), [], this.#signal);
     await requireSpace(directory.path, bytes - present.bytes);
-    const hasBaseline = token !== '' && (await directory.state()).token === token;
-    await directory.setState({ labels, token: hasBaseline ? token : undefined });
+    const state = await directory.state();
+    const verifiedMs = token !== '' && state.token === token ? state.verifiedMs : undefined;
+    const hasBaseline = verifiedMs !== undefined;
+    await directory.setState({ labels, ...(hasBaseline && { token, verifiedMs }) });
     await writeDurably(join(dirname(directory.path), CONFIG_FILE), configOf(directory.path));
-    this.#directories.set(recordId, directory);
-    return { hasBaseline, hasHardLinks: present.hasHardLinks, hasLz4: await hasLz4() };
+    const reader = await CopyReader.open(directory.path, verifiedMs);
+    this.#passes.set(recordId, { directory, reader });
+    return { verifies, hasBaseline, hasHardLinks: present.hasHardLinks, hasLz4: await hasLz4() };
   }
 
   /** The sender's rsync learns the result from the server. */
   async #rsync(request: Request<'rsync'>, stream: Duplex): Promise<void> {
-    const directory = this.#directory(request);
+    const { directory, synced } = this.#pass(request);
+    if (synced !== undefined) throw new Error('the pass is already being verified');
     const { path } = directory;
     const server = (this.#server = new AbortController());
     const config = `--config=${join(dirname(path), CONFIG_FILE)}`;
@@ -180,12 +215,14 @@ export class Receiver {
   async #commit(request: Request<'commit'>): Promise<TransferResponse> {
     if (this.#serverError !== undefined) return { error: this.#serverError };
     const { recordId, bytes, token } = request;
-    const directory = this.#directory(request);
+    const { directory, reader, synced } = this.#pass(request);
+    if (synced === undefined) throw new Error('the pass was not verified');
     const state = await directory.state();
     if (state.labels === undefined) throw new Error(`volume ${directory.name} was removed`);
     await rm(join(dirname(directory.path), CONFIG_FILE), { force: true });
-    await syncFileSystem(directory.path, this.#signal);
-    await directory.setState({ ...state, bytes, token });
+    const { stampMs: verifiedMs } = await reader.inspect(this.#signal);
+    await synced;
+    await directory.setState({ ...state, bytes, token, verifiedMs });
     this.#committed.add(recordId);
     return {};
   }
@@ -195,7 +232,7 @@ export class Receiver {
     if (this.#committed.size < volumes.length) throw new Error('the transfer was interrupted');
     const states: DirectoryState[] = [];
     for (const volume of volumes) {
-      const directory = this.#directory(volume);
+      const { directory } = this.#pass(volume);
       const state = { ...(await directory.state()), completedBy, capturedAtMs };
       if (state.bytes === undefined) throw new Error(`volume ${directory.name} was removed`);
       await directory.setState(state);

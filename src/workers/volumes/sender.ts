@@ -26,7 +26,8 @@ import {
   type Survey,
   survey,
 } from './survey.ts';
-import type { TransferRequest, TransferResponse } from './transfer-protocol.ts';
+import { CANNOT_VERIFY, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
+import { type Copied, type Copy, MismatchError, verifyExact, verifyLive } from './verify.ts';
 
 /** How long the receiver has to get its job and start its thread. */
 const CONNECT = { ms: 30_000, firstPauseMs: 20, pauseMsMax: 1000 } as const;
@@ -229,7 +230,17 @@ class Sender {
     const destination = this.#destinationOf(volume);
     const sent = kind === TransferKind.DIRECTORY ? undefined : baselines.get(recordId, destination);
     const token = sent?.token ?? '';
-    const begun = await this.#ask({ op: 'begin', job, recordId, bytes, token, labels });
+    const begun = await this.#ask({
+      op: 'begin',
+      job,
+      recordId,
+      bytes,
+      token,
+      labels,
+      verifies: true,
+    });
+    if (begun.verifies !== true)
+      throw new Error(`node ${this.#transfer.to.hostname} ${CANNOT_VERIFY}`);
     const changes = changesSince(begun.hasBaseline === true ? sent?.baseline : undefined, found);
     const to = {
       hasHardLinks: begun.hasHardLinks !== false,
@@ -238,19 +249,42 @@ class Sender {
     };
     const isLive = kind === TransferKind.LIVE;
     const lowPriority = isLive || kind === TransferKind.CAPTURE;
+    const pass = { source, survey: found, changes, to, isLive, lowPriority, onProgress };
     try {
-      const pass = { source, survey: found, changes, to, isLive, lowPriority, onProgress };
       await runPass(pass, this.#signal);
     } catch (error) {
       this.#signal.throwIfAborted();
       throw await this.#explain(recordId, error);
     }
+    const baseline = await this.#verify(volume, pass);
     // The other kinds have not flushed the volume, so their surveys cannot be baselines.
     const next = lowPriority ? randomUUID() : undefined;
     const kept = begun.hasBaseline === true ? token : '';
     await this.#ask({ op: 'commit', job, recordId, bytes, token: next ?? kept });
     if (next === undefined) return;
-    baselines.set(recordId, destination, { token: next, baseline: baselineOf(found) });
+    baselines.set(recordId, destination, { token: next, baseline });
+  }
+
+  async #verify(volume: JobVolume, copied: Copied): Promise<Baseline> {
+    const { kind, jobId: job } = this.#transfer;
+    const { recordId } = volume;
+    const copy: Copy = {
+      hash: async (pieces) =>
+        (await this.#ask({ op: 'hash', job, recordId, pieces: [...pieces] })).hashes ?? [],
+      written: async () => {
+        const { paths = [], listing = '' } = await this.#ask({ op: 'written', job, recordId });
+        return { paths, listing };
+      },
+    };
+    try {
+      if (kind === TransferKind.LIVE) return await verifyLive(copied, copy, this.#signal);
+      await verifyExact(copied, copy, this.#signal);
+      return baselineOf(copied.survey);
+    } catch (error) {
+      // The next pass then sends and verifies every file.
+      if (error instanceof MismatchError) this.#parts.baselines.forget(recordId);
+      throw error;
+    }
   }
 
   /** rsync reports only a closed connection if the receiver has stopped the pass or gone away. */

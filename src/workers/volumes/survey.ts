@@ -115,6 +115,13 @@ export const isWithin = (trees: ReadonlySet<string>, path: string): boolean =>
 const isSparse = ({ size, blocks }: BigIntStats): boolean =>
   size > 4096n && blocks * 512n < size - size / 16n;
 
+/** The type, with a file's size or a link's target. */
+function describe(stats: BigIntStats, path: () => Buffer): string {
+  if (stats.isFile()) return `file ${stats.size}`;
+  if (stats.isSymbolicLink()) return `link ${unlessGone(() => readlinkSync(path(), 'latin1'))}`;
+  return `type ${stats.mode >> 12n}`;
+}
+
 /** @param baselines those that the survey will be compared with */
 export function survey(
   root: string,
@@ -135,8 +142,7 @@ export async function surveySince(
   const absolute = pathsIn(root);
   const top = lstatSync(root, { bigint: true });
   const directories = new Map([['.', top.ino]]);
-  const recent: ListedFile[] = [];
-  const large: ListedFile[] = [];
+  const listed: ListedFile[] = [];
   const linked = new Set<bigint>();
   const listing = createHash('sha256');
   let directoriesCtimeMs = Number(top.ctimeMs);
@@ -149,17 +155,12 @@ export async function surveySince(
       const stats = unlessGone(() => lstatSync(absolute(path), { bigint: true }));
       if (stats === undefined) continue;
       const [ctimeMs, size] = [Number(stats.ctimeMs), Number(stats.size)];
-      const content = stats.isSymbolicLink()
-        ? unlessGone(() => readlinkSync(absolute(path), 'latin1'))
-        : stats.isFile() && size;
-      listing.update(`${path}\0${stats.mode >> 12n}\0${content}\0`, 'latin1');
+      listing.update(`${path}\0${describe(stats, () => absolute(path))}\0`, 'latin1');
       if (stats.isDirectory()) {
         directories.set(path, stats.ino);
         directoriesCtimeMs = Math.max(directoriesCtimeMs, ctimeMs);
       } else if (ctimeMs >= sinceMs || size >= LARGE_BYTES) {
-        const file = { path, ctimeMs, size, isSparse: isSparse(stats) };
-        if (ctimeMs >= sinceMs) recent.push(file);
-        if (size >= LARGE_BYTES) large.push(file);
+        listed.push({ path, ctimeMs, size, isSparse: isSparse(stats) });
       }
       if (linked.has(stats.ino)) continue;
       bytes += Number(stats.blocks) * 512;
@@ -173,8 +174,8 @@ export async function surveySince(
     mark,
     directories,
     sinceMs,
-    recent,
-    large,
+    recent: listed.filter(({ ctimeMs }) => ctimeMs >= sinceMs),
+    large: listed.filter(({ size }) => size >= LARGE_BYTES),
     listing: listing.digest('base64'),
     directoriesCtimeMs,
     bytes,

@@ -8,6 +8,9 @@ import * as v from 'valibot';
 
 const LINE_BYTES_MAX = 1 << 20;
 
+export const CANNOT_VERIFY =
+  'runs an older version of Skein, which cannot verify a copy; upgrade it';
+
 const volume = { job: v.string(), recordId: v.string() };
 
 export const TransferRequest = v.variant('op', [
@@ -18,9 +21,18 @@ export const TransferRequest = v.variant('op', [
     bytes: v.number(),
     token: v.string(),
     labels: v.record(v.string(), v.string()),
+    /** Older versions do not verify a pass. */
+    verifies: v.optional(v.boolean()),
   }),
   v.object({ op: v.literal('rsync'), ...volume }),
-  /** Ends a pass that has succeeded. The response comes when the data is on disk. */
+  /** These two verify the pass, after its last `rsync`; see `Copy` in verify.ts. */
+  v.object({
+    op: v.literal('hash'),
+    ...volume,
+    pieces: v.array(v.tuple([v.string(), v.pipe(v.number(), v.safeInteger(), v.minValue(0))])),
+  }),
+  v.object({ op: v.literal('written'), ...volume }),
+  /** Ends a pass that has succeeded and is verified. The response comes when the data is on disk. */
   v.object({ op: v.literal('commit'), ...volume, bytes: v.number(), token: v.string() }),
   /** Ends a pass that has failed. The response has the receiver's own error, if it had one. */
   v.object({ op: v.literal('abort'), ...volume }),
@@ -38,6 +50,12 @@ export const TransferResponse = v.object({
   hasBaseline: v.optional(v.boolean()),
   hasHardLinks: v.optional(v.boolean()),
   hasLz4: v.optional(v.boolean()),
+  verifies: v.optional(v.boolean()),
+  /** To `hash`. */
+  hashes: v.optional(v.array(v.string())),
+  /** To `written`. */
+  paths: v.optional(v.array(v.string())),
+  listing: v.optional(v.string()),
 });
 export type TransferResponse = v.InferOutput<typeof TransferResponse>;
 

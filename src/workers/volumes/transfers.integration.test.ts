@@ -2,130 +2,23 @@
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, test, type TestContext } from 'node:test';
+import { describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
-import { readIdentity } from '../../main/ca/security-context.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
-import { Role } from '../../main/rpc/authorise.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
-import {
-  JobVolume,
-  ReportVolumeJobsRequest,
-  TransferKind,
-  type VolumeJob,
-  VolumeJobList,
-  type VolumeJobStatus,
-  VolumeJobStatusState,
-} from '../../shared/wire/gen/volume_jobs.ts';
-import { PeerServer, type ShownIdentity } from '../mesh/peer-server.ts';
-import { hostLimits, PortLimits } from '../mesh/port-limits.ts';
-import { Traffic } from '../mesh/traffic.ts';
-import { VolumeHost } from './host.ts';
+import { TransferKind } from '../../shared/wire/gen/volume_jobs.ts';
 import { PeerConnection } from './peer-connection.ts';
-import { FakeEngine } from './testing/fake-engine.ts';
+import {
+  identityOf,
+  jobOf,
+  jobsOf,
+  settle,
+  transfer,
+  twoNodes,
+  WAIT_MS,
+} from '../../../test/support/volume-nodes.ts';
 import { describeTree, fill, shell, whyNoCopies } from './testing/trees.ts';
 
-const WAIT_MS = 120_000;
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
-const cluster = await testCluster();
-
-async function identityOf(nodeId: string): Promise<ShownIdentity> {
-  const member = await cluster.member(nodeId, Role.WORKER);
-  const { organization: clusterId, credentials } = readIdentity(member, Date.now());
-  const { certificatePem: cert, keyPem: key, rootPem: ca } = credentials;
-  return { clusterId, cert, key, ca };
-}
-
-async function startNode(t: TestContext, nodeId: string, diskBytes?: number) {
-  const engine = await FakeEngine.start(diskBytes);
-  const identity = await identityOf(nodeId);
-  const { directory, socket: engineSocket } = engine;
-  const transferSocket = join(directory, 'volumes.sock');
-  const data = { engineSocket, directory, transferSocket, markersDir: directory, hostRoot: '/' };
-  let statuses: readonly VolumeJobStatus[] = [];
-  const open = (): VolumeHost => {
-    const opened = new VolumeHost(
-      data,
-      (sent) => {
-        if (sent.t === 'statuses') statuses = ReportVolumeJobsRequest.decode(sent.message).jobs;
-      },
-      engine,
-    );
-    opened.handle({ t: 'identity', ...identity });
-    return opened;
-  };
-  let host = open();
-  const server = new PeerServer({
-    identity,
-    isRevoked: () => false,
-    requests: { serve: () => false },
-    reach: async () => undefined,
-    host: { limits: new PortLimits(hostLimits(), () => undefined), traffic: new Traffic() },
-    transferSocket,
-  });
-  const address = `127.0.0.1:${await server.listen('127.0.0.1', 0)}`;
-  t.after(async () => {
-    server.close();
-    await host.close();
-    engine[Symbol.dispose]();
-  });
-  const list = (...jobs: VolumeJob[]): void =>
-    host.handle({ t: 'jobs', message: VolumeJobList.encode({ jobs, measure: [] }) });
-  const end = (id: string): Promise<VolumeJobStatus> =>
-    until(`job ${id} ends on ${nodeId}`, WAIT_MS, () =>
-      statuses.find((each) => each.id === id && each.state !== VolumeJobStatusState.RUNNING),
-    );
-  return {
-    engine,
-    peer: { nodeId, hostname: nodeId, address },
-    list,
-    end,
-    run: (job: VolumeJob) => (list(job), end(job.id)),
-    restart: async () => {
-      await host.close();
-      [host, statuses] = [open(), []];
-    },
-  };
-}
-
-type TestNode = Awaited<ReturnType<typeof startNode>>;
-
-let lastId = 0;
-const jobOf = (work: VolumeJob['work'], volume: Partial<JobVolume> = {}): VolumeJob => ({
-  id: `job${(lastId += 1)}`,
-  operationId: '',
-  volumes: [
-    JobVolume.create({ recordId: 'rec', name: 'data', epoch: 1, directory: 'x', ...volume }),
-  ],
-  work,
-});
-
-function jobsOf(from: TestNode, to: TestNode, kind: TransferKind, volume?: Partial<JobVolume>) {
-  const send = jobOf({ case: 'send', value: { kind, to: to.peer, maxPause: undefined } }, volume);
-  const receive: VolumeJob = {
-    ...send,
-    work: { case: 'receive', value: { kind, from: from.peer } },
-  };
-  return { send, receive };
-}
-
-async function transfer(...args: Parameters<typeof jobsOf>) {
-  const [from, to] = args;
-  const { send, receive } = jobsOf(...args);
-  to.list(receive);
-  const sent = await from.run(send);
-  assert.equal(sent.error, '');
-  return { sent, received: await to.end(send.id), receive };
-}
-
-async function twoNodes(t: TestContext, diskBytes?: number) {
-  const [a, b] = await Promise.all([startNode(t, 'a'), startNode(t, 'b', diskBytes)]);
-  const { path } = await a.engine.create('data', { stack: 'shop' });
-  return { a, b, path, copy: b.engine.pathOf('data.skein-x') };
-}
-
-/** Later passes take the files for unchanged once they are older than the clock's tolerance. */
-const settle = (): Promise<unknown> => new Promise((resolve) => void setTimeout(resolve, 1200));
 
 describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
   test('[VND1] [VND2] [VND5] [VND6] a move keeps every kind of file, and what rsync alone would miss', async (t) => {

@@ -1,5 +1,5 @@
 /** A Docker Engine for tests: its volumes are real directories, and its containers are entries in a map. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -11,6 +11,24 @@ type Container = Omit<VolumeUser, 'id' | 'name' | 'isPaused'> & {
   volume: string;
   isPaused: boolean;
 };
+
+export const FILE_SYSTEMS = ['ext4', 'xfs', 'btrfs'] as const;
+
+/** A tmpfs of this size, or a file system in a loop file. Both need root. */
+export type Disk = number | (typeof FILE_SYSTEMS)[number];
+
+/** For a test's `skip` option. */
+export const whyNoDisk = (type: string): string | false =>
+  (!existsSync('/dev/loop-control') ||
+    spawnSync('sh', [
+      '-c',
+      `command -v mkfs.${type} && { grep -w ${type} /proc/filesystems || modprobe ${type}; }`,
+    ]).status !== 0) &&
+  `needs loop devices, ${type} and mkfs.${type}`;
+
+/** XFS refuses a smaller size. The file is sparse. */
+const LOOP_MOUNT =
+  'truncate -s 400M "$2.img" && "mkfs.$1" -q "$2.img" && mount -o loop "$2.img" "$2"';
 
 export class FakeEngine implements VolumeEngine, Disposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'skein-volumes-'));
@@ -27,14 +45,16 @@ export class FakeEngine implements VolumeEngine, Disposable {
   });
   #isMounted = false;
 
-  /** @param diskBytes puts the volumes on a file system of this size, which needs root */
-  static async start(diskBytes?: number): Promise<FakeEngine> {
+  /** @param disk holds the volumes */
+  static async start(disk?: Disk): Promise<FakeEngine> {
     const engine = new FakeEngine();
     mkdirSync(engine.root);
-    if (diskBytes !== undefined) {
-      execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${diskBytes}`, 'tmpfs', engine.root]);
-      engine.#isMounted = true;
+    if (typeof disk === 'number') {
+      execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${disk}`, 'tmpfs', engine.root]);
+    } else if (disk !== undefined) {
+      execFileSync('sh', ['-c', LOOP_MOUNT, 'sh', disk, engine.root], { stdio: 'pipe' });
     }
+    engine.#isMounted = disk !== undefined;
     await once(engine.#server.listen(engine.socket), 'listening');
     return engine;
   }
@@ -79,7 +99,7 @@ export class FakeEngine implements VolumeEngine, Disposable {
   async users(names: readonly string[]): Promise<readonly VolumeUser[]> {
     return [...this.containers]
       .filter(([, { volume }]) => names.includes(volume))
-      .map(([id, { volume: _, ...user }]) => ({ id, name: id, ...user }));
+      .map(([id, user]) => ({ id, name: id, ...user }));
   }
 
   async stop(id: string): Promise<void> {
