@@ -2764,6 +2764,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['port', 'port', 6, 'uint32', 'optional'],
     ['root_owner', 'rootOwner', 7, 'string', 'optional'],
     ['programs', 'programs', 8, 'skein.v1.ProgramStatus', 'repeated'],
+    ['verifies_copies', 'verifiesCopies', 9, 'bool', 'optional'],
   ],
   'skein.v1.ReportVolumeJobsRequest': [
     ['abilities', 'abilities', 1, 'skein.v1.VolumeAbilities', 'optional'],
@@ -2859,6 +2860,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['spare_directory', 'spareDirectory', 5, 'string', 'optional'],
     ['tried_at', 'triedAt', 6, 'google.protobuf.Timestamp', 'optional'],
     ['failing_since', 'failingSince', 7, 'google.protobuf.Timestamp', 'optional'],
+    ['verified', 'verified', 8, 'bool', 'optional'],
   ],
   'skein.v1.VolumeCopyRun': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -3022,6 +3024,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['source', 'source', 3, 'skein.v1.VolumePlace', 'optional'],
     ['data_at', 'dataAt', 4, 'google.protobuf.Timestamp', 'optional'],
     ['uncopied_names', 'uncopiedNames', 5, 'string', 'repeated'],
+    ['unverified', 'unverified', 6, 'bool', 'optional'],
   ],
   'skein.v1.DrainVolumesRequest': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

@@ -1081,9 +1081,10 @@ export type VolumeAbilities = {
   readonly port: number;
   readonly rootOwner: string;
   readonly programs: readonly ProgramStatus[];
+  readonly verifiesCopies: boolean;
 };
 
-const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
 export const VolumeAbilities: Codec<VolumeAbilities> = {
   name: 'skein.v1.VolumeAbilities',
   create(init: Init<VolumeAbilities> = {}): VolumeAbilities {
@@ -1096,12 +1097,17 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       port: init.port ?? 0,
       rootOwner: init.rootOwner ?? '',
       programs: (init.programs ?? []).map((v) => ProgramStatus.create(v)),
+      verifiesCopies: init.verifiesCopies ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeAbilities.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeAbilities', VolumeAbilities.read, bytes),
   write(w: Writer, m: VolumeAbilities): void {
     let mark = 0;
+    if (m.verifiesCopies !== false) {
+      w.bool(m.verifiesCopies);
+      w.varint(72);
+    }
     for (let i = m.programs.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ProgramStatus.write(w, m.programs[i]!);
@@ -1147,6 +1153,7 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
     let _port: number = 0;
     let _rootOwner: string = '';
     const _programs: ProgramStatus[] = [];
+    let _verifiesCopies: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1175,6 +1182,9 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
           _programs.push(ProgramStatus.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 72:
+          _verifiesCopies = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeAbilities);
       }
@@ -1188,6 +1198,7 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       port: _port,
       rootOwner: _rootOwner,
       programs: _programs,
+      verifiesCopies: _verifiesCopies,
     };
   },
 };

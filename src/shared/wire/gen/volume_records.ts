@@ -1084,9 +1084,10 @@ export type VolumeStandby = {
   readonly spareDirectory: string;
   readonly triedAt: Timestamp | undefined;
   readonly failingSince: Timestamp | undefined;
+  readonly verified: boolean;
 };
 
-const KNOWN_VolumeStandby: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_VolumeStandby: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const VolumeStandby: Codec<VolumeStandby> = {
   name: 'skein.v1.VolumeStandby',
   create(init: Init<VolumeStandby> = {}): VolumeStandby {
@@ -1099,12 +1100,17 @@ export const VolumeStandby: Codec<VolumeStandby> = {
       triedAt: init.triedAt === undefined ? undefined : Timestamp.create(init.triedAt),
       failingSince:
         init.failingSince === undefined ? undefined : Timestamp.create(init.failingSince),
+      verified: init.verified ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeStandby.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeStandby', VolumeStandby.read, bytes),
   write(w: Writer, m: VolumeStandby): void {
     let mark = 0;
+    if (m.verified !== false) {
+      w.bool(m.verified);
+      w.varint(64);
+    }
     if (m.failingSince !== undefined) {
       mark = w.length;
       Timestamp.write(w, m.failingSince);
@@ -1151,6 +1157,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
     let _spareDirectory: string = '';
     let _triedAt: Timestamp | undefined;
     let _failingSince: Timestamp | undefined;
+    let _verified: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1179,6 +1186,9 @@ export const VolumeStandby: Codec<VolumeStandby> = {
           _failingSince = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 64:
+          _verified = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeStandby);
       }
@@ -1191,6 +1201,7 @@ export const VolumeStandby: Codec<VolumeStandby> = {
       spareDirectory: _spareDirectory,
       triedAt: _triedAt,
       failingSince: _failingSince,
+      verified: _verified,
     };
   },
 };

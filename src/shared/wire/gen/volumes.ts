@@ -1191,9 +1191,10 @@ export type FailOverVolumeResponse = {
   readonly source: VolumePlace | undefined;
   readonly dataAt: Timestamp | undefined;
   readonly uncopiedNames: readonly string[];
+  readonly unverified: boolean;
 };
 
-const KNOWN_FailOverVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_FailOverVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
   name: 'skein.v1.FailOverVolumeResponse',
   create(init: Init<FailOverVolumeResponse> = {}): FailOverVolumeResponse {
@@ -1203,6 +1204,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       source: init.source === undefined ? undefined : VolumePlace.create(init.source),
       dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
       uncopiedNames: [...(init.uncopiedNames ?? [])],
+      unverified: init.unverified ?? false,
     };
   },
   encode: (message) => encodeWith(FailOverVolumeResponse.write, message),
@@ -1210,6 +1212,10 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     decodeWith('skein.v1.FailOverVolumeResponse', FailOverVolumeResponse.read, bytes),
   write(w: Writer, m: FailOverVolumeResponse): void {
     let mark = 0;
+    if (m.unverified !== false) {
+      w.bool(m.unverified);
+      w.varint(48);
+    }
     for (let i = m.uncopiedNames.length - 1; i >= 0; i -= 1) {
       w.string(m.uncopiedNames[i]!);
       w.varint(42);
@@ -1242,6 +1248,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     let _source: VolumePlace | undefined;
     let _dataAt: Timestamp | undefined;
     const _uncopiedNames: string[] = [];
+    let _unverified: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1262,6 +1269,9 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
         case 42:
           _uncopiedNames.push(r.string());
           break;
+        case 48:
+          _unverified = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_FailOverVolumeResponse);
       }
@@ -1272,6 +1282,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       source: _source,
       dataAt: _dataAt,
       uncopiedNames: _uncopiedNames,
+      unverified: _unverified,
     };
   },
 };
