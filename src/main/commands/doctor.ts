@@ -17,7 +17,7 @@ import {
   stateDirectory,
 } from '../cli/doctor/checks.ts';
 import { type Endpoint, nodePorts } from '../cli/doctor/node-ports.ts';
-import { programs, thisHost, user, volumePrograms, wireGuard } from '../cli/doctor/programs.ts';
+import { programs, thisHost, triedPrograms, user, wireGuard } from '../cli/doctor/programs.ts';
 import { socketFlag } from '../cli/client-command.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
@@ -26,6 +26,7 @@ import { type Column, tableOf } from '../cli/present/table.ts';
 import { givenIn, localContextFlag, requireLocal } from '../cli/remote/selection.ts';
 import { processTerminal, type Terminal } from '../cli/terminal.ts';
 import { realEnv } from '../env.ts';
+import { programStatus } from '../kit/programs/status.ts';
 
 const COLUMNS: readonly Column<Finding>[] = [
   { title: 'check', cell: ({ check }) => check },
@@ -110,6 +111,12 @@ export class DoctorCommand extends Command {
       DEFAULT_PORT,
     );
     const machine = thisHost();
+    const [nodes, rsync, restic, nft] = await Promise.all([
+      volumeAbilities(socket),
+      programStatus('rsync'),
+      programStatus('restic'),
+      programStatus('nft'),
+    ]);
     const findings: readonly Finding[] = [
       { check: 'clock', ...clock(realEnv.nowMs()) },
       { check: 'port', ...port(host, number) },
@@ -121,8 +128,9 @@ export class DoctorCommand extends Command {
       { check: 'file descriptors', ...descriptors() },
       { check: 'user', ...user(machine) },
       { check: 'programs', ...programs(machine) },
+      { check: 'nftables', ...triedPrograms([nft], nodes) },
       { check: 'wireguard', ...wireGuard(machine) },
-      { check: 'volume programs', ...volumePrograms(machine, await volumeAbilities(socket)) },
+      { check: 'volume programs', ...triedPrograms([rsync, restic], nodes) },
       { check: 'node ports', ...(await nodePorts(await otherMeshes(socket))) },
     ];
     this.terminal.out(

@@ -58,8 +58,9 @@ export class MeshThread {
   readonly #draining = new Map<number, () => void>();
   readonly #bridging = new Map<number, (problem: string) => void>();
   readonly #applying = new Map<number, () => void>();
-  readonly #canServeVirtualIps = Promise.withResolvers<boolean>();
+  readonly #probed = Promise.withResolvers<void>();
   readonly #listening = Promise.withResolvers<void>();
+  #nftables = { canServeVirtualIps: false, problem: '' };
   #request = 0;
   #port = 0;
 
@@ -81,7 +82,10 @@ export class MeshThread {
       threads: 1,
       log,
       data,
-      onStart: (lane) => this.#feed(lane),
+      onStart: (lane) => {
+        this.#nftables = { ...this.#nftables, problem: '' };
+        this.#feed(lane);
+      },
       onMessages: (messages) => messages.forEach((message) => this.#take(message)),
     });
   }
@@ -93,7 +97,7 @@ export class MeshThread {
   /** With a reason, requests in progress get time to finish. */
   async stop(reason?: MeshStop): Promise<void> {
     this.#listening.resolve();
-    this.#canServeVirtualIps.resolve(false);
+    this.#probed.resolve();
     if (reason !== undefined) this.#send({ t: 'stopping', reason });
     await this.#engine.stop(STOP_GRACE_MS + STOP_MS);
     this.gateway.release();
@@ -110,8 +114,10 @@ export class MeshThread {
     return this.#port;
   }
 
-  canServeVirtualIps(): Promise<boolean> {
-    return this.#canServeVirtualIps.promise;
+  /** `problem` is why some rules cannot be written; empty if all can. */
+  async nftables(): Promise<{ canServeVirtualIps: boolean; problem: string }> {
+    await this.#probed.promise;
+    return this.#nftables;
   }
 
   /** The networks of one of this node's tasks. */
@@ -272,7 +278,11 @@ export class MeshThread {
         this.#applying.get(message.request)?.();
         break;
       case 'virtualIps':
-        this.#canServeVirtualIps.resolve(message.canServe);
+        this.#nftables = { ...this.#nftables, canServeVirtualIps: message.canServe };
+        this.#probed.resolve();
+        break;
+      case 'nftables':
+        this.#nftables = { ...this.#nftables, problem: message.problem };
         break;
       case 'bridged':
         this.#bridging.get(message.request)?.(message.problem);

@@ -8,7 +8,13 @@ import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
 import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import { namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
-import { MESH_PLUGIN, TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../shared/model/engines.ts';
+import { printable } from '../../shared/restic/output.ts';
+import {
+  MESH_PLUGIN,
+  NFTABLES_ERROR_PLUGIN,
+  TUNNEL_PLUGIN,
+  VIRTUAL_IP_PLUGIN,
+} from '../../shared/model/engines.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
 import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
@@ -190,8 +196,11 @@ export class NodeMesh {
     plugins.push(...wireGuardKeyPlugins(plugins, this.#options.security.identity));
     // Only a node that can have tunnels has the engine's bridges in its own network namespace.
     const hasBridges = plugins.some(({ type }) => type === TUNNEL_PLUGIN);
-    if (hasBridges && (await this.#thread.canServeVirtualIps())) {
-      plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
+    if (hasBridges || this.#options.runsContainers === true) {
+      const { canServeVirtualIps, problem } = await this.#thread.nftables();
+      if (hasBridges && canServeVirtualIps)
+        plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
+      if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });
     }
     return { ...description, engine: { ...engine, plugins } };
   }

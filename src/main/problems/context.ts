@@ -9,6 +9,7 @@ import type { Store } from '../store/transaction.ts';
 export type ProblemsContext = {
   readonly store: Pick<Store, 'view' | 'watch'>;
   readonly clusterId: string;
+  readonly security: { readonly identity: { readonly nodeId: string } };
   /** The clock of the times in the store. */
   readonly nowMs: () => number;
   /** The host's clock, which certificates use. */

@@ -8,6 +8,7 @@ import { closedListeners, unreachableRoutes } from './entry-nodes.ts';
 import { storedImages } from './stored-images.ts';
 import { DownNodes } from './nodes.ts';
 import { Ports } from './ports.ts';
+import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
 import { RouteCertificates } from './route-certificates.ts';
 import { ServiceProblems } from './services/source.ts';
@@ -23,6 +24,8 @@ const sourcesOf = (context: ProblemsContext): readonly ProblemSource[] => [
   new Certificates(context),
   new RouteCertificates(context),
   lowDisks(context),
+  failingNftables(context),
+  unusablePrograms(context),
   new VolumeProblems(context),
   new Ports(context),
   closedListeners(context),

@@ -1,6 +1,6 @@
 /** Reports Skein workers that run containers but serve no virtual IPs. */
 import { RUNTIME_PLUGIN } from '../model/plugins.ts';
-import { servesVirtualIps } from '../model/engines.ts';
+import { nftablesErrorOf, servesVirtualIps, TUNNEL_PLUGIN } from '../model/engines.ts';
 import { isPredefined } from '../model/named-places.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';
 import { EndpointSpecResolutionMode, NodeSpecAvailability } from '../wire/gen/specs.ts';
@@ -9,15 +9,32 @@ import type { Control } from './cluster.ts';
 import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
 import type { TaskRow } from './lists.ts';
 
+const CAUSES_SHOWN = 3;
+
 const lacksVirtualIps = (node: Node): boolean =>
   !servesVirtualIps(node) &&
   (node.description?.engine?.plugins ?? []).some(
     ({ type, name }) => type === RUNTIME_PLUGIN && name === 'docker',
   );
 
-const messageFor = (nodes: readonly Node[]): string =>
-  `no virtual IPs on ${nodeNames(nodes)}: containers there resolve service names to task addresses, ` +
-  'which change with each update; virtual IPs need root, nft and a current Skein on the node';
+function causeOf(node: Node): string {
+  const error = nftablesErrorOf(node);
+  if (error !== undefined) return error;
+  return node.description?.engine?.plugins.some(({ type }) => type === TUNNEL_PLUGIN) === true
+    ? 'this version of Skein does not report why, so upgrade it or read its log'
+    : "Skein cannot manage the bridges of the node's Docker Engine, or is an older version";
+}
+
+function messageFor(nodes: readonly Node[]): string {
+  const groups = [...Map.groupBy(nodes, causeOf)];
+  const causes = groups
+    .slice(0, CAUSES_SHOWN)
+    .map(([cause, some]) => (groups.length === 1 ? cause : `${nodeNames(some)}: ${cause}`));
+  return (
+    `no virtual IPs on ${nodeNames(nodes)}: containers there resolve service names to task addresses, ` +
+    `which change with each update; ${causes.join('; ')}`
+  );
+}
 
 /** For a service with running tasks on such nodes: it is the client's node that serves a virtual IP. */
 export function diagnoseVirtualIps(service: Service, rows: readonly TaskRow[]): Diagnosis[] {

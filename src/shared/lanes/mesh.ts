@@ -127,8 +127,10 @@ export type FromMesh =
   | { readonly t: 'ports'; readonly ports: readonly MeshPort[] }
   | { readonly t: 'drained'; readonly request: number }
   | { readonly t: 'applied'; readonly request: number }
-  /** Sent once, after the thread has started. */
+  /** Sent after the thread has started, and again if it becomes true. */
   | { readonly t: 'virtualIps'; readonly canServe: boolean }
+  /** Why some nftables rules cannot be written; empty when all can again. */
+  | { readonly t: 'nftables'; readonly problem: string }
   /** With why names are not answered there; empty when they are. */
   | { readonly t: 'bridged'; readonly request: number; readonly problem: string }
   | {

@@ -26,6 +26,12 @@ export const VIRTUAL_IP_PLUGIN = 'VirtualIP';
 export const servesVirtualIps = ({ description }: Pick<Node, 'description'>): boolean =>
   description?.engine?.plugins.some(({ type }) => type === VIRTUAL_IP_PLUGIN) === true;
 
+/** Type of the plugin of a Skein worker that cannot write some of its nftables rules; it names the cause. */
+export const NFTABLES_ERROR_PLUGIN = 'NftablesError';
+
+export const nftablesErrorOf = ({ description }: Pick<Node, 'description'>): string | undefined =>
+  description?.engine?.plugins.find(({ type }) => type === NFTABLES_ERROR_PLUGIN)?.name;
+
 type Described = Pick<Node, 'description' | 'status'>;
 
 /** Whether a node is a stock Docker Engine, as far as it has described itself. */

@@ -21,21 +21,39 @@ export const numberIn = (object: JsonObject, key: string): number =>
   typeof object[key] === 'number' ? object[key] : 0;
 
 const ERRNO_TEXTS: Readonly<Record<number, string>> = {
+  1: 'operation not permitted',
   2: 'no such file or directory',
   5: 'input/output error',
   13: 'permission denied',
+  20: 'not a directory',
+  24: 'too many open files',
+  28: 'no space left on device',
+  116: 'stale file handle',
+};
+
+/** Before 0.17.1, restic prints most errors as `{}`. */
+const NO_CAUSE = 'this restic does not print the cause (0.17.1 and newer do)';
+
+export type Message = {
+  readonly text: string;
+  /** The file that could not be read or written. */
+  readonly item?: string;
 };
 
 /** The messages in a line of standard error. */
-export function messagesOf(line: string): readonly string[] {
+export function messagesOf(line: string): readonly Message[] {
   const json = line.startsWith('{') ? jsonOf(line) : undefined;
-  if (!isObject(json)) return line.trim() === '' ? [] : [line.trim()];
+  if (!isObject(json)) return line.trim() === '' ? [] : [{ text: line.trim() }];
   const { error } = json;
   if (!isObject(error)) return textIn(json, 'message').split('\n').flatMap(messagesOf);
+  // The scan only estimates the backup's size.
+  if (json['during'] === 'scan') return [];
   const errno = numberIn(error, 'Err');
-  const cause = textIn(error, 'message') || (ERRNO_TEXTS[errno] ?? `error ${errno}`);
+  const unnamed = errno === 0 ? NO_CAUSE : `error number ${errno}`;
+  const cause = textIn(error, 'message') || (ERRNO_TEXTS[errno] ?? unnamed);
   const item = textIn(json, 'item');
-  return [item === '' || cause.includes(item) ? cause : `${item}: ${cause}`];
+  if (item === '') return [{ text: cause }];
+  return [{ text: cause.includes(item) ? cause : `${item}: ${cause}`, item }];
 }
 
 export type ResticFailure = 'no-repository' | 'wrong-password' | 'locked' | 'other';

@@ -1,5 +1,7 @@
 /** One restic repository, with restic 0.14 or newer. Secrets reach restic through its environment. */
 import { isS3, shortBackupId, TARGET_ID_FILE } from '../model/backups.ts';
+import { notInstalled, restoresHoles, versionIn, versionProblem } from '../model/programs.ts';
+import { splitCredentials } from '../model/s3-options.ts';
 import type { BackupRepository } from '../wire/gen/backups.ts';
 import type { VolumeRetention } from '../wire/gen/volume_records.ts';
 import {
@@ -7,6 +9,7 @@ import {
   hasFailure,
   isObject,
   jsonOf,
+  type Message,
   messagesOf,
   numberIn,
   printable,
@@ -14,6 +17,7 @@ import {
   textIn,
 } from './output.ts';
 import { runProgram, type Spawn } from './program.ts';
+import { UnreadFiles } from './unread-files.ts';
 
 /** The machine on which restic runs. */
 export type ResticHost = {
@@ -53,6 +57,7 @@ type Call = {
   readonly limit: Limit;
   /** Calling `progressed` restarts the time limit. */
   readonly onOutput?: (line: string, progressed: () => void) => void;
+  readonly onMessage?: (message: Message) => void;
 };
 
 type Limit = { readonly ms: number; readonly text: string; readonly retries: number };
@@ -71,12 +76,16 @@ const EXIT_INCOMPLETE = 3;
 /** Of `nice`. */
 const EXIT_NOT_FOUND = 127;
 
+/** A snapshot's tag with the bytes that its files took on disk. */
+const DISK_TAG = 'disk=';
+
 export const addressOf = ({ location, path }: BackupRepository): string => `${location}/${path}`;
 
 export class Repository {
   readonly #host: ResticHost;
   readonly #access: BackupRepository;
   readonly #signal: AbortSignal;
+  #version: Promise<string> | undefined;
 
   constructor(host: ResticHost, access: BackupRepository, signal: AbortSignal) {
     this.#host = host;
@@ -136,12 +145,29 @@ export class Repository {
   }
 
   /** The size of a snapshot's files. */
-  async size(id: string): Promise<number> {
-    const stats = await this.#json(['stats', '--json', '--no-lock', id], LONG);
+  async size(id: string, mode = 'restore-size'): Promise<number> {
+    const stats = await this.#json(['stats', '--json', '--no-lock', `--mode=${mode}`, id], LONG);
     // Restic only warns of an unknown snapshot.
     if (isObject(stats) && numberIn(stats, 'total_file_count') > 0)
       return numberIn(stats, 'total_size');
     throw new ResticError('other', `the repository has no backup ${id}`);
+  }
+
+  /** The size of a snapshot's files, and how much of it is holes. */
+  async sizes(id: string): Promise<{ bytes: number; holeBytes: number }> {
+    const bytes = await this.size(id);
+    const snapshot = (await this.snapshots()).find((each) => each.id === id);
+    const tagged = snapshot?.tags.find((tag) => tag.startsWith(DISK_TAG))?.slice(DISK_TAG.length);
+    // Older snapshots lack the tag. Counting repeated content once gives the least that they can need.
+    const onDisk = /^\d+$/.test(tagged ?? '')
+      ? Number(tagged)
+      : await this.size(id, 'blobs-per-file').catch((error: unknown) => {
+          this.#signal.throwIfAborted();
+          // As for a snapshot without files.
+          if (hasFailure(error, 'other')) return bytes;
+          throw error;
+        });
+    return { bytes, holeBytes: Math.max(0, bytes - onDisk) };
   }
 
   /** A snapshot that lacks a file is removed again, and the backup fails. */
@@ -165,18 +191,25 @@ export class Repository {
       'backup',
       '--json',
       `--host=${host}`,
-      ...tags.map((tag) => `--tag=${tag}`),
+      ...[...tags, ...(await this.#diskTags(options))].map((tag) => `--tag=${tag}`),
       ...exclude.map((pattern) => `--exclude=${pattern}`),
       ...(options.pathsFile === undefined ? [] : [`--files-from-raw=${options.pathsFile}`]),
       ...paths,
     ];
-    const call = { args, cwd, limit: STALLED, onOutput };
-    const unread = await this.#unlocking(() => this.#run(call, EXIT_INCOMPLETE));
+    const { unread, errors } = await this.#unlocking(async () => {
+      const files = new UnreadFiles(Date.now());
+      const onMessage = (message: Message): void => files.add(message);
+      const call = { args, cwd, limit: STALLED, onOutput, onMessage };
+      return { unread: files, errors: await this.#run(call, EXIT_INCOMPLETE) };
+    });
     if (summary.id === '') throw new ResticError('other', 'restic reported no snapshot');
-    const cause = unread?.find((text) => !isLive || !/no such file or directory/.test(text));
-    if (unread === undefined || (isLive && cause === undefined)) return summary;
+    if (errors === undefined) return summary;
+    const cause = isLive
+      ? await unread.firstLoss((command) => this.#lines(command, cwd, SHORT))
+      : (errors[0] ?? 'it names no file');
+    if (cause === undefined) return summary;
     await this.remove(summary.id);
-    throw new ResticError('other', printable(`restic cannot read every file: ${cause ?? ''}`));
+    throw new ResticError('other', printable(`restic cannot read every file: ${cause}`));
   }
 
   async remove(id: string): Promise<void> {
@@ -216,12 +249,7 @@ export class Repository {
     directory: string,
     onBytes?: (bytes: number) => void,
   ): Promise<boolean> {
-    let knowsSparse = false;
-    await this.#run({
-      args: ['restore', '--help'],
-      limit: SHORT,
-      onOutput: (line) => void (knowsSparse ||= line.includes('--sparse')),
-    });
+    const knowsSparse = restoresHoles(await this.#requireVersion());
     const onOutput = (line: string): void => {
       const json = jsonOf(line);
       if (isObject(json)) onBytes?.(numberIn(json, 'bytes_restored'));
@@ -234,6 +262,34 @@ export class Repository {
   get #location(): string {
     const { location } = this.#access;
     return isS3(location) ? location : (this.#host.hostPath?.(location) ?? location);
+  }
+
+  /** @throws ResticError if restic is missing or too old */
+  async #requireVersion(): Promise<string> {
+    this.#version ??= this.#lines(['nice', 'restic', 'version'], '/', SHORT).then(
+      ({ exit, lines }) => {
+        const version = versionIn(lines[0] ?? '');
+        const problem =
+          exit === EXIT_NOT_FOUND ? notInstalled('restic') : versionProblem('restic', version);
+        if (problem !== '') throw new ResticError('other', problem);
+        return version;
+      },
+    );
+    return await this.#version;
+  }
+
+  /** `du` prints its total even if a file is deleted meanwhile. */
+  async #diskTags({ directory, paths, pathsFile }: BackupOptions): Promise<readonly string[]> {
+    if (pathsFile !== undefined) return [];
+    const { lines } = await this.#lines(['nice', 'du', '-csB1', '--', ...paths], directory, LONG);
+    const bytes = /^\d+/.exec(lines.at(-1) ?? '')?.[0];
+    return bytes === undefined ? [] : [`${DISK_TAG}${bytes}`];
+  }
+
+  async #lines(command: readonly string[], cwd: string, limit: Limit) {
+    const lines: string[] = [];
+    const onOutput = (line: string): void => void lines.push(line);
+    return { ...(await this.#execute(command, { args: [], cwd, limit, onOutput })), lines };
   }
 
   /** A killed run leaves its lock. `unlock` removes those of dead processes of this host, and any after 30 minutes. */
@@ -252,38 +308,40 @@ export class Repository {
     await this.#run({ args, limit, onOutput: (line) => void lines.push(line) });
     const json = jsonOf(lines.join('\n')) ?? jsonOf(lines.at(-1) ?? '');
     if (json !== undefined) return json;
-    throw new ResticError(
-      'other',
-      `restic ${args[0]} printed no JSON; install restic 0.14 or newer`,
-    );
+    throw new ResticError('other', `restic ${args[0]} printed no JSON`);
   }
 
   /** Resolves with the messages if the exit code is the tolerated one. */
   async #run(call: Call, tolerated?: number): Promise<readonly string[] | undefined> {
+    await this.#requireVersion();
+    const { flags } = splitCredentials(this.#access.credentials);
     const { cacheDirectory } = this.#host;
     const cache =
       cacheDirectory === undefined
         ? ['--no-cache']
         : [`--cache-dir=${cacheDirectory}`, '--cleanup-cache'];
-    const { exit, messages } = await this.#execute(['nice', 'restic', ...cache], call);
+    const { exit, messages } = await this.#execute(['nice', 'restic', ...cache, ...flags], call);
     if (exit === 0) return undefined;
-    if (exit === tolerated) return messages.filter((text) => !text.startsWith('Warning: at least'));
-    if (exit !== EXIT_NOT_FOUND) throw errorOf(exit, messages);
-    throw new ResticError('other', 'restic is not installed; install it with "apt install restic"');
+    if (exit === tolerated) return messages;
+    throw errorOf(exit, messages);
   }
 
-  async #execute(command: readonly string[], { args, cwd, limit, onOutput }: Call) {
+  async #execute(command: readonly string[], call: Call) {
+    const { args, cwd, limit, onOutput } = call;
     const messages = new Map<string, string>();
     const given = new AbortController();
     const giveUp = (text: string): void => given.abort(new ResticError('other', printable(text)));
     const timer = setTimeout(() => giveUp(`access to the target ${limit.text}`), limit.ms);
     let retries = 0;
-    const onMessage = (text: string): void => {
+    const onMessage = (message: Message): void => {
+      const { text } = message;
+      if (text.startsWith('Warning: at least')) return;
       const retried = /returned error, retrying after [^:]*: (.*)/.exec(text)?.[1];
       if (retried !== undefined) {
         if ((retries += 1) >= limit.retries) giveUp(`restic: ${retried}`);
         return;
       }
+      call.onMessage?.(message);
       // Many files may fail for one cause, and must not crowd out another cause.
       const cause = text.startsWith('Fatal: ') ? text : (text.split(': ').at(-1) ?? text);
       if (messages.size < MESSAGES_KEPT || cause.startsWith('Fatal: '))
@@ -307,7 +365,7 @@ export class Repository {
     const { path, password, credentials } = this.#access;
     return {
       ...Object.fromEntries(Object.entries(this.#host.env).filter(([key]) => INHERITED.test(key))),
-      ...credentials,
+      ...splitCredentials(credentials).variables,
       RESTIC_REPOSITORY: `${this.#location}/${path}`,
       RESTIC_PASSWORD: password,
       // Progress is also how restic notices that its parent has died: the write kills it.

@@ -17,7 +17,7 @@ import { Backends } from './core/backends.ts';
 import { Dialler } from './dial.ts';
 import { HostRules } from './host-rules.ts';
 import { NameServer } from './names.ts';
-import { Nftables } from './nftables.ts';
+import { Nftables, runNft } from './nftables.ts';
 import { PeerRequests } from './peer-requests.ts';
 import { PeerServer, type ShownIdentity } from './peer-server.ts';
 import { type PeerIdentity, Peers } from './peers.ts';
@@ -38,7 +38,9 @@ export class Mesh {
   readonly #peers = new Peers(() => this.#identity);
   readonly #dialler = new Dialler(this.#backends, this.#peers);
   readonly #requests = new PeerRequests((message) => void this.#lane.send(message));
-  readonly #nftables = new Nftables();
+  readonly #nftables = new Nftables(runNft, (problem) =>
+    this.#lane.send({ t: 'nftables', problem }),
+  );
   readonly #names = new NameTable();
   readonly #nameServer = new NameServer(this.#names);
   readonly #tunnels = new Tunnels({
@@ -48,12 +50,21 @@ export class Mesh {
       this.#lane.send({ t: 'said', level: 'warn', text, fields });
     },
   });
-  readonly #virtualIps = new VirtualIps(this.#tunnels.table, {
-    nftables: this.#nftables,
-    kernel,
-    warn: (text, fields) =>
-      this.#lane.send({ t: 'said', level: 'warn', text, fields: new Map(Object.entries(fields)) }),
-  });
+  readonly #virtualIps = new VirtualIps(
+    this.#tunnels.table,
+    {
+      nftables: this.#nftables,
+      kernel,
+      warn: (text, fields) =>
+        this.#lane.send({
+          t: 'said',
+          level: 'warn',
+          text,
+          fields: new Map(Object.entries(fields)),
+        }),
+    },
+    () => this.#lane.send({ t: 'virtualIps', canServe: true }),
+  );
   #neighbours: readonly NamedTask[] = [];
   readonly #ports: PublishedPorts;
   readonly #rules: HostRules;

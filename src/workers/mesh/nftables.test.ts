@@ -70,3 +70,26 @@ test('[NFT3] a failed write is reported once and retried', async (t) => {
   await check();
   assert.deepEqual([kernel.batches, problems.slice(1)], [[WHOLE], ['']]);
 });
+
+test('[NFT5] a failed probe or write is a problem until it succeeds', async (t) => {
+  t.mock.timers.enable({ apis: ['setInterval'] });
+  let error = 'nft is not installed';
+  const events: string[] = [];
+  const run = async (): Promise<string> => (error === '' ? '' : Promise.reject(new Error(error)));
+  const nftables = new Nftables(run, (problem) => events.push(problem));
+  const wait = async (): Promise<string[]> => {
+    t.mock.timers.tick(15_000);
+    await nextTurn();
+    return events.splice(0);
+  };
+  assert.equal(await nftables.probe('', 'ip', () => events.push('usable')), error);
+  assert.deepEqual(await wait(), [error]);
+  error = '';
+  assert.deepEqual(await wait(), ['usable', '']);
+  error = 'out of memory';
+  const table = nftables.table(NAME, { content: () => '', onProblem: () => undefined });
+  await table.write();
+  assert.deepEqual(await wait(), [error]);
+  error = '';
+  assert.deepEqual(await wait(), ['']);
+});

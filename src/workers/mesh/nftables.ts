@@ -3,40 +3,15 @@
  * written again when something else has deleted it, as a firewall reload does (SPEC.md, rules NFT1 to NFT3).
  */
 import { execFile } from 'node:child_process';
+import { NFT_NEEDS_ROOT, nftProblem, nftRunner, type RunNft } from '../../shared/kit/nft.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
 /** How often the kernel is checked for missing tables, and failed writes are retried. */
 const CHECK_PERIOD_MS = 3000;
-const COMMAND_TIMEOUT_MS = 30_000;
+/** A failed probe is repeated with every fifth check, so that installing nft needs no restart. */
+const CHECKS_PER_PROBE = 5;
 
-/** Runs `nft` and resolves with its output. Rejects with its error message. */
-export type RunNft = (args: readonly string[], input?: string) => Promise<string>;
-
-/**
- * A child's standard input is a socket in Node, and some versions of nft (0.9.8, 1.0.9) read only a pipe or a file.
- * A here-document is one of these. Unlike in a pipeline, nft replaces the shell, so the timeout stops nft itself.
- */
-const WITH_INPUT = 'exec nft "$@" <<END\n$(cat)\nEND';
-/** Of the shell. */
-const EXIT_NOT_FOUND = 127;
-
-export const runNft: RunNft = (args, input = '') => {
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const options = { maxBuffer: Infinity, timeout: COMMAND_TIMEOUT_MS };
-  const [program, before] = input === '' ? ['nft', []] : ['/bin/sh', ['-c', WITH_INPUT, 'nft']];
-  const child = execFile(program, [...before, ...args], options, (error, stdout, stderr) => {
-    if (error === null) resolve(stdout);
-    else if (error.code === 'ENOENT' || error.code === EXIT_NOT_FOUND)
-      reject(new Error('nft is not installed (package nftables)'));
-    else if (error.killed === true)
-      reject(new Error(`nft did not finish within ${COMMAND_TIMEOUT_MS / 1000} s`));
-    else reject(new Error(stderr.trim().split('\n', 2).join(': ') || error.message));
-  });
-  // If nft exits before it has read its input, the callback above reports why.
-  child.stdin?.on('error', () => undefined);
-  child.stdin?.end(input);
-  return promise;
-};
+export const runNft = nftRunner(execFile);
 
 /**
  * A table's family and name, as nft commands take them. `ownerId` is a node or network ID, so that nodes
@@ -81,6 +56,8 @@ type Table = TableSource & {
   queued: Promise<boolean> | undefined;
 };
 
+type FailedProbe = { readonly batch: string; readonly onUsable: () => void; problem: string };
+
 /** Deleting a table that does not exist is an error, so it is added first. */
 export const deletion = (name: string): string => `add table ${name}\ndelete table ${name}\n`;
 
@@ -88,25 +65,38 @@ export class Nftables {
   readonly #run: RunNft;
   readonly #tables = new Set<Table>();
   readonly #timer = setInterval(() => this.#startCheck(), CHECK_PERIOD_MS).unref();
+  readonly #failedProbes = new Set<FailedProbe>();
+  readonly #onProblem: (problem: string) => void;
   #queue: Promise<unknown> = Promise.resolve();
   #isChecking = false;
+  #probing: Promise<void> | undefined;
+  #checks = 0;
+  #problem = '';
 
-  constructor(run: RunNft = runNft) {
+  /** @param onProblem called with why some rules cannot be written, and with '' when all can again */
+  constructor(run: RunNft = runNft, onProblem: (problem: string) => void = () => undefined) {
     this.#run = run;
+    this.#onProblem = onProblem;
   }
 
   /**
    * Resolves with why this process cannot use nftables, or with '' if it can. `content` is a table body
    * with the expressions that the caller needs from the kernel. Changes nothing.
+   *
+   * @param onUsable makes a failed probe repeat, and is called when it succeeds
    */
-  async probe(content = '', family: 'ip' | 'inet' | 'bridge' = 'inet'): Promise<string> {
-    try {
-      await this.#run(['--check', '-f', '-'], `table ${family} skein_probe {\n${content}\n}\n`);
-      return '';
-    } catch (error) {
-      const problem = whyOf(error);
-      return /not permitted|must be root/.test(problem) ? 'nftables needs root' : problem;
+  async probe(
+    content = '',
+    family: 'ip' | 'inet' | 'bridge' = 'inet',
+    onUsable?: () => void,
+  ): Promise<string> {
+    const batch = `table ${family} skein_probe {\n${content}\n}\n`;
+    const problem = await this.#try(batch);
+    if (problem !== '' && onUsable !== undefined) {
+      this.#failedProbes.add({ batch, onUsable, problem });
+      this.#summarize();
     }
+    return problem;
   }
 
   /** The kernel is not touched before the first `write` or `remove`. */
@@ -132,7 +122,40 @@ export class Nftables {
   /** Waits for queued batches. The tables stay in the kernel. */
   async close(): Promise<void> {
     clearInterval(this.#timer);
+    this.#failedProbes.clear();
     await this.#queue;
+  }
+
+  #try(batch: string): Promise<string> {
+    return this.#run(['--check', '-f', '-'], batch).then(
+      () => '',
+      (error: unknown) => nftProblem(whyOf(error)),
+    );
+  }
+
+  async #repeatProbes(): Promise<void> {
+    for (const probe of this.#failedProbes) {
+      if (probe.problem === NFT_NEEDS_ROOT) continue;
+      probe.problem = await this.#try(probe.batch);
+      if (probe.problem === '' && this.#failedProbes.delete(probe)) probe.onUsable();
+    }
+    this.#summarize();
+  }
+
+  #report(table: Table, problem: string): void {
+    if (problem !== table.problem) {
+      table.problem = problem;
+      table.onProblem(problem);
+    }
+    this.#summarize();
+  }
+
+  #summarize(): void {
+    const all = [...this.#failedProbes, ...this.#tables];
+    const problem = all.find((each) => each.problem !== '')?.problem ?? '';
+    if (problem === this.#problem) return;
+    this.#problem = problem;
+    this.#onProblem(problem);
   }
 
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
@@ -159,27 +182,30 @@ export class Nftables {
       if (batch !== '') await this.#run(['-f', '-'], batch);
       if (table.state === 'outdated') table.onRepaired?.();
       table.state = 'written';
-      report(table, '');
+      this.#report(table, '');
       return true;
     } catch (error) {
       table.state = 'outdated';
       // The table may have been deleted or changed from outside.
       if (isIncremental) return this.#apply(table);
-      report(table, whyOf(error));
+      this.#report(table, whyOf(error));
       return false;
     }
   }
 
   async #remove(table: Table): Promise<void> {
     this.#tables.delete(table);
+    this.#summarize();
     try {
       await this.delete(table.name);
     } catch (error) {
-      report(table, whyOf(error));
+      this.#report(table, whyOf(error));
     }
   }
 
   #startCheck(): void {
+    if ((this.#checks += 1) % CHECKS_PER_PROBE === 0)
+      this.#probing ??= this.#repeatProbes().finally(() => (this.#probing = undefined));
     if (this.#isChecking || [...this.#tables].every(({ state }) => state === 'unwritten')) return;
     this.#isChecking = true;
     void this.#enqueue(() => this.#check()).finally(() => (this.#isChecking = false));
@@ -193,10 +219,4 @@ export class Nftables {
       if (table.state === 'outdated') await this.#apply(table);
     }
   }
-}
-
-function report(table: Table, problem: string): void {
-  if (problem === table.problem) return;
-  table.problem = problem;
-  table.onProblem(problem);
 }

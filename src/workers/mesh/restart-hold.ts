@@ -81,7 +81,10 @@ export class RestartHold {
   }
 
   async #probe(isReported: boolean): Promise<boolean> {
-    const problem = await this.#options.nftables.probe(`chain hold { ${HAS_SOCKET} accept; }`);
+    // The next renewal writes the table.
+    const onUsable = isReported ? () => void (this.#isUsable = Promise.resolve(true)) : undefined;
+    const content = `chain hold { ${HAS_SOCKET} accept; }`;
+    const problem = await this.#options.nftables.probe(content, 'inet', onUsable);
     if (problem !== '' && isReported) this.#options.onProblem(problem);
     return problem === '';
   }

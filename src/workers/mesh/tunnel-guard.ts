@@ -59,7 +59,11 @@ export class TunnelGuard {
   }
 
   async #write(): Promise<void> {
-    this.#isUsable ??= this.#nftables.probe().then((problem) => {
+    const onUsable = (): void => {
+      this.#isUsable = Promise.resolve(true);
+      this.#written = this.#table.write();
+    };
+    this.#isUsable ??= this.#nftables.probe('', 'inet', onUsable).then((problem) => {
       if (problem !== '') this.#onProblem(problem);
       return problem === '';
     });

@@ -280,3 +280,17 @@ test('[VIP7] while rules cannot be written, names do not resolve to virtual IPs'
   assert.deepEqual(kernel.web, [10]);
   assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
 });
+
+test('[NFT5] virtual IPs are served once nft works, without a restart', async (t) => {
+  const kernel = new FakeKernel();
+  kernel.nftError = 'nft is not installed';
+  const { virtualIps, receive } = setUp(t, kernel);
+  virtualIps.setTasks([own(task(10))]);
+  await receive(fromLeader([task(10)], []));
+  await virtualIps.join(BRIDGE);
+  assert.equal(virtualIps.virtualIpOf('net', 'web'), undefined);
+  kernel.nftError = '';
+  t.mock.timers.tick(15_000);
+  for (let turn = 0; turn < 20; turn += 1) await nextTurn();
+  assert.deepEqual([virtualIps.virtualIpOf('net', 'web'), kernel.web], ['10.0.0.2', [10]]);
+});

@@ -34,13 +34,15 @@ type Network = {
 
 export class VirtualIps {
   /** Resolves with why this node cannot serve virtual IPs, or with '' if it can. */
-  readonly problem: Promise<string>;
+  problem: Promise<string>;
   readonly #table: MachineTable;
   readonly #parts: BridgeParts;
   readonly #networks = new Map<string, Network>();
   readonly #own = new Map<string, NamedTask>();
   /** Tasks of this node that are stopping, or have stopped while the leader still lists them. */
   readonly #stopped = new Set<string>();
+  /** By network: the bridges that were joined while no rules could be written. */
+  readonly #unserved = new Map<string, Bridge>();
   readonly #waiting = new Set<() => void>();
   readonly #sweeping = setInterval(() => void this.#sweep(), SWEEP_PERIOD_MS).unref();
   #neighbours: readonly NamedTask[] = [];
@@ -49,11 +51,12 @@ export class VirtualIps {
   #canServe = false;
   #hasWarned = false;
 
-  /** Call `tableChanged` after each change of `table`. */
-  constructor(table: MachineTable, parts: BridgeParts) {
+  /** Call `tableChanged` after each change of `table`. `onUsable` is called if a `problem` has ended. */
+  constructor(table: MachineTable, parts: BridgeParts, onUsable: () => void = () => undefined) {
     this.#table = table;
     this.#parts = parts;
-    this.problem = parts.nftables.probe(PROBE, 'ip').then((problem) => {
+    const recover = (): void => void this.#recover().then(onUsable);
+    this.problem = parts.nftables.probe(PROBE, 'ip', recover).then((problem) => {
       this.#canServe = problem === '';
       return problem;
     });
@@ -75,13 +78,15 @@ export class VirtualIps {
    * Serves a bridge, and resolves when its virtual IPs work or cannot be expected to. A container that started
    * earlier could resolve a name to a task's address and keep that.
    */
-  async join({ networkId, device, tunnel }: Bridge): Promise<void> {
+  async join(joined: Bridge): Promise<void> {
+    const { networkId, device, tunnel } = joined;
     if (device === '') return;
     const problem = await this.problem;
     if (problem !== '') {
       const text = 'cannot serve virtual IPs; service names resolve to task addresses';
       if (!this.#hasWarned) this.#parts.warn(text, { problem });
       this.#hasWarned = true;
+      this.#unserved.set(networkId, joined);
       return;
     }
     const old = this.#networks.get(networkId)?.bridge;
@@ -207,6 +212,15 @@ export class VirtualIps {
       ? planVirtualIps({ ...fromLeader, own: [], stopped: new Set() })
       : undefined;
     return plan && { plan, restored };
+  }
+
+  /** Names resolve to virtual IPs only once the rules are there. */
+  async #recover(): Promise<void> {
+    this.problem = Promise.resolve('');
+    const bridges = [...this.#unserved.values()];
+    this.#unserved.clear();
+    await Promise.all(bridges.map((bridge) => this.join(bridge)));
+    this.#canServe = true;
   }
 
   /** Deletes the tables of bridges that no longer exist, also those that an earlier process left. */

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { notInstalled, type ProgramName, versionProblem } from '../../../shared/model/programs.ts';
 import { NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';
 import { nodePorts, type Probes } from './node-ports.ts';
-import { type Host, programs, user, volumePrograms, wireGuard } from './programs.ts';
+import { type Host, programs, user, triedPrograms, wireGuard } from './programs.ts';
 
 const without = (...missing: readonly string[]): Host => ({
   isRoot: !missing.includes('root'),
@@ -61,18 +62,38 @@ test('a port is open if anything behind it answers, and is not called open witho
   assert.match(alone.text, /^not tested/);
 });
 
+const tried = (name: ProgramName, version: string, problem = '') => ({ name, version, problem });
+const RESTIC = tried('restic', '0.14.0');
+
 const node = (hostname: string, hasRestic: boolean) =>
   NodeVolumeAbilities.create({ hostname, abilities: { hasRsync: true, hasRestic } });
 
 test('the nodes that lack a program for volumes are named', () => {
-  assert.equal(volumePrograms(without(), [node('a', true)]).state, 'good');
-  const { state, text, advice } = volumePrograms(without('rsync'), [
-    node('a', true),
-    node('b', false),
-  ]);
+  assert.equal(triedPrograms([tried('rsync', '3.2.7'), RESTIC], [node('a', true)]).state, 'good');
+  const { state, text, advice } = triedPrograms(
+    [tried('rsync', '', notInstalled('rsync')), RESTIC],
+    [node('a', true), node('b', false)],
+  );
   assert.deepEqual([state, text], ['weak', 'missing: rsync on this host; restic on b']);
   assert.match(
     advice,
     /^apt-get install rsync restic \(without rsync, .* backed up or restored\)$/,
   );
+});
+
+test('[PRG4] doctor shows the versions, and names the nodes with one that is unusable', () => {
+  const reporting = (hostname: string, version: string) => {
+    const abilities = { programs: [tried('restic', version, versionProblem('restic', version))] };
+    return NodeVolumeAbilities.create({ hostname, abilities });
+  };
+  assert.equal(triedPrograms([RESTIC], [reporting('a', '0.14.0')]).text, 'restic 0.14.0');
+  assert.deepEqual(triedPrograms([RESTIC], [reporting('a', '0.18.1'), node('old', true)]), {
+    state: 'good',
+    text: 'restic 0.14.0 on this host; restic 0.18.1 on a; restic of unknown version on old',
+    advice: '',
+  });
+  const { state, text, advice } = triedPrograms([RESTIC], [reporting('a', '0.12.1')]);
+  assert.deepEqual([state, text], ['weak', 'unusable: restic 0.12.1 on a']);
+  assert.match(advice, /^restic 0\.12\.1 is too old, and Skein needs 0\.14\.0 or newer; install a/);
+  assert.equal(triedPrograms([tried('nft', '1.0.9')], [node('old', true)]).text, 'nft 1.0.9');
 });

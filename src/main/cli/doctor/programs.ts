@@ -1,5 +1,8 @@
 /** Checks for the programs that overlay networks and volumes need. A node runs without them, but loses features. */
 import { spawnSync } from 'node:child_process';
+import { notInstalled, reportedProblem } from '../../../shared/model/programs.ts';
+import { printable } from '../../../shared/restic/output.ts';
+import type { ProgramStatus } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';
 import { good, hasModule, type Seen, weak } from './checks.ts';
 
@@ -52,35 +55,76 @@ export function programs({ hasProgram }: Host): Seen {
   );
 }
 
-const VOLUME_PROGRAMS = [
-  {
-    name: 'rsync',
-    reported: 'hasRsync',
-    without: 'volumes cannot be moved or copied to or from a node',
-  },
-  {
-    name: 'restic',
-    reported: 'hasRestic',
-    without: 'the volumes of a node cannot be backed up or restored',
-  },
-] as const;
+const WITHOUT = {
+  rsync: 'volumes cannot be moved or copied to or from a node',
+  restic: 'the volumes of a node cannot be backed up or restored',
+  nft: WITHOUT_NFT,
+} as const;
 
 const NODES_SHOWN = 5;
 
-/** @param nodes what the cluster's nodes have reported, as far as a manager on this host knows */
-export function volumePrograms({ hasProgram }: Host, nodes: readonly NodeVolumeAbilities[]): Seen {
-  const lacks = VOLUME_PROGRAMS.map(({ name, reported, without }) => {
-    const others = nodes.filter(({ abilities }) => !abilities[reported]);
-    const places = [...(hasProgram(name) ? [] : ['this host']), ...others.map((n) => n.hostname)];
-    const more = places.length > NODES_SHOWN ? ` and ${places.length - NODES_SHOWN} more` : '';
-    return { name, without, places: `${places.slice(0, NODES_SHOWN).join(', ')}${more}` };
-  }).filter(({ places }) => places !== '');
-  if (lacks.length === 0) return good('rsync, restic');
-  const losses = lacks.map(({ name, without }) => `without ${name}, ${without}`).join('; ');
-  return weak(
-    `missing: ${lacks.map(({ name, places }) => `${name} on ${places}`).join('; ')}`,
-    `apt-get install ${lacks.map(({ name }) => name).join(' ')} (${losses})`,
-  );
+type Place = ProgramStatus & { readonly place: string };
+
+function placesText(places: readonly Place[]): string {
+  const shown = places.slice(0, NODES_SHOWN).map(({ place }) => place);
+  const more = places.length > NODES_SHOWN ? ` and ${places.length - NODES_SHOWN} more` : '';
+  return `${shown.join(', ')}${more}`;
+}
+
+/** `restic 0.14.0`, or with places if the versions differ. */
+function versionsText(name: string, places: readonly Place[]): string {
+  const groups = [...Map.groupBy(places, ({ version }) => version || 'of unknown version')];
+  return groups
+    .map(
+      ([version, some]) =>
+        `${name} ${version}${groups.length > 1 ? ` on ${placesText(some)}` : ''}`,
+    )
+    .join('; ');
+}
+
+/**
+ * The versions of programs and the results of their trials.
+ * @param own those of this host
+ * @param nodes what the cluster's nodes have reported, as far as a manager on this host knows
+ */
+export function triedPrograms(
+  own: readonly (ProgramStatus & { readonly name: keyof typeof WITHOUT })[],
+  nodes: readonly NodeVolumeAbilities[],
+): Seen {
+  const all = own.map((status) => {
+    const { name } = status;
+    const others = nodes.flatMap(({ hostname, abilities }): Place | [] => {
+      const version = abilities.programs.find((each) => each.name === name)?.version;
+      // Companions and older versions of Skein do not report nft.
+      if (name === 'nft' && version === undefined) return [];
+      const problem = printable(reportedProblem(abilities, name));
+      return { name, version: printable(version ?? ''), problem, place: hostname };
+    });
+    const places = [{ ...status, place: 'this host' }, ...others];
+    const missing = places.filter(({ problem }) => problem === notInstalled(name));
+    const present = places.filter((each) => !missing.includes(each));
+    return { name, missing, present, unusable: present.filter(({ problem }) => problem !== '') };
+  });
+  const lacking = all.filter(({ missing }) => missing.length > 0);
+  const unusable = all.filter((each) => each.unusable.length > 0);
+  if (lacking.length + unusable.length === 0)
+    return good(all.map(({ name, present }) => versionsText(name, present)).join('; '));
+  const [texts, advice]: [string[], string[]] = [[], []];
+  if (lacking.length > 0) {
+    const packages = lacking.map(({ name }) => (name === 'nft' ? 'nftables' : name)).join(' ');
+    const losses = lacking.map(({ name }) => `without ${name}, ${WITHOUT[name]}`).join('; ');
+    texts.push(
+      `missing: ${lacking.map(({ name, missing }) => `${name} on ${placesText(missing)}`).join('; ')}`,
+    );
+    advice.push(`apt-get install ${packages} (${losses})`);
+  }
+  for (const { name, unusable: places } of unusable) {
+    for (const [problem, some] of Map.groupBy(places, (each) => each.problem)) {
+      texts.push(`unusable: ${versionsText(name, some.slice(0, 1))} on ${placesText(some)}`);
+      advice.push(`${problem} (until then, ${WITHOUT[name]})`);
+    }
+  }
+  return weak(texts.join('; '), advice.join('; '));
 }
 
 export function wireGuard(host: Host): Seen {

@@ -5,6 +5,7 @@ import type { ProblemsContext } from '../context.ts';
 export const labContext = (lab: LeaderLab): ProblemsContext => ({
   store: lab.store,
   clusterId: 'cluster',
+  security: { identity: { nodeId: 'manager' } },
   nowMs: lab.env.nowMs,
   wallMs: lab.env.nowMs,
   turns: lab.time.turns,

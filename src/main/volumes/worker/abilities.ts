@@ -1,20 +1,15 @@
 /** Finds out what this node can do with its engine's volumes, without starting the volumes thread. */
 import { access, constants, statfs } from 'node:fs/promises';
-import { basename, delimiter, join } from 'node:path';
+import { basename, join } from 'node:path';
 import { VolumeAbilities } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { EngineStorage } from '../../kit/engine-info.ts';
+import { programStatus } from '../../kit/programs/status.ts';
 
 const may = (path: string, mode: number): Promise<boolean> =>
   access(path, mode).then(
     () => true,
     () => false,
   );
-
-async function isInstalled(program: string): Promise<boolean> {
-  const directories = (process.env['PATH'] ?? '').split(delimiter).filter(Boolean);
-  const found = directories.map((directory) => may(join(directory, program), constants.X_OK));
-  return (await Promise.all(found)).includes(true);
-}
 
 /** Empty if there is none. Only root can keep the owners of files. */
 async function problemOf(
@@ -37,10 +32,16 @@ export async function abilitiesOf(
   const problem = await problemOf(storage, isCompanion);
   const { root = '', remapsUsers } = storage;
   const disk = problem === '' ? await statfs(join(root, 'volumes')) : undefined;
+  const [rsync, restic, ...others] = await Promise.all([
+    programStatus('rsync'),
+    programStatus('restic'),
+    ...(isCompanion ? [] : [programStatus('nft')]),
+  ]);
   return VolumeAbilities.create({
     problem,
-    hasRsync: await isInstalled('rsync'),
-    hasRestic: await isInstalled('restic'),
+    hasRsync: rsync.problem === '',
+    hasRestic: restic.problem === '',
+    programs: [rsync, restic, ...others],
     freeBytes: disk === undefined ? 0 : disk.bavail * disk.bsize,
     port,
     // With userns-remap, the engine's directory is named UID.GID.

@@ -1,0 +1,122 @@
+/** What differs between versions of restic: errors, holes, and versions that are too old. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { needsRestic } from '../../../../test/support/backup-programs.ts';
+import {
+  NEW_PROGRAMS,
+  OLD_PROGRAMS,
+  prependPath,
+} from '../../../../test/support/program-versions.ts';
+import { Repository } from '../../../shared/restic/repository.ts';
+import { BackupRepository } from '../../../shared/wire/gen/backups.ts';
+
+function site(t: TestContext, credentials: Record<string, string> = {}) {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-restic-'));
+  t.after(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, '_data'));
+  const access = BackupRepository.create({
+    location: directory,
+    path: 'r',
+    password: 'p',
+    credentials,
+  });
+  const repository = new Repository({ spawn, env: process.env }, access, t.signal);
+  return {
+    repository,
+    sh: (script: string) =>
+      execFileSync('sh', ['-ec', script], { cwd: directory, encoding: 'utf8' }),
+    backUp: (isLive: boolean) =>
+      repository.backup({ directory, paths: ['_data'], host: 'h', isLive }),
+    /** The script is `restic backup`, and runs in the site. Every call is logged. */
+    standIn: (script: string): void => {
+      const text = `#!/bin/sh\ncd ${directory}; echo "$*" >>calls
+        case " $* " in *" version "*) echo restic 0.16.4;; *" backup "*) ${script};; esac`;
+      writeFileSync(join(directory, 'restic'), text, { mode: 0o755 });
+      prependPath(t, directory);
+    },
+  };
+}
+
+/** As restic before 0.17.1 reports a file that it could not read. */
+const failing = (item: string, error = '{}'): string =>
+  `echo '{"message_type":"error","error":${error},"during":"archival","item":"${item}"}' >&2`;
+const INCOMPLETE = `echo '{"message_type":"summary","snapshot_id":"12345678"}'; exit 3`;
+
+test('[PRG5] an error without a text is harmless if its file is gone or new', async (t) => {
+  const { standIn, backUp, sh } = site(t);
+  const hasBirthTimes = sh('stat -c %W _data') !== '0\n';
+  const replaced = hasBirthTimes ? `sleep 0.1; mkdir _data/new; ${failing('_data/new')};` : '';
+  standIn(`${failing('_data/gone')}; ${failing('calls/below a file')}; ${replaced} ${INCOMPLETE}`);
+  assert.equal((await backUp(true)).id, '12345678');
+  assert.doesNotMatch(sh('cat calls'), /forget/);
+  await assert.rejects(
+    backUp(false),
+    /cannot read every file: _data\/gone: this restic does not print the cause/,
+  );
+});
+
+for (const [item, error, expected] of [
+  ['_data/kept', '{}', /_data\/kept: this restic does not print the cause/],
+  ['_data/kept', '{"Err":5}', /_data\/kept: input\/output error/],
+  ['_data/name\uFFFD', '{}', /_data\/name.: this restic/],
+] as const) {
+  test(`[PRG5] the error ${error} for ${item} fails a live backup, also after many deleted files`, async (t) => {
+    const { standIn, backUp, sh } = site(t);
+    sh('touch _data/kept; sleep 0.02');
+    const gone = Array.from({ length: 100 }, (_, n) => failing(`_data/${n}`)).join('; ');
+    standIn(`${gone}; ${failing(item, error)}; ${INCOMPLETE}`);
+    await assert.rejects(backUp(true), expected);
+    assert.match(sh('cat calls'), /forget 12345678/);
+  });
+}
+
+test('[PRG7] S3 options are flags of restic, and not variables', async (t) => {
+  const { standIn, backUp, sh } = site(t, { 's3.bucket-lookup': 'dns', AWS_ACCESS_KEY_ID: 'key' });
+  standIn(`tr '\\0' ' ' </proc/$$/environ >>calls; ${INCOMPLETE}`);
+  await backUp(true);
+  assert.deepEqual(sh('cat calls').match(/\S*(?:s3\.|AWS)\S*/g), [
+    '--option=s3.bucket-lookup=dns',
+    'AWS_ACCESS_KEY_ID=key',
+  ]);
+});
+
+test(
+  '[PRG2] a restic that is too old is refused before it runs',
+  { skip: OLD_PROGRAMS.skip },
+  async (t) => {
+    prependPath(t, OLD_PROGRAMS.directory);
+    const { repository, backUp } = site(t);
+    for (const call of [
+      () => repository.init(),
+      () => backUp(false),
+      () => repository.restore('a', '/'),
+    ])
+      await assert.rejects(call, /restic 0\.11\.0 is too old, and Skein needs 0\.14\.0 or newer/);
+  },
+);
+
+const HOST = { name: 'the host', directory: '/usr/bin', ...needsRestic };
+
+for (const { name, directory, skip } of [HOST, NEW_PROGRAMS]) {
+  test(
+    `[PRG6] the holes of a backup are known, with the restic of ${name}`,
+    { skip },
+    async (t) => {
+      prependPath(t, directory);
+      const { repository, backUp, sh } = site(t, { 's3.bucket-lookup': 'dns' });
+      const MIB = 2 ** 20;
+      sh('cd _data; head -c 2M /dev/urandom >a; cat a >b; truncate -s 16M sparse');
+      await repository.init();
+      const { bytes, holeBytes } = await repository.sizes((await backUp(false)).id);
+      assert.deepEqual([bytes / MIB, Math.round(holeBytes / MIB)], [20, 16]);
+      // As older versions of Skein made them.
+      const output = sh('RESTIC_PASSWORD=p restic --no-cache -r r backup _data');
+      const untagged = await repository.sizes(/snapshot (\w+) saved/.exec(output)?.[1] ?? '');
+      assert.ok(untagged.holeBytes > 15 * MIB && untagged.holeBytes <= 18 * MIB);
+    },
+  );
+}
