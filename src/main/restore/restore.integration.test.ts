@@ -8,12 +8,18 @@ import { Webhook } from '../../../test/support/webhook.ts';
 import type { Cluster } from '../../shared/wire/gen/objects.ts';
 import { BackupHeader } from '../../shared/wire/gen/operations.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
+import {
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
 import { Node } from '../node/node.ts';
 import { Channel } from '../rpc/client.ts';
 import { BackupFile, writeBackup } from '../backup/backup-file.ts';
 import { BackupError } from '../backup/records.ts';
+import { volumeRecords } from '../volumes/records.ts';
 import { restore } from './restore.ts';
 import { writeFrom } from '../backup/testing/write-from.ts';
 
@@ -57,6 +63,10 @@ describe('restore', () => {
     await channel.service('Control').CreateSecret({ spec });
     webhook = await Webhook.start();
     await channel.service('Alerts').AddAlert({ name: 'team', url: webhook.url('/team') });
+    const loose = { name: 'data', mode: VolumeMode.LOOSE, state: VolumeRecordState.BOUND };
+    await node.manager?.store.update((tx) =>
+      volumeRecords.create(tx, 'volume', VolumeRecord.create(loose)),
+    );
     await writeFrom(channel.service('Operations').Backup({}), backup);
     await channel
       .service('Control')
@@ -73,7 +83,7 @@ describe('restore', () => {
   after(() => webhook[Symbol.dispose]());
   after(() => rm(directory, { recursive: true }));
 
-  test('[BAK4] it is the same cluster with another manager, at another address', async (t) => {
+  test('[BAK4] [VAPI19] it is the same cluster with another manager, at another address', async (t) => {
     const stateDir = scratch('restored');
     using file = new BackupFile(backup);
     const availability = NodeSpecAvailability.DRAIN;
@@ -103,6 +113,9 @@ describe('restore', () => {
     );
     assert.ok(manager.term > file.header.term);
     assert.ok(manager.snapshotIndex === file.header.index);
+
+    const { volumes } = await channel.service('Volumes').ListNamedVolumes({});
+    assert.ok(volumes[0]?.record?.unconfirmed, 'no task starts on the volume yet');
 
     // The one of before is a node like any that is lost.
     const { nodes } = await control.ListNodes({});

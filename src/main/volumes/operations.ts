@@ -112,6 +112,14 @@ export function planMode(view: View, name: string, mode: VolumeMode): ModeChange
   if (previous === mode) return { isChange: false, previous };
   if (mode === VolumeMode.PER_NODE) for (const record of records) refuseForgetting(record);
   if (isSticky(mode)) {
+    // Its home would count as certain, without the marker that a follow or pinned volume has.
+    const doubted = records.find((each) => each.unconfirmed !== undefined && !isSticky(each.mode));
+    if (doubted !== undefined) {
+      throw refused(
+        `cannot set volume ${doubted.name} to mode ${modeName(mode)}: the cluster was restored, and another node ` +
+          'may have newer data. Settle that first; "skein volume ls" says how',
+      );
+    }
     for (const record of records) refuseScattered(view, usersOf(record), record.name, mode);
     // Without a record, each replicated service would get one.
     const mounts = records.length === 0 ? (serviceMounts(view).get(name) ?? []) : [];
