@@ -233,6 +233,39 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     assert.equal(names, `${VOLUME}.skein-${setAside[0]?.directory}`);
   });
 
+  step('[VMOV12] [VMOV13] a move checks bind mounts first, and a revert undoes it', async () => {
+    const file = join(lab.folder('files'), 'notes.conf');
+    writeFileSync(file, '');
+    const { home } = await ends();
+    const [, id = ''] = (await containers())[0]?.split(' ') ?? [];
+    const image = await home.engine.docker('inspect', '--format={{.Config.Image}}', id);
+    const create = 'service create -q --name=notes --resolve-image=never --update-monitor=1s';
+    const mounts = ['source=notes,target=/notes', `type=bind,source=${file},target=/conf,readonly`];
+    const flags = [
+      '--stop-signal=SIGKILL',
+      '--restart-delay=0s',
+      ...mounts.map((each) => `--mount=${each}`),
+    ];
+    await skein(...create.split(' '), ...flags, image, 'sleep', '9999');
+    const inside = (script: string) => skein('exec', 'notes', '--', 'sh', '-c', script);
+    const container = await inside('echo before >/notes/text; hostname');
+
+    rmSync(file);
+    const refused = await lab.skein('volume', 'move', 'notes');
+    assert.match(refused.stderr, /cannot run the task: .*bind source path does not exist/);
+    assert.equal(await inside('hostname'), container);
+
+    writeFileSync(file, '');
+    await skein('volume', 'move', 'notes');
+    await inside('echo after >/notes/text');
+    await until('the source is set aside', WAIT_MS, async () =>
+      / set-aside +moved$/m.test(await skein('volume', 'ls', '--all', '--filter=name=notes')),
+    );
+    await skein('volume', 'revert', '--yes', 'notes');
+    assert.equal(await inside('cat /notes/text'), 'before\n');
+    await skein('service', 'rm', 'notes');
+  });
+
   for (const killed of ['source', 'target'] as const) {
     step(`the ${killed} is killed in the final pass`, async () => {
       const { home, other } = await ends();
