@@ -108,13 +108,13 @@ async function write(folder: string, commit: string | undefined): Promise<void> 
   writeFileSync(join(HOME, 'payload'), `${PAYLOAD}\n`);
   writeFileSync(join(HOME, 'compose.yaml'), STACK);
   const network = new LabNetwork(undo);
-  const a = await StoredHost.start(undo, network, 'a', ['manager'], { entry });
+  const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await a.until('skein node ls | grep ready');
   const joins = [
     `--join-addr=${a.namespace.address}:2377`,
     `--join-token=${await a.sh('skein cluster token -q worker')}`,
   ];
-  const b = await StoredHost.start(undo, network, 'b', ['worker', ...joins], { entry });
+  const b = await StoredHost.start(undo, network, 'b', { flags: ['worker', ...joins], entry });
   await a.until(`skein node ls | grep ' b .*ready'`);
   const token = await addSettings(a, undo);
   await addVolumes(a, b);

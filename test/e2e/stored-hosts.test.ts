@@ -53,8 +53,8 @@ for (const name of names) {
     using undo = new Undo();
     makeHome(undo);
     run('tar', '-xmzf', join(folder, HOST_ARCHIVE), '-C', HOME);
-    const options = { nowMs: recorded.writtenAtMs + 60_000 };
-    const host = await StoredHost.start(undo, new LabNetwork(undo), 'a', ['manager'], options);
+    const options = { flags: ['manager'], nowMs: recorded.writtenAtMs + 60_000 };
+    const host = await StoredHost.start(undo, new LabNetwork(undo), 'a', options);
     await host.until(`skein exec shop_db -- grep '${PAYLOAD}' /data/row`);
 
     // A later version may add fields, and the restart adds events and log lines.

@@ -77,6 +77,8 @@ export function makeHome(undo: Undo): void {
 }
 
 type Options = {
+  /** `manager` or `worker`, and further flags. */
+  readonly flags: readonly string[];
   /** `bin/skein.ts` of another version. */
   readonly entry?: string | undefined;
   /** What Skein's clock shows now. Logs, events and certificates would otherwise expire as a fixture ages. */
@@ -89,13 +91,7 @@ export class StoredHost {
   readonly daemon: Daemon;
   readonly #command: readonly string[];
 
-  static async start(
-    undo: Undo,
-    network: LabNetwork,
-    name: string,
-    flags: readonly string[],
-    options: Options,
-  ) {
+  static async start(undo: Undo, network: LabNetwork, name: string, options: Options) {
     const namespace = network.namespace();
     const { prefix } = namespace;
     run('ip', '-n', namespace.name, 'route', 'del', 'default');
@@ -113,7 +109,7 @@ export class StoredHost {
     const daemon = new Daemon({
       name,
       args: [
-        ...flags,
+        ...options.flags,
         `--hostname=${name}`,
         `--state-dir=${join(directory, 'state')}`,
         `--engine-addr=unix://${engine.socketPath}`,
