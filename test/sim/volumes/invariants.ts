@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import type { Commit } from '../../../src/main/store/transaction.ts';
 import { volumeRecords } from '../../../src/main/volumes/records.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import { VolumeOperationKind } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeCluster } from './cluster.ts';
 import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
 
@@ -18,25 +19,103 @@ export function checkSingleWriter(engine: SimulatedEngine, { task }: Container):
   }
 }
 
-/** Every task of a tracked volume starts on the data that the first one had, until a user says otherwise. */
-export class SameData {
-  readonly #cluster: VolumeCluster;
-  readonly #data = new Map<string, string | undefined>();
-  readonly #epochs = new Map<string, number>();
+/** How often a running task writes. */
+const WRITE_MS = 400;
 
-  constructor(cluster: VolumeCluster) {
+type Candidates = readonly (string | undefined)[];
+
+type Ledger = {
+  /** What the next task may find: the last write, or what a user has chosen instead. Undefined for anything. */
+  accepted: Candidates | undefined;
+  /** The engine whose writes count. Others belong to data that a user has given up. */
+  holder: SimulatedEngine | undefined;
+  epoch: number;
+  /** Whether a user has ever given up data. */
+  wasReplaced: boolean;
+  readonly history: { readonly atMs: number; readonly data: Candidates }[];
+  /** What users have asked for since the last adopt or reset: the data that each operation may bring. */
+  readonly asked: Map<string, () => Candidates>;
+};
+
+/** Every task of a tracked volume starts on the last write, unless a user has chosen other data. */
+export class LastWrites {
+  readonly #cluster: VolumeCluster;
+  readonly #ledgers = new Map<string, Ledger>();
+  /** The engine that a user is adopting, or none for a reset, while that is being written. */
+  readonly #declared = new Map<string, SimulatedEngine | undefined>();
+
+  constructor(cluster: VolumeCluster, names: readonly string[]) {
     this.#cluster = cluster;
-    cluster.stage.store.watch((commit) => this.#onCommit(commit));
+    for (const name of names) {
+      const empty = { accepted: undefined, holder: undefined, history: [], asked: new Map() };
+      this.#ledgers.set(name, { ...empty, epoch: 1, wasReplaced: false });
+    }
+    cluster.stage.store.watch((commit) => {
+      try {
+        this.#onCommit(commit);
+      } catch (error) {
+        cluster.world.fail(error);
+      }
+    });
+    this.#write();
   }
 
-  /** Only `adopt` and `reset` raise an epoch. */
+  /** A user adopts the volume on this engine, or resets it. */
+  declare(name: string, engine: SimulatedEngine | undefined): void {
+    this.#declared.set(name, engine);
+  }
+
+  /** A user has started an operation that replaces the volume with this data. */
+  ask(name: string, operationId: string, data: string | undefined): void {
+    this.#ledgers.get(name)?.asked.set(operationId, () => [data]);
+  }
+
+  /** The same for a failover, which may lose only what was written after the time that it states. */
+  askSince(name: string, operationId: string, sinceMs: number): void {
+    const ledger = this.#ledgers.get(name);
+    ledger?.asked.set(operationId, () => {
+      const first = ledger.history.findLastIndex(({ atMs }) => atMs < sinceMs - WRITE_MS);
+      return ledger.history.slice(Math.max(first, 0)).flatMap(({ data }) => data);
+    });
+  }
+
   #onCommit({ changes }: Commit): void {
     for (const { value } of changes.flatMap((change) => volumeRecords.of(change) ?? [])) {
-      if (value.epoch <= (this.#epochs.get(value.name) ?? 1)) continue;
-      this.#epochs.set(value.name, value.epoch);
-      const engine = this.#cluster.engines.find(({ id }) => id === value.home?.nodeId);
-      if (engine === undefined) this.#data.delete(value.name);
-      else this.#data.set(value.name, engine.volumes.get(value.name));
+      const { name, epoch, operation } = value;
+      const ledger = this.#ledgers.get(name);
+      if (ledger === undefined || epoch <= ledger.epoch) continue;
+      ledger.epoch = epoch;
+      if (operation?.epoch !== epoch) {
+        assert.ok(this.#declared.has(name), `the epoch of ${name} rises, and nobody asked`);
+        const holder = this.#declared.get(name);
+        const accepted = holder && [holder.volumes.get(name)];
+        Object.assign(ledger, { holder, accepted, wasReplaced: true });
+        if (holder !== undefined) this.#note(ledger, [holder.volumes.get(name)]);
+        ledger.asked.clear();
+      } else if (operation.kind !== VolumeOperationKind.MOVE) {
+        const accepted = ledger.asked.get(operation.id);
+        assert.ok(accepted, `${name} is replaced, although a user has since declared other data`);
+        Object.assign(ledger, { holder: undefined, wasReplaced: true });
+        this.#note(ledger, accepted());
+      }
+    }
+  }
+
+  #note(ledger: Ledger, data: Candidates): void {
+    ledger.accepted = data;
+    ledger.history.push({ atMs: this.#cluster.stage.nowMs(), data });
+  }
+
+  #write(): void {
+    const { world, engines } = this.#cluster;
+    world.after(WRITE_MS, () => this.#write());
+    for (const engine of engines) {
+      for (const { source } of engine.running.flatMap(({ task }) => mountsOf(task))) {
+        const data = `${engine.id}@${world.time.nowMs()}`;
+        engine.volumes.set(source, data);
+        const ledger = this.#ledgers.get(source);
+        if (ledger?.holder === engine) this.#note(ledger, [data]);
+      }
     }
   }
 
@@ -44,12 +123,25 @@ export class SameData {
     const desired = this.#cluster.stage.store.view((view) => view.tasks.get(task.id)?.desiredState);
     // Its node has not learned yet that it was called off, as by a reset.
     const isCalledOff = desired === undefined || desired > TaskState.RUNNING;
-    for (const { source } of task.slot === 0 ? [] : mountsOf(task)) {
+    for (const { source } of mountsOf(task)) {
+      const ledger = this.#ledgers.get(source);
+      if (ledger === undefined || (isCalledOff && ledger.wasReplaced)) continue;
+      const { accepted, holder = engine } = ledger;
       const data = engine.volumes.get(source);
-      if (isCalledOff && this.#epochs.has(source)) continue;
-      if (!this.#data.has(source)) this.#data.set(source, data);
-      const expected = this.#data.get(source);
-      assert.equal(data, expected, `${task.id} starts with ${data} in ${source}, not ${expected}`);
+      const starts = `${task.id} starts on ${engine.id}`;
+      assert.ok(
+        accepted?.includes(data) ?? true,
+        `${starts} with ${data} in ${source}, not ${accepted?.at(-1)}`,
+      );
+      const isWritten = holder.running.some((each) =>
+        mountsOf(each.task).some((mount) => mount.source === source),
+      );
+      assert.ok(
+        holder === engine || !isWritten,
+        `${starts} while ${holder.id} writes to ${source}`,
+      );
+      ledger.holder = engine;
+      this.#note(ledger, [data]);
     }
   }
 }

@@ -2,6 +2,7 @@
 import type { Bug } from '../planted.ts';
 
 const VOLUMES = 'src/main/leader/volumes';
+const MOVES = 'src/main/leader/volume-moves';
 
 export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'volume-home-ignored': {
@@ -18,14 +19,32 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   },
   'volume-writer-not-awaited': {
     what: 'a task starts while the one before it still writes to the volume',
-    seed: 5,
+    seed: 1,
     file: `${VOLUMES}/start-gate.ts`,
     changes: [{ right: 'return { ...SILENT, text };', wrong: 'continue;' }],
   },
   'volume-writer-forgotten': {
     what: 'the task of a removed service is deleted while its node is cut off',
-    seed: 64,
+    seed: 6,
     file: 'src/main/leader/history/history.ts',
     changes: [{ right: '!writesLocalVolume(row.shared().spec)', wrong: 'true' }],
+  },
+  'volume-operation-not-void': {
+    what: 'an operation continues after an adopt or a reset',
+    seed: 55,
+    file: `${MOVES}/operate.ts`,
+    changes: [{ right: 'epoch !== operation.epoch || isMoved', wrong: 'false' }],
+  },
+  'volume-last-pass-too-early': {
+    what: 'the last pass of a move does not wait for the tasks to stop',
+    seed: 1,
+    file: `${MOVES}/operate.ts`,
+    changes: [{ right: '() => haveTasksStopped(view, members)', wrong: '() => true' }],
+  },
+  'volume-failover-overstates': {
+    what: 'a failover states a later time than its copy has',
+    seed: 7,
+    file: 'src/main/volumes/moves/failover.ts',
+    changes: [{ right: '.map(({ atMs }) => atMs)', wrong: '.map(({ atMs }) => atMs + 20_000)' }],
   },
 };

@@ -1,13 +1,29 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../support/seed.ts';
 import { playSeed } from './simulation.ts';
 
 const SEEDS = 60n;
+const FIRST = (TEST_SEED - 1n) * SEEDS + 1n;
 
-test('[VOL1] [VOL2] [VOL3] [VOL4] under faults a task starts on its own data, as its only writer', async (t) => {
-  t.diagnostic(`seeds 1 to ${SEEDS}: npm run sim -- --volumes --seeds ${SEEDS}`);
+const EXPECTED = [
+  'a container starts',
+  'a task waits for its volume',
+  'a volume is missing',
+  'move',
+  'failover',
+  'restore',
+  'revert',
+  'adopt',
+  'reset',
+  'adopt during an operation',
+  'cancel during an operation',
+];
+
+test('[VOL1] [VOL2] [VOL3] [VOL4] [VMOV2] [VMOV3] [VMOV4] under faults and every operation a task starts on the last write, as its only writer', async (t) => {
+  t.diagnostic(`npm run sim -- --volumes --seeds ${SEEDS} --from ${FIRST}`);
   const total = new Map<string, number>();
-  for (let seed = 1n; seed <= SEEDS; seed += 1n) {
+  for (let seed = FIRST; seed < FIRST + SEEDS; seed += 1n) {
     const { failure, counts } = await playSeed(seed);
     if (failure !== null) {
       throw new Error(`npm run sim -- --volumes --seed ${seed}`, { cause: failure });
@@ -16,7 +32,7 @@ test('[VOL1] [VOL2] [VOL3] [VOL4] under faults a task starts on its own data, as
       total.set(what, (total.get(what) ?? 0) + count);
     }
   }
-  for (const what of ['a container starts', 'a task waits for its volume', 'a volume is missing']) {
+  for (const what of EXPECTED) {
     assert.ok((total.get(what) ?? 0) >= 3, `"${what}" hardly happened: too little was tried`);
   }
 });

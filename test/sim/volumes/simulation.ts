@@ -1,11 +1,9 @@
-/** One random run of services with named volumes: first with faults, then until all run on their data. */
+/** One random run of services with named volumes: first with faults and every operation, then until all run on their data. */
 import assert from 'node:assert/strict';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/store/transaction.ts';
-import { adopt, reset } from '../../../src/main/volumes/operations.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
-import { VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
 import { alone } from '../leader/alone.ts';
 import { GroupStage } from '../leader/group.ts';
 import { Choices } from '../leader/choices.ts';
@@ -14,11 +12,16 @@ import type { RunResult } from '../leader/simulation.ts';
 import type { Listen } from '../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../world.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
-import { checkSingleWriter, SameData } from './invariants.ts';
+import type { SimulatedEngine } from './engine.ts';
+import { checkSingleWriter, LastWrites } from './invariants.ts';
+import { JobRunner } from './job-runner.ts';
+import { Operator } from './operator.ts';
 
 const GROUP_EVERY = 10n;
-const EVENTS = 40;
-const PAUSES_MS = [0, 30, 300, 4000, 30_000] as const;
+/** In these runs the engines have no companion, so volumes cannot move. */
+const PLAIN_EVERY = 3n;
+const EVENTS = 60;
+const PAUSES_MS = [0, 30, 300, 1000, 4000, 10_000, 30_000] as const;
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
 
 /** Two services share `data`; the global one is not tracked, but has one writer at a time too. */
@@ -28,13 +31,17 @@ const SERVICES: Readonly<Record<string, { volume: string; replicas: Options['rep
   queue: { volume: 'queue-{{.Task.Slot}}', replicas: [0, 1, 2, 3] },
   agent: { volume: 'spool', replicas: ['global'] },
 };
-const TRACKED = ['data', 'queue-1', 'queue-2', 'queue-3'];
+const TRACKED = ['data', 'logs', 'queue-1', 'queue-2', 'queue-3'];
 
 export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult> {
   const world = new World(seed, listen, EPOCH_MS);
   const stage = seed % GROUP_EVERY === 0n ? new GroupStage(world) : alone(world);
   const random = new Choices(~seed);
-  const run = new Run(new VolumeCluster(world, stage, 2 + random.below(3)), random);
+  const run = new Run(
+    new VolumeCluster(world, stage, 2 + random.below(3)),
+    random,
+    seed % PLAIN_EVERY !== 0n,
+  );
   let failure: Error | null = null;
   try {
     await run.play();
@@ -51,14 +58,20 @@ class Run {
   readonly #cluster: VolumeCluster;
   readonly #random: Choices;
 
-  constructor(cluster: VolumeCluster, random: Choices) {
+  readonly #operator: Operator;
+  readonly #runners = new Map<string, JobRunner>();
+
+  constructor(cluster: VolumeCluster, random: Choices, canMove: boolean) {
     this.#cluster = cluster;
     this.#random = random;
-    const sameData = new SameData(cluster);
+    const lastWrites = new LastWrites(cluster, TRACKED);
+    this.#operator = new Operator(cluster, lastWrites, (what) => this.#count(what));
+    for (const engine of canMove ? cluster.engines : [])
+      this.#runners.set(engine.id, new JobRunner(cluster, engine, this.#runners));
     cluster.onStart = (engine, container) => {
       this.#count('a container starts');
       checkSingleWriter(engine, container);
-      sameData.check(engine, container);
+      lastWrites.check(engine, container);
     };
   }
 
@@ -66,10 +79,11 @@ class Run {
     const cluster = this.#cluster;
     const random = this.#random;
     await cluster.open(random.pick([0, 1, 5]));
+    for (const runner of this.#runners.values()) runner.start();
     for (let i = 0; i < EVENTS; i += 1) {
       await cluster.world.pass(random.pick(PAUSES_MS));
       if (!cluster.stage.leader().isLeading) cluster.stage.begin();
-      for (const engine of cluster.engines) if (random.chance(20)) engine.isCutOff = false;
+      for (const engine of cluster.engines) if (random.chance(20)) this.#reconnect(engine);
       await this.#happen().catch((error: unknown) => {
         if (!(error instanceof RpcError) && !(error instanceof StoreError)) throw error;
         cluster.world.note(`refused: ${error.message}`);
@@ -77,6 +91,11 @@ class Run {
     }
     await this.#checkReasons();
     await this.#checkRest();
+  }
+
+  #reconnect(engine: SimulatedEngine): void {
+    if (engine.isCutOff) this.#runners.get(engine.id)?.revive();
+    engine.isCutOff = false;
   }
 
   #count(what: string): void {
@@ -89,8 +108,10 @@ class Run {
     const random = this.#random;
     const engine = random.pick(cluster.engines);
     const service = random.pick(Object.keys(SERVICES));
-    const volume = random.pick(['data', ...TRACKED]);
-    const [record] = cluster.records(volume);
+    const volume = random.pick(['data', 'data', 'data', ...TRACKED]);
+    const operator = this.#operator;
+    const home = cluster.records(volume)[0]?.home?.nodeId ?? engine.id;
+    const nodeId = random.pick(['', engine.id]);
     const events: Readonly<Record<string, () => unknown>> = {
       'a service is deployed': () => this.#deploy(service),
       'a service is removed and deployed again': async () => {
@@ -107,26 +128,47 @@ class Run {
       'another manager leads': () => stage.begin(),
       'placement dies': () => stage.leader().breakThread('placement'),
       'commits take longer': () => stage.delayCommits(random.pick([0, 5, 300])),
-      'a volume is reset': () =>
-        record && cluster.write((tx) => reset(tx, record.id, stage.nowMs())),
-      'a volume is copied and adopted': async () => {
-        const home = cluster.engines.find(({ id }) => id === record?.home?.nodeId);
-        const data = home?.volumes.get(volume);
-        if (record === undefined || data === undefined) return;
-        engine.volumes.set(volume, data);
-        await cluster.write((tx) => adopt(tx, record.id, engine.id, stage.nowMs()));
-      },
+      'a volume is reset': () => operator.reset(volume),
+      'a volume is copied and adopted': () => operator.adopt(volume, engine),
     };
-    const event = random.chance(25) ? 'a service is deployed' : random.pick(Object.keys(events));
+    const operations: typeof events = {
+      'a volume is moved': () => operator.move(volume, nodeId),
+      'an operation is canceled': () => operator.cancel(volume),
+      'copies are set': () => operator.setCopies(volume, random.pick([0, 1, 1, 2])),
+      'a volume fails over': () => operator.failOver(volume, nodeId),
+      'a volume is restored': () => operator.restore(volume, nodeId),
+      'a volume is reverted': () => operator.revert(volume, nodeId, this.#runners),
+      'a node loses its power': () => this.#runners.get(engine.id)?.kill(random.chance(50)),
+      'a home is lost and fails over': async () => {
+        this.#runners.get(home)?.kill(random.chance(50));
+        await world.pass(25_000);
+        await operator.failOver(volume, nodeId);
+      },
+      'a home is drained': () => cluster.setNode(home, { availability: DRAIN }),
+      'a node is activated': () => cluster.setNode(engine.id, { availability: ACTIVE }),
+    };
+    const all = { ...events, ...operations };
+    const choices = Object.keys(this.#runners.size > 0 && random.chance(50) ? operations : events);
+    const isBusy = cluster.records(volume)[0]?.operation !== undefined;
+    const interruptions = ['a volume is reset', 'a volume is copied and adopted'];
+    const event = random.chance(15)
+      ? 'a service is deployed'
+      : random.pick(isBusy && random.chance(30) ? interruptions : choices);
     this.#count(event);
     world.note(`${event} (${engine.id}, ${volume})`);
-    await events[event]?.();
+    await all[event]?.();
+  }
+
+  /** A second volume, which has to stay with the first. Only a move can reunite them. */
+  #also(name: string): Options {
+    return name === 'db' && this.#runners.size > 0 ? { also: 'logs' } : {};
   }
 
   #deploy(name: string, image = this.#random.pick(['a', 'b', 'c', 'missing'])): Promise<void> {
     const { volume = '', replicas = [] } = SERVICES[name] ?? {};
     return this.#cluster.deploy(name, {
       volume,
+      ...this.#also(name),
       image,
       replicas: this.#random.pick(replicas) ?? 1,
     });
@@ -144,7 +186,9 @@ class Run {
         this.#count('a task waits for its volume');
         assert.match(
           status.err,
-          /^waiting for volume data, which is on node/,
+          this.#runners.size === 0
+            ? /^waiting for volume data, which is on node/
+            : /volumes? (data|logs)/,
           `${id}: ${status.err}`,
         );
       }
@@ -157,30 +201,31 @@ class Run {
     const { stage, world } = cluster;
     world.note('no more faults');
     stage.delayCommits(0);
-    for (const engine of cluster.engines) Object.assign(engine, { isCutOff: false, stopMs: 100 });
+    for (const engine of cluster.engines) this.#reconnect(Object.assign(engine, { stopMs: 100 }));
     await world.pass(120_000);
     await cluster.untilLed();
     for (const { id } of cluster.engines) await cluster.setNode(id, { availability: ACTIVE });
+    for (const name of TRACKED) await this.#operator.setCopies(name, 0);
     await world.pass(10_000);
     const sizes = { db: 1, backup: 1, queue: 3, agent: 'global' } as const;
     for (const [name, replicas] of Object.entries(sizes)) {
       const { volume = '' } = SERVICES[name] ?? {};
       // An update goes on past the slots whose volume is missing.
       const update = { parallelism: 0, failureAction: 1 } as const;
-      await cluster.deploy(name, { volume, image: 'last', replicas, update });
+      await cluster.deploy(name, { volume, ...this.#also(name), image: 'last', replicas, update });
     }
     await world.pass(180_000);
-    for (const { id, state } of TRACKED.flatMap((name) => cluster.records(name))) {
-      if (state !== VolumeRecordState.MISSING) continue;
-      this.#count('a volume is missing');
-      await cluster.write((tx) => reset(tx, id, stage.nowMs()));
+    // A task finds one missing volume at a time.
+    for (let round = 0; round < 3; round += 1) {
+      await this.#operator.repair(TRACKED);
+      await world.pass(120_000);
     }
-    await world.pass(180_000);
     for (const [name, replicas] of Object.entries(sizes)) {
       const count = replicas === 'global' ? cluster.engines.length : replicas;
       assert.equal(cluster.runsOn(name).length, count, `containers of ${name}`);
     }
-    for (const name of TRACKED) assert.equal(cluster.records(name).length, 1, `records of ${name}`);
+    for (const name of TRACKED.filter((each) => each !== 'logs' || this.#runners.size > 0))
+      assert.equal(cluster.records(name).length, 1, `records of ${name}`);
     const index = stage.store.appliedIndex;
     await world.pass(120_000);
     assert.equal(stage.store.appliedIndex, index, 'something is written at rest');
