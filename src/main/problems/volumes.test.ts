@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timestampOf } from '../../shared/model/time.ts';
 import { CANCELED } from '../../shared/model/volume-moves.ts';
+import { StoredBackupTarget } from '../../shared/wire/gen/backups.ts';
 import { Node, Service } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
@@ -15,6 +16,7 @@ import {
   VolumeSettings,
 } from '../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
+import { putTarget } from '../backup/targets.ts';
 import { LeaderLab } from '../leader/testing/lab.ts';
 import { Samples } from '../metrics/families.ts';
 import { addVolumes } from '../metrics/volume-series.ts';
@@ -86,6 +88,8 @@ class Lab extends LeaderLab {
 
 test('[PRB14] a backup that has failed or is overdue', async () => {
   const lab = await new Lab().begin();
+  const target = StoredBackupTarget.create({ target: { name: 's3' } });
+  await lab.write((tx) => putTarget(tx, { ...target, secretId: 's' }));
   await lab.settings({ backup: { to: 's3', schedule: '@daily' } });
   await lab.backups({ dueAt: lab.now });
   assert.deepEqual(await lab.after(59), []);
