@@ -29,8 +29,11 @@ export class Backups {
         .map(({ value }) => value),
     }),
     Check: async (request, _, { signal }) => (await this.#load()).check(request, signal),
-    GetKeys: async (request) => (await this.#load()).keys(request),
+    GetKeys: async (request, _, { signal }) => (await this.#load()).keys(request, signal),
     Restore: async (request, _, { signal }) => (await this.#load()).restore(request, signal),
+    FinishRestore: async (request, _, { signal }) =>
+      (await this.#load()).finishRestore(request, signal),
+    Resume: async () => (await this.#load()).resume(),
   });
 
   start(store: TermStore): void {

@@ -1,5 +1,6 @@
 import type { Env } from '../../shared/kit/env.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
+import type { VolumeAbilities } from '../../shared/wire/gen/volume_jobs.ts';
 import type { Log } from '../log.ts';
 import type { LocalCall } from '../rpc/local-calls.ts';
 
@@ -10,6 +11,7 @@ export type BackupsContext = {
   readonly servesBackups: (nodeId: string) => boolean;
   /** @throws RpcError with the cause and the fix if it does not */
   readonly client: (nodeId: string) => ServiceClient<'NodeBackups'>;
+  readonly abilitiesOf?: (nodeId: string) => VolumeAbilities | undefined;
   readonly clusterId: string;
   /** Has this manager's blobs of stored images. */
   readonly imagesDirectory: string;

@@ -9,11 +9,14 @@ export const COMMANDS = {
   'alert:rm': () => import('./alert/rm.ts').then((m) => m.AlertRmCommand),
   'alert:test': () => import('./alert/send-test.ts').then((m) => m.AlertTestCommand),
   'alert:unmute': () => import('./alert/unmute.ts').then((m) => m.AlertUnmuteCommand),
+  'backup:after-restore': () =>
+    import('./backup/after-restore.ts').then((m) => m.BackupAfterRestoreCommand),
   'backup:check': () => import('./backup/check.ts').then((m) => m.BackupCheckCommand),
   'backup:create': () => import('./backup/create.ts').then((m) => m.BackupCreateCommand),
   'backup:key': () => import('./backup/key.ts').then((m) => m.BackupKeyCommand),
   'backup:ls': () => import('./backup/ls.ts').then((m) => m.BackupLsCommand),
   'backup:restore': () => import('./backup/restore.ts').then((m) => m.BackupRestoreCommand),
+  'backup:resume': () => import('./backup/resume.ts').then((m) => m.BackupResumeCommand),
   'backup:target:create': () =>
     import('./backup/target/create.ts').then((m) => m.BackupTargetCreateCommand),
   'backup:target:ls': () => import('./backup/target/ls.ts').then((m) => m.BackupTargetLsCommand),

@@ -8,7 +8,6 @@ import {
   operationVerb,
 } from '../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../shared/model/volume-place.ts';
-import { stackOf } from '../../shared/stack/labels.ts';
 import {
   type VolumeFailure,
   VolumeOperationCause,
@@ -16,13 +15,17 @@ import {
   type VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
+import { isReadOnly } from '../backup/hold.ts';
+import { targetNamed } from '../backup/targets.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { Change } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { backupHealthOf } from '../volumes/backup-state.ts';
+import { awaitsAfterRestore, backupHealthOf } from '../volumes/backup-state.ts';
 import { causeToMove, isLost } from '../volumes/moves/wishes.ts';
-import { settingsOf, volumePolicies, volumeRecords } from '../volumes/records.ts';
+import { settingsOf, volumeRecords } from '../volumes/records.ts';
+import { configuredMs } from '../volumes/untracked.ts';
 import type { StoreContext } from './context.ts';
+import { protectionProblems, stackOfServices } from './protections.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
@@ -54,16 +57,13 @@ function* ofBackups(view: View, volume: Volume, nowMs: number): Iterable<Finding
     const sinceMs = millisOf(failure.since);
     yield { code: 'backup-failed', sinceMs, reason: failureText(failure), command };
   }
+  // These have problems of their own, which "backup create" would not solve.
+  const target = targetNamed(view, health.target);
+  if ((target && isReadOnly(view, target)) || awaitsAfterRestore(view, volume)) return;
   if (dueMs !== undefined && nowMs >= overdueMs) {
     const reason = `a backup was due at ${minuteText(dueMs)}; ${lastText('backup', lastSuccessMs)}`;
     yield { code: 'backup-overdue', sinceMs: overdueMs, reason, command };
   }
-}
-
-/** When the volume's settings last changed. A first copy is not due before that. */
-function configuredMs(view: View, { name, source }: VolumeRecord): number {
-  const policies = [name, source].flatMap((key) => volumePolicies.find(view, key));
-  return Math.max(0, ...policies.map(({ id }) => millisOf(view.resources.get(id)?.meta.updatedAt)));
 }
 
 function* ofCopies(view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
@@ -122,9 +122,10 @@ function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
 
 /** The stack of the services that use the volume, if they are all in one. */
 export function stackOfVolume(view: View, { users }: VolumeRecord): string | undefined {
-  const services = users.flatMap(({ service }) => view.services.byName(service) ?? []);
-  const [stack, ...others] = new Set(services.map(stackOf));
-  return others.length === 0 ? stack : undefined;
+  return stackOfServices(
+    view,
+    users.map(({ service }) => service),
+  );
 }
 
 const problemsOf = (view: View, volume: Volume, nowMs: number): Found[] =>
@@ -156,9 +157,10 @@ export class VolumeProblems implements ProblemSource {
   read(): SourceReport {
     const nowMs = this.#context.nowMs();
     if (nowMs < this.#againMs) return this.#report;
-    const found = this.#context.store.view((view) =>
-      volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
-    );
+    const found = this.#context.store.view((view) => [
+      ...volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
+      ...protectionProblems(view, nowMs),
+    ]);
     this.#againMs = nowMs + REREAD_MS;
     return (this.#report = { found });
   }

@@ -31,10 +31,12 @@ import { newRaftId } from '../raft/raft-id.ts';
 import { Role } from '../rpc/authorise.ts';
 import { readStore } from '../store/entry-codec.ts';
 import { entriesAfter, loneEntry } from '../store/lone-entry.ts';
+import type { Transaction } from '../store/transaction.ts';
 import type { Kind } from '../store/view.ts';
 import { volumeRecords } from '../volumes/records.ts';
 import { markUnconfirmed } from '../volumes/unconfirmed.ts';
 import type { BackupFile } from '../backup/backup-file.ts';
+import { holdBackups, isHeld, resumeBackups } from '../backup/hold.ts';
 import { BackupError } from '../backup/records.ts';
 
 /** There is something where the state is to go. */
@@ -53,6 +55,8 @@ export type RestoreOptions = {
   readonly availability: NodeSpecAvailability;
   /** Where the cluster has it not: an authority outside signs for it. It signs the manager's certificate, and is not kept. */
   readonly rootKeyPem?: string | undefined;
+  /** The cluster may write to its backup targets at once. */
+  readonly resumesBackups?: boolean;
   readonly env: Env;
 };
 
@@ -184,7 +188,7 @@ async function makeIdentity(
 async function makeLog(
   directory: string,
   { identity, raftId }: { readonly identity: NodeIdentity; readonly raftId: bigint },
-  { file, availability, env }: RestoreOptions,
+  { file, availability, env, resumesBackups }: RestoreOptions,
 ): Promise<void> {
   const { index, term: lastTerm } = file.header;
   const removed = [...idsBefore(file.header)];
@@ -193,17 +197,22 @@ async function makeLog(
   const term = lastTerm + 1;
   const confState = toConfState([raftId]);
   const metadata = { index, term: lastTerm, confState };
-  const held = await entriesAfter(file.pieces(), index + 1, env, (view) =>
-    volumeRecords.all(view).map(
+  const held = await entriesAfter(file.pieces(), index + 1, env, (view) => [
+    ...volumeRecords.all(view).map(
       ({ id }) =>
-        (tx) =>
+        (tx: Transaction) =>
           markUnconfirmed(tx, env, id),
     ),
-  );
+    // The backup may be of a restored cluster.
+    ...(resumesBackups === true && isHeld(view)
+      ? [(tx: Transaction) => void resumeBackups(tx)]
+      : []),
+  ]);
   const lastIndex = index + held.length + 1;
-  const data = await loneEntry(lastIndex, env, (tx) =>
-    tx.nodes.create(newNode({ identity, availability })),
-  );
+  const data = await loneEntry(lastIndex, env, (tx) => {
+    tx.nodes.create(newNode({ identity, availability }));
+    if (resumesBackups !== true) holdBackups(tx, env.newId());
+  });
   const raftDirectory = join(directory, 'raft');
   await mkdir(raftDirectory, { mode: 0o700 });
   const keys = dataKeysOf(

@@ -29,6 +29,15 @@ export function changeBackupState(
   else backupStates.update(tx, stateIdOf(recordId), changed);
 }
 
+/** The data is restored, but not usable until its `after_restore` command has succeeded. */
+export const awaitsAfterRestore = (view: View, { id, value }: Stored<VolumeRecord>): boolean =>
+  (backupStateOf(view, id)?.hookOperationId ?? '') !== '' &&
+  (settingsOf(view, value)?.backup?.afterRestore.length ?? 0) > 0;
+
+/** The failed runs of the `after_restore` command that the volume waits for. */
+export const hookFailureOf = (state: VolumeBackupState): VolumeFailure | undefined =>
+  state.hookFailureOperationId === state.hookOperationId ? state.hookFailure : undefined;
+
 export type BackupHealth = {
   /** The name of the target. */
   readonly target: string;

@@ -12,7 +12,12 @@ import {
 import { NamedVolume, NamedVolumeStatus, type VolumeSize } from '../../shared/wire/gen/volumes.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { View } from '../store/view.ts';
-import { backupHealthOf, backupStateOf } from './backup-state.ts';
+import {
+  awaitsAfterRestore,
+  backupHealthOf,
+  backupStateOf,
+  hookFailureOf,
+} from './backup-state.ts';
 import { nodesOfMachine } from './machines.ts';
 import type { JobReports } from './moves/job-board.ts';
 import { stepJobId } from './moves/jobs.ts';
@@ -59,6 +64,13 @@ function writtenModeOf(
   );
 }
 
+function backupErrorOf(view: View, stored: Stored<VolumeRecord>): string {
+  const state = awaitsAfterRestore(view, stored) ? backupStateOf(view, stored.id) : undefined;
+  const ofHook = state && hookFailureOf(state);
+  if (ofHook !== undefined) return `the after_restore command has failed: ${ofHook.error}`;
+  return backupHealthOf(view, stored)?.failure?.error ?? '';
+}
+
 function tracked(
   view: View,
   stored: Stored<VolumeRecord>,
@@ -82,7 +94,7 @@ function tracked(
     settings: settingsOf(view, record),
     progress: undefined,
     backupAt: backupStateOf(view, id)?.lastAt,
-    backupError: backupHealthOf(view, stored)?.failure?.error ?? '',
+    backupError: backupErrorOf(view, stored),
     protectionWarnings: [],
   };
 }

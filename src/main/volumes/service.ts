@@ -6,6 +6,7 @@ import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   type AdoptVolumeRequest,
+  type NamedVolume,
   type RemoveNamedVolumeRequest,
   RemoveNamedVolumeResponse,
   type SetVolumeModeRequest,
@@ -16,6 +17,8 @@ import {
 import { failedPrecondition, invalidArgument, required } from '../../shared/rpc/refusals.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Store, Transaction } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
+import { refuseAmbiguousHooks } from './backup-hooks.ts';
 import { listVolumes, progressOf } from './listing.ts';
 import { nodesOfMachine } from './machines.ts';
 import { beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
@@ -41,9 +44,11 @@ export type VolumesContext = {
   readonly env: Env;
   readonly nodes: NodeVolumes;
   readonly reports: JobReports;
+  /** The `protectionWarnings` of volumes. */
+  readonly warningsIn?: (view: View) => (volume: NamedVolume) => readonly string[];
   /** Rejects unless every manager has the feature. */
   readonly requireSupport: (
-    feature: 'volumes' | 'volume-moves' | 'volume-recovery',
+    feature: 'volumes' | 'volume-moves' | 'volume-recovery' | 'backup-guards',
   ) => Promise<void>;
 };
 
@@ -64,9 +69,14 @@ export function volumesService(context: VolumesContext): Implementation {
         const abilities = reports.abilitiesOf(node.id);
         return abilities === undefined ? [] : { hostname: placeOf(node).hostname, abilities };
       }),
-      volumes: store
-        .view((view) => listVolumes(view, sizeOf))
-        .map((volume) => ({ ...volume, progress: progressOf(reports, volume) })),
+      volumes: store.view((view) => {
+        const warningsOf = context.warningsIn?.(view);
+        return listVolumes(view, sizeOf).map((volume) => ({
+          ...volume,
+          progress: progressOf(reports, volume),
+          protectionWarnings: warningsOf?.(volume) ?? [],
+        }));
+      }),
     }),
     SetMode: (request) => changeMode(context, request),
     SetSettings: (request) => changeSettings(context, request),
@@ -142,7 +152,9 @@ async function changeSettings(
   const { settingsProblem } = await import('../../shared/spec/volume-settings.ts');
   const problem = volumeNameProblem(name) ?? (settings && settingsProblem(settings));
   if (problem !== undefined) throw invalidArgument(`cannot update volume ${name}: ${problem}`);
-  const { changed, previous } = store.head((view) => planSettings(view, request));
+  const { changed, previous, next } = store.head((view) => planSettings(view, request));
+  store.head((view) => refuseAmbiguousHooks(view, name, previous.backup, next.backup));
+  if (changed && next.backup?.service) await requireSupport('backup-guards');
   if (changed) await requireSupport('volume-moves');
   if (changed && !dryRun)
     await store.update((tx) =>

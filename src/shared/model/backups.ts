@@ -13,8 +13,16 @@ export const CLUSTER_REPOSITORY = 'cluster';
 /** The file of `skein cluster backup` in each of that repository's snapshots. */
 export const CLUSTER_FILE = 'cluster.backup';
 
+export const VOLUMES_DIRECTORY = 'volumes';
+
 export const volumeRepository = (name: string, recordId: string): string =>
-  `volumes/${name}-${recordId}`;
+  `${VOLUMES_DIRECTORY}/${name}-${recordId}`;
+
+/** The reverse of `volumeRepository`, for an entry of that directory. IDs have no hyphen. */
+export function volumeOfRepository(entry: string): { name: string; recordId: string } | undefined {
+  const [, name, recordId] = /^([a-z\d][\w.-]*)-([a-z\d]+)$/i.exec(entry) ?? [];
+  return name === undefined || recordId === undefined ? undefined : { name, recordId };
+}
 
 export const isS3 = (location: string): boolean => location.startsWith('s3:');
 
@@ -114,3 +122,10 @@ export const DEFAULT_RETENTION = { last: 3, hourly: 0, daily: 7, weekly: 4, mont
 
 /** Precedes an ID that the snapshots of one capture share. */
 export const PAUSE_TAG = 'pause=';
+
+/** These complete a sentence about a backup. */
+export const EMPTY_BACKUP =
+  'has no files, or only empty ones. Check that the service keeps its data in the volume, and that ' +
+  '"exclude" does not match all of it. Older backups are kept';
+export const SKIPPED_HOOKS =
+  'was made without its before and after commands, because no task was running. A dump in it may be old';

@@ -70,3 +70,13 @@ export function isMaintenanceDue(state: VolumeBackupState): boolean {
   }
   return millisOf(lastAt) >= millisOf(maintainedAt) + MAINTENANCE_INTERVAL_MS;
 }
+
+/** Later, a command that loads a dump could overwrite what the service has stored since. */
+const HOOK_RETRIES_MS = 5 * MINUTE_MS;
+
+export const isHookGivenUp = ({ since, at }: VolumeFailure): boolean =>
+  millisOf(at) - millisOf(since) >= HOOK_RETRIES_MS;
+
+/** Most failures are of a database that is still starting, so the delay grows only to 10 seconds. */
+export const isHookDue = (failure: VolumeFailure | undefined, nowMs: number): boolean =>
+  failure === undefined || nowMs >= millisOf(failure.at) + Math.min(10_000, 1000 * failure.count);

@@ -9,6 +9,8 @@ type Member = { readonly record: VolumeRecord; readonly backup: VolumeBackupSett
 
 const hasHooks = ({ backup }: Member): boolean => backup.before.length + backup.after.length > 0;
 
+const hooksOf = ({ backup }: Member) => [backup.before, backup.after, backup.service];
+
 const shareTask = (a: Member, b: Member): boolean =>
   a.record.users.some((user) => b.record.users.some((other) => deepEqual(user, other)));
 
@@ -17,9 +19,7 @@ const areCompatible = (a: Member, b: Member): boolean =>
   a.record.home?.nodeId === b.record.home?.nodeId &&
   a.backup.to === b.backup.to &&
   a.backup.noPause === b.backup.noPause &&
-  (!hasHooks(a) ||
-    !hasHooks(b) ||
-    deepEqual([a.backup.before, a.backup.after], [b.backup.before, b.backup.after]));
+  (!hasHooks(a) || !hasHooks(b) || deepEqual(hooksOf(a), hooksOf(b)));
 
 /** In each group a volume with hooks comes first. */
 export function captureGroups<T extends Member>(members: readonly T[]): [T, ...T[]][] {

@@ -15,8 +15,9 @@ import { backupStateOf, backupStates } from '../../volumes/backup-state.ts';
 import { volumeRecords } from '../../volumes/records.ts';
 import { contentOf, writeBackup } from '../backup-file.ts';
 import { failedAgain, MAINTENANCE_INTERVAL_MS } from '../core/due.ts';
+import { writableTarget } from '../hold.ts';
 import { openRepository } from '../local-restic.ts';
-import { clusterAccess, existingTarget, type Target } from '../targets.ts';
+import { clusterAccess, type Target } from '../targets.ts';
 import type { Term } from './term.ts';
 import { changeState, isRegular, type Member } from './volume-backup.ts';
 
@@ -93,7 +94,7 @@ export class ClusterState {
     const name = members[0].backup.to;
     let error: string | undefined;
     try {
-      const target = store.view((view) => existingTarget(view, name));
+      const target = store.view((view) => writableTarget(view, name));
       await queue.run([target.target.id], () => this.#save(target, when, signal));
     } catch (cause) {
       signal.throwIfAborted();

@@ -8,12 +8,14 @@ import type {
 } from '../../../shared/wire/gen/backups.ts';
 import { VolumeBackupSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
+import { awaitsAfterRestore } from '../../volumes/backup-state.ts';
 import { settingsOf, volumeRecords } from '../../volumes/records.ts';
 import { captureGroups } from '../core/groups.ts';
-import { allTargets, existingTarget } from '../targets.ts';
+import { writableTarget } from '../hold.ts';
+import { allTargets } from '../targets.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Term } from './term.ts';
-import { backUpGroup, type Member } from './volume-backup.ts';
+import { backUpGroup, type Member, unfinishedRestoreText } from './volume-backup.ts';
 
 function onlyTarget(view: View, volume: string): string {
   const [first, second] = allTargets(view);
@@ -30,13 +32,17 @@ function memberOf(view: View, id: string, target: string): Member {
   if (record === undefined) throw new RpcError(Code.NOT_FOUND, 'volume not found');
   const settings = settingsOf(view, record)?.backup ?? VolumeBackupSettings.create();
   const to = target || settings.to || onlyTarget(view, record.name);
-  existingTarget(view, to);
+  writableTarget(view, to);
+  if (awaitsAfterRestore(view, { id, value: record }))
+    throw failedPrecondition(
+      `cannot back up volume ${record.name}: ${unfinishedRestoreText(record.name)}`,
+    );
   return { id, record, backup: { ...settings, to } };
 }
 
 export async function createBackups(
   term: Term,
-  cluster: ClusterState,
+  cluster: Pick<ClusterState, 'save'>,
   { recordIds, target }: CreateBackupRequest,
   signal: AbortSignal,
 ): Promise<CreateBackupResponse> {
@@ -46,16 +52,18 @@ export async function createBackups(
   );
   const backups: CreatedBackup[] = [];
   const errors: string[] = [];
+  const warnings: string[] = [];
   for (const group of captureGroups(members)) {
     const ids = group.map(({ id }) => id);
     const outcome = await term.queue.run(ids, () => backUpGroup(term, group, signal));
     backups.push(...outcome.created);
     errors.push(...outcome.errors);
+    warnings.push(...outcome.warnings);
   }
   const done = members.filter(({ id }) => backups.some(({ backup }) => backup.recordId === id));
   for (const [first, ...others] of Map.groupBy(done, ({ backup }) => backup.to).values()) {
     const error = first && (await cluster.save([first, ...others], 'always', signal));
     if (error !== undefined) errors.push(error);
   }
-  return { backups, errors, warnings: [] };
+  return { backups, errors, warnings };
 }

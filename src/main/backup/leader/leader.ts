@@ -6,11 +6,14 @@ import type {
   CheckBackupsRequest,
   CreateBackupRequest,
   CreateBackupTargetRequest,
+  FinishRestoreRequest,
   RemoveBackupTargetRequest,
   RestoreBackupsRequest,
 } from '../../../shared/wire/gen/backups.ts';
 import type { TermStore } from '../../store/term-store.ts';
 import type { BackupsContext } from '../context.ts';
+import { resumeBackups } from '../hold.ts';
+import { finishRestore } from './after-restore.ts';
 import { backupKeys, checkBackups, listBackups } from './catalog.ts';
 import { ClusterState } from './cluster-state.ts';
 import { createBackups } from './create.ts';
@@ -67,12 +70,21 @@ export class BackupLeader {
     return checkBackups(this.#term, request, this.#until(signal));
   }
 
-  keys(selector: BackupSelector) {
-    return this.#term.store.view((view) => backupKeys(view, selector));
+  keys(selector: BackupSelector, signal: AbortSignal) {
+    return backupKeys(this.#term, selector, this.#until(signal));
   }
 
   restore(request: RestoreBackupsRequest, signal: AbortSignal) {
     return beginRestores(this.#term, request, this.#until(signal));
+  }
+
+  async finishRestore(request: FinishRestoreRequest, signal: AbortSignal) {
+    await finishRestore(this.#term, request, this.#until(signal));
+    return {};
+  }
+
+  async resume() {
+    return { targets: await this.#term.store.update(resumeBackups) };
   }
 
   #until(signal: AbortSignal): AbortSignal {

@@ -6,46 +6,28 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { needsRestic } from '../../../../test/support/backup-programs.ts';
 import { CreateBackupTargetRequest } from '../../../shared/wire/gen/backups.ts';
-import { BackupPart } from '../../../shared/wire/gen/operations.ts';
 import {
   VolumeBackupSettings,
   VolumePolicy,
   VolumeRecord,
 } from '../../../shared/wire/gen/volume_records.ts';
 import { Bench } from '../../control/testing/bench.ts';
-import { realEnv } from '../../env.ts';
-import { silentLog } from '../../log.ts';
 import { backupHealthOf } from '../../volumes/backup-state.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
 import { localRepository } from '../local-restic.ts';
 import { existingTarget, volumeAccess } from '../targets.ts';
+import { benchTerm } from '../testing/term.ts';
 import { checkBackups } from './catalog.ts';
 import { ClusterState } from './cluster-state.ts';
 import { createTarget } from './targets.ts';
-import { KeyedQueue, type Term } from './term.ts';
 import { changeState } from './volume-backup.ts';
-
-const termOf = (bench: Bench): Term => ({
-  store: bench.context.store,
-  queue: new KeyedQueue(),
-  env: realEnv,
-  log: silentLog,
-  clusterId: 'cluster',
-  imagesDirectory: '',
-  hostname: () => 'm',
-  call: async ({ write }) =>
-    write(BackupPart.encode(BackupPart.create({ part: { case: 'header', value: {} } }))),
-  requireSupport: async () => {},
-  servesBackups: () => true,
-  client: () => assert.fail(),
-});
 
 test('a target that loses files', needsRestic, async (t) => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'skein-lost-'));
   const at = (...path: readonly string[]): string => join(root.path, ...path);
   const { signal } = t;
   const bench = new Bench();
-  const term = termOf(bench);
+  const term = benchTerm(bench);
   const request = { name: 'vault', location: root.path, passphrase: 'p' };
   const { target } = await createTarget(term, CreateBackupTargetRequest.create(request), signal);
   const record = VolumeRecord.create({ name: 'data' });

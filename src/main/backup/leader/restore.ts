@@ -1,5 +1,6 @@
 /** Begins restores. The volumes controller carries them out. */
 import { whyOf } from '../../../shared/kit/why.ts';
+import { volumeOfRepository } from '../../../shared/model/backups.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
 import { volumeNameProblem } from '../../../shared/model/volumes.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
@@ -24,8 +25,7 @@ async function snapshotOf(
   { id, name, recordId, target }: VolumeBackup,
   signal: AbortSignal,
 ): Promise<VolumeSnapshot> {
-  const isKnown = term.store.view((view) => backupStateOf(view, recordId)?.name === name);
-  if (!isKnown || !/^[\da-f]{8}$/.test(id)) {
+  if (volumeOfRepository(`${name}-${recordId}`)?.name !== name || !/^[\da-f]{8}$/.test(id)) {
     throw invalidArgument('cannot restore: no such backup; list backups with "skein backup ls"');
   }
   const stored = term.store.view((view) => existingTarget(view, target));

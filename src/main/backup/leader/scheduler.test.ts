@@ -2,17 +2,22 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { test } from 'node:test';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
 import {
   NodeBackupRequest,
   NodeBackupResponse,
   StoredBackupTarget,
+  type VolumeBackupState,
 } from '../../../shared/wire/gen/backups.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { VolumeAbilities } from '../../../shared/wire/gen/volume_jobs.ts';
 import {
   type VolumeBackupSettings,
   VolumeOperation,
+  VolumeOutcome,
   VolumePolicy,
   VolumeRecord,
   VolumeRecordState,
@@ -23,7 +28,10 @@ import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
 import { backupHealthOf, backupStateOf, changeBackupState } from '../../volumes/backup-state.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
+import { holdBackups, resumeBackups } from '../hold.ts';
 import { putTarget } from '../targets.ts';
+import { finishRestore } from './after-restore.ts';
+import { createBackups } from './create.ts';
 import { Scheduler } from './scheduler.ts';
 import { KeyedQueue, type Term } from './term.ts';
 
@@ -40,6 +48,10 @@ class World {
   /** What the node fails with. */
   error: string | undefined;
   isDamaged = false;
+  /** The node ignores the service of a hook. */
+  isOld = false;
+  abilities: VolumeAbilities | undefined;
+  answer: Init<NodeBackupResponse> = {};
   #nowMs = MIDNIGHT;
   #scheduler: Scheduler;
 
@@ -53,6 +65,7 @@ class World {
     hostname: () => 'm',
     call: () => assert.fail(),
     requireSupport: async () => {},
+    abilitiesOf: () => this.abilities,
     servesBackups: () => true,
     client: () => ({
       Backup: async (request) => {
@@ -63,6 +76,7 @@ class World {
         this.#mayFail();
         return NodeBackupResponse.create({
           results: decoded.volumes.map(() => ({ id: '0123abcd' })),
+          ...this.answer,
         });
       },
       Maintain: async (request) => {
@@ -71,7 +85,10 @@ class World {
         if (this.isDamaged) throw new Error('repository contains errors');
         return {};
       },
-      CheckHookService: async () => ({}),
+      CheckHookService: async () => {
+        if (this.isOld) throw new RpcError(Code.UNIMPLEMENTED, 'unknown method');
+        return {};
+      },
       RunHook: async () => (this.calls.push('hook'), this.#mayFail(), { ran: true }),
     }),
   };
@@ -110,6 +127,40 @@ class World {
       volumeRecords.create(tx, name, record);
       volumePolicies.create(tx, `policy-${name}`, VolumePolicy.create({ name, settings }));
     });
+  }
+
+  /** It mounts the volume, and has a running task. */
+  addService(id: string): Promise<void> {
+    const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
+    const spec = { runtime: { case: 'container', value: { mounts } } } as const;
+    const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+    const annotations = { name: id, labels: { 'com.docker.stack.namespace': 'shop' } };
+    return this.bench.write((tx) => {
+      tx.services.create(Service.create({ id, spec: { annotations, task: spec } }));
+      tx.tasks.create(Task.create({ id, serviceId: id, slot: 1, nodeId: 'a', spec, ...running }));
+    });
+  }
+
+  create() {
+    const request = { recordIds: ['data'], target: '' };
+    return createBackups(
+      this.#term,
+      { save: async () => undefined },
+      request,
+      new AbortController().signal,
+    );
+  }
+
+  finish(skip: boolean): Promise<void> {
+    return finishRestore(this.#term, { recordId: 'data', skip }, new AbortController().signal);
+  }
+
+  setState(fields: Partial<VolumeBackupState>): Promise<void> {
+    return this.bench.write((tx) => changeBackupState(tx, this.volume, () => fields));
+  }
+
+  get state(): VolumeBackupState {
+    return this.bench.context.store.view((view) => backupStateOf(view, 'data')) ?? assert.fail();
   }
 
   get volume() {
@@ -225,26 +276,116 @@ test('[BAK9] after a failed check only a check of all data clears the failure', 
   assert.equal(world.health.failure, undefined);
 });
 
-test('[BAK12] after_restore runs once, when a task runs again', async () => {
-  const world = await World.create({ afterRestore: ['reindex'] });
-  const { bench } = world;
-  await bench.write((tx) => changeBackupState(tx, world.volume, () => ({ hookOperationId: 'o' })));
-  await world.at(MINUTE);
-  assert.deepEqual(world.calls, []);
-  const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
-  const spec = { runtime: { case: 'container', value: { mounts } } } as const;
-  const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
-  await bench.write((tx) => {
-    tx.services.create(
-      Service.create({ id: 'db', spec: { annotations: { name: 'db' }, task: spec } }),
-    );
-    tx.tasks.create(
-      Task.create({ id: 'task', serviceId: 'db', slot: 1, nodeId: 'a', spec, ...running }),
-    );
-  });
+/** A volume whose restore `o` has ended. */
+async function restored(): Promise<World> {
+  const world = await World.create({ afterRestore: ['load'], schedule: '* * * * *' });
+  await world.setState({ hookOperationId: 'o' });
+  return world;
+}
+
+test('[BAK12] after_restore runs when a task does, and is retried before any backup', async () => {
+  const world = await restored();
+  assert.deepEqual([await world.at(MINUTE), world.calls], [0, []]);
+  await world.addService('db');
   world.error = 'exit code 1';
-  await world.at(2 * MINUTE);
-  assert.deepEqual(world.calls, ['hook']);
-  const state = bench.context.store.view((view) => backupStateOf(view, 'data'));
-  assert.deepEqual([state?.hookOperationId, state?.hookError], ['', 'exit code 1']);
+  assert.deepEqual([await world.at(2 * MINUTE), world.calls], [0, ['hook']]);
+  assert.deepEqual([world.state.hookFailure?.error, world.state.hookError], ['exit code 1', '']);
+  await assert.rejects(world.create(), /skein backup after-restore data/);
+  world.error = undefined;
+  assert.equal(await world.at(2 * MINUTE + 1000), 1);
+  assert.deepEqual(
+    [world.calls, world.state.hookFailure],
+    [['hook', 'hook', 'cluster'], undefined],
+  );
+});
+
+test('[BAK12] after five minutes only a user runs or skips after_restore', async () => {
+  for (const skip of [false, true]) {
+    const world = await restored();
+    await world.addService('db');
+    world.error = 'exit code 1';
+    for (const minutes of [1, 6, 7, 600]) assert.equal(await world.at(minutes * MINUTE), 0);
+    assert.deepEqual([world.calls, world.state.hookError], [['hook', 'hook'], 'exit code 1']);
+    // Another restore fails, which leaves the data as it was.
+    await world.setState({ hookOperationId: 'p', hookError: '' });
+    await world.change({ outcome: VolumeOutcome.create({ operationId: 'p', error: 'canceled' }) });
+    assert.deepEqual([await world.at(601 * MINUTE), world.state.hookError], [0, 'exit code 1']);
+    await assert.rejects(world.finish(false), /command failed: exit code 1/);
+    world.error = undefined;
+    world.calls.length = 0;
+    await world.finish(skip);
+    assert.deepEqual(world.calls, skip ? [] : ['hook']);
+    assert.equal(await world.at(602 * MINUTE), 1);
+    await assert.rejects(world.finish(skip), /does not wait/);
+  }
+});
+
+test('[BAK12] a failure of after_restore that an earlier version has stored holds up no backup', async () => {
+  const world = await World.create({ afterRestore: ['load'] });
+  await world.setState({ hookError: 'exit code 1' });
+  assert.equal(await world.at(3 * HOUR), 1);
+});
+
+test('[BAK16] hooks stay in their service when another one mounts the volume', async () => {
+  const world = await World.create({ before: ['dump'] });
+  await world.addService('db');
+  await world.at(MINUTE);
+  await world.addService('cron');
+  await world.at(3 * HOUR);
+  assert.equal(world.backups[0]?.hookService, 'db');
+  world.isOld = true;
+  assert.equal(await world.at(DAY + 3 * HOUR), 0);
+  assert.match(world.health.failure?.error ?? '', /older version .* in service db only/);
+});
+
+test('[BAK16] ambiguous hooks are refused, unless they name a service or made backups before', async () => {
+  const outcome = async (service: string, state: Partial<VolumeBackupState> = {}) => {
+    const world = await World.create({ before: ['dump'], service });
+    await world.setState(state);
+    for (const name of ['shop_db', 'shop_cron']) await world.addService(name);
+    await world.at(3 * HOUR);
+    await world.at(DAY + 3 * HOUR);
+    return (
+      world.health.failure?.error ?? world.backups.map(({ hookService }) => hookService).join()
+    );
+  };
+  assert.match(await outcome(''), /could run in any of the services shop_cron, shop_db/);
+  assert.match(await outcome('web'), /service web, which does not mount it/);
+  assert.equal(await outcome('db'), 'shop_db,shop_db');
+  assert.equal(await outcome('shop_cron'), 'shop_cron,shop_cron');
+  assert.equal(await outcome('', { lastAt: timestampOf(MIDNIGHT) }), ',');
+});
+
+test('[BAK16] [BAK17] no data, skipped hooks and a failed retention are reported', async () => {
+  const world = await World.create({ before: ['dump'] });
+  world.answer = { skippedHooks: true, results: [{ id: '0123abcd', forgetError: 'locked' }] };
+  assert.match(
+    (await world.create()).warnings.join('\n'),
+    /has no files.*\n.*no task was running.*\ncannot remove old backups of volume data: locked$/,
+  );
+  assert.deepEqual([world.state.wasEmpty, world.state.skippedHooks], [true, true]);
+  world.answer = { results: [{ id: '0123abcd', bytes: 1 }] };
+  assert.deepEqual((await world.create()).warnings, []);
+  assert.deepEqual([world.state.wasEmpty, world.state.skippedHooks], [false, false]);
+});
+
+test('[BAK15] the scheduler stores why a node cannot make backups', async () => {
+  const world = await World.create();
+  assert.match(world.state.nodeFailure?.error ?? '', /^node a /);
+  world.abilities = VolumeAbilities.create({ hasRsync: true, hasRestic: true });
+  await world.at(MINUTE);
+  assert.equal(world.state.nodeFailure, undefined);
+});
+
+test('[BAK19] a restored cluster makes no backup and prunes nothing until it is resumed', async () => {
+  const world = await World.create();
+  await world.setState({ lastAt: timestampOf(MIDNIGHT), maintainedAt: timestampOf(0) });
+  await world.bench.write((tx) => holdBackups(tx, 'hold'));
+  assert.deepEqual(
+    [await world.at(9 * DAY), world.calls, world.health.failure],
+    [0, [], undefined],
+  );
+  await assert.rejects(world.create(), /vault is read-only: .*skein backup resume/);
+  await world.bench.write((tx) => void resumeBackups(tx));
+  assert.deepEqual([await world.at(9 * DAY), world.calls], [1, ['cluster', 'maintain']]);
 });

@@ -1,17 +1,18 @@
 /** Starts the backups, the maintenance and the `after_restore` commands that are due. */
-import { whyOf } from '../../../shared/kit/why.ts';
-import { printable } from '../../../shared/restic/output.ts';
+import { hasHooks } from '../../../shared/model/backup-hooks.ts';
 import type { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
-import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
-import { backupStateOf } from '../../volumes/backup-state.ts';
-import { placedTasks } from '../../volumes/mounts.ts';
+import { hookServiceOf } from '../../volumes/backup-hooks.ts';
+import { awaitsAfterRestore, backupStateOf } from '../../volumes/backup-state.ts';
 import { settingsOf, volumeRecords } from '../../volumes/records.ts';
 import { failedAgain, isBackupDue, isMaintenanceDue, nextDue, scheduleText } from '../core/due.ts';
 import { captureGroups } from '../core/groups.ts';
+import { whyNodeCannot } from '../gaps.ts';
+import { readOnlyTargets } from '../hold.ts';
+import { dueAfterRestore } from './after-restore.ts';
 import type { ClusterState } from './cluster-state.ts';
-import { homeClient, linkedHome, type Term } from './term.ts';
+import { linkedHome, type Term } from './term.ts';
 import { backUpGroup, changeState, type Group, maintain, type Member } from './volume-backup.ts';
 
 /** Of scheduled work. One long backup must not hold up all others. */
@@ -46,6 +47,7 @@ export class Scheduler {
   async tick(): Promise<void> {
     const { store, env, queue } = this.#term;
     await this.#followSchedules();
+    await this.#followSurroundings();
     const nowMs = env.nowMs();
     const idle = store
       .view(entriesOf)
@@ -54,12 +56,24 @@ export class Scheduler {
       .filter(
         ({ record }) => nowMs >= this.#startedMs + CONNECT_MS || linkedHome(this.#term, record),
       );
-    for (const entry of idle) this.#startHook(entry);
-    const due = idle.filter(
+    for (const entry of idle) {
+      const step = entry.state && dueAfterRestore(this.#term, entry, entry.state, this.#signal);
+      if (step !== undefined) this.#start([entry], step);
+    }
+    // The others stay due.
+    const writable = store.view((view) => {
+      const readOnly = readOnlyTargets(view).map((name) => name.toLowerCase());
+      return idle.filter(
+        ({ id, record, backup }) =>
+          !readOnly.includes(backup.to.toLowerCase()) &&
+          !awaitsAfterRestore(view, { id, value: record }),
+      );
+    });
+    const due = writable.filter(
       ({ id, state }) => !queue.isBusy(id) && state && isBackupDue(state, nowMs),
     );
     for (const group of captureGroups(due)) this.#startLimited(group, () => this.#backUp(group));
-    for (const entry of idle) {
+    for (const entry of writable) {
       if (queue.isBusy(entry.id) || !entry.state || !isMaintenanceDue(entry.state)) continue;
       if (this.#isBeingRestored(entry)) continue;
       this.#startLimited([entry], () => maintain(this.#term, entry, this.#signal));
@@ -98,35 +112,29 @@ export class Scheduler {
     return records.some(({ value }) => value.operation?.snapshot?.recordId === id);
   }
 
-  /** The command runs at least once: again if the leader changes meanwhile. */
-  #startHook(entry: Entry): void {
-    const { record, backup, state } = entry;
-    const operationId = state?.hookOperationId ?? '';
-    if (operationId === '') return;
-    const { store } = this.#term;
-    const end = (hookError: string): Promise<void> =>
-      store.update((tx) =>
-        changeState(tx, entry, (now) =>
-          now.hookOperationId === operationId ? { hookOperationId: '', hookError } : {},
-        ),
+  /** Stores in which service hooks run while only one can, and why a node that is up cannot make backups. */
+  async #followSurroundings(): Promise<void> {
+    const { store, env, abilitiesOf } = this.#term;
+    const changes = store.view((view) =>
+      entriesOf(view).flatMap((entry) => {
+        const { id, record, backup, state } = entry;
+        if (record.state === VolumeRecordState.NEW) return [];
+        const isOpen = hasHooks(backup) && backup.service === '' && !state?.hookService;
+        const { service = '' } = isOpen ? hookServiceOf(view, { id, value: record }, backup) : {};
+        const error = abilitiesOf && whyNodeCannot(view, record, backup, abilitiesOf);
+        if (service === '' && error === state?.nodeFailure?.error) return [];
+        return [{ entry, service, error }];
+      }),
+    );
+    for (const { entry, service, error } of changes) {
+      await store.update((tx) =>
+        changeState(tx, entry, ({ hookService, nodeFailure }) => ({
+          hookService: hookService || service,
+          nodeFailure:
+            error === undefined ? undefined : failedAgain(nodeFailure, error, env.nowMs()),
+        })),
       );
-    const hasFailed = record.outcome?.operationId === operationId && record.outcome.error !== '';
-    if (hasFailed || backup.afterRestore.length === 0) return this.#start([entry], () => end(''));
-    const services = record.users.map(({ service }) => service);
-    const tasks = store.view((view) => placedTasks(view, services, record.name));
-    if (!tasks.some((task) => task.state === TaskState.RUNNING)) return;
-    this.#start([entry], async () => {
-      const request = { volume: record.name, command: backup.afterRestore };
-      try {
-        const options = { signal: this.#signal };
-        if (!(await homeClient(this.#term, record).RunHook(request, options)).ran) return;
-      } catch (error) {
-        this.#signal.throwIfAborted();
-        this.#term.log.warn({ error, volume: record.name }, 'the after_restore command has failed');
-        return end(printable(whyOf(error)));
-      }
-      return end('');
-    });
+    }
   }
 
   #startLimited(group: Group, work: () => Promise<void>): void {
@@ -137,7 +145,7 @@ export class Scheduler {
     this.#start(group, () => work().finally(() => count(-1)));
   }
 
-  #start(group: Group, work: () => Promise<void>): void {
+  #start(group: Group, work: () => Promise<unknown>): void {
     const { queue, log } = this.#term;
     const ids = group.map(({ id }) => id);
     queue.run(ids, work).catch((error: unknown) => {

@@ -25,6 +25,8 @@ import {
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { volumePolicies } from '../../volumes/records.ts';
+import { exemptTarget, isHeld, isReadOnly, READ_ONLY_CAUSE } from '../hold.ts';
+import { listRepositories } from '../listing.ts';
 import { localRepository } from '../local-restic.ts';
 import { allTargets, clusterAccess, existingTarget, putTarget, targetNamed } from '../targets.ts';
 import type { Term } from './term.ts';
@@ -69,19 +71,22 @@ async function prepare(term: Term, stored: StoredBackupTarget, signal: AbortSign
   const repository = localRepository(clusterAccess(stored), signal);
   let id = await repository.id();
   term.store.view((view) => refuseConflict(view, name, id));
-  if (id === undefined) {
+  const isNew = id === undefined;
+  if (isNew) {
+    if (term.store.view(isHeld) && (await listRepositories(stored, signal)).length > 0)
+      throw new Error(`it has backups of volumes, and is read-only: ${READ_ONLY_CAUSE}`);
     if (!isS3(location)) await makeDirectory(location);
     await repository.init();
     id = await repository.id();
   }
   if (id === undefined) throw new Error('the storage does not return what was written to it');
-  if (isS3(location)) return { id, isLocal: false };
+  if (isS3(location)) return { id, isNew, isLocal: false };
   const access = { ...clusterAccess(stored), targetId: id };
   // A target that is mounted read-only, for a restore, has the file already.
   await localRepository(access, signal)
     .requireTarget()
     .catch(() => writeFile(join(location, TARGET_ID_FILE), `${id}\n`, { flush: true }));
-  return { id, isLocal: LOCAL_FILE_SYSTEMS.has((await statfs(location)).type) };
+  return { id, isNew, isLocal: LOCAL_FILE_SYSTEMS.has((await statfs(location)).type) };
 }
 
 export async function createTarget(
@@ -102,7 +107,7 @@ export async function createTarget(
   const stored = StoredBackupTarget.create({ target: { name, location }, passphrase, credentials });
   // Two runs of `restic init` at once can leave a repository with the key of one and the config of the other.
   const preparing = term.queue.run([location], () => prepare(term, stored, signal));
-  const { id, isLocal } = await preparing.catch((error: unknown) => {
+  const { id, isNew, isLocal } = await preparing.catch((error: unknown) => {
     if (error instanceof RpcError) throw error;
     throw failedPrecondition(
       `cannot create backup target ${name} on manager ${term.hostname()}: ${whyOf(error)}`,
@@ -114,6 +119,7 @@ export async function createTarget(
     const createdAt = old?.target.createdAt ?? timestampOf(term.env.nowMs());
     const target = { name: old?.target.name ?? name, location, id, createdAt };
     putTarget(tx, { ...stored, target, secretId: old?.secretId ?? term.env.newId() });
+    if (isNew) exemptTarget(tx, id);
     return { target, updated: old !== undefined, localTo: isLocal ? term.hostname() : '' };
   });
 }
@@ -127,7 +133,11 @@ const usersOf = (view: View, name: string): string[] =>
 
 export const listTargets = (view: View): BackupTargetStatus[] =>
   allTargets(view)
-    .map(({ target }) => ({ target, usedBy: usersOf(view, target.name), isReadOnly: false }))
+    .map(({ target }) => ({
+      target,
+      usedBy: usersOf(view, target.name),
+      isReadOnly: isReadOnly(view, { target }),
+    }))
     .toSorted((a, b) => (a.target.name < b.target.name ? -1 : 1));
 
 export function removeTarget(tx: Transaction, { name, force }: RemoveBackupTargetRequest): void {

@@ -1,7 +1,8 @@
-/** Finds the backups of the volume that a user names, which may have been removed. */
+/** Finds the backups of the volume that a user names, which may have been removed or be another cluster's. */
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { volumeNameProblem } from '../../../shared/model/volumes.ts';
 import type { BackupSelector } from '../../../shared/wire/gen/backups.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { argument } from '../arguments.ts';
@@ -21,6 +22,14 @@ export type Selected = {
   readonly volume: NamedVolume | undefined;
 };
 
+/** Of a removed volume, or of another cluster's. A target that cannot be read may have some. */
+async function hasBackups({ backups }: Cluster, selector: BackupSelector): Promise<boolean> {
+  if (volumeNameProblem(selector.name) !== undefined) return false;
+  if ((await backups.ListStates({})).states.some(({ name }) => name === selector.name)) return true;
+  const listed = await backups.ListBackups(selector);
+  return listed.backups.length + listed.errors.length > 0;
+}
+
 export async function selectBackups(
   cluster: Cluster,
   reference: string,
@@ -30,10 +39,8 @@ export async function selectBackups(
   const isTracked = (await listVolumes(cluster)).some(
     ({ name, record }) => name === reference && record !== undefined,
   );
-  const { states } = isTracked ? { states: [] } : await cluster.backups.ListStates({});
-  if (states.some(({ name }) => name === reference)) {
-    return { selector: { name: reference, recordId: '', target }, volume: undefined };
-  }
+  const selector = { name: reference, recordId: '', target };
+  if (!isTracked && (await hasBackups(cluster, selector))) return { selector, volume: undefined };
   const volume = await findTrackedVolume(cluster, reference, 'find the backups of');
   return { selector: { name: volume.name, recordId: volume.id, target }, volume };
 }

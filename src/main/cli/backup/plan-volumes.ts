@@ -34,8 +34,13 @@ const selected = (volume: NamedVolume, target: string): Selected => ({
   volume,
 });
 
-async function historyOf({ backups }: Cluster, { selector }: Selected): Promise<History> {
+async function historyOf(
+  { backups }: Cluster,
+  { selector }: Selected,
+  note?: Choice['note'],
+): Promise<History> {
   const listed = await backups.ListBackups(selector);
+  for (const warning of listed.warnings) note?.(`Warning: ${warning}`);
   const [error] = listed.errors;
   if (error === undefined) return { ...selector, backups: listed.backups };
   throw new CommandError(
@@ -79,7 +84,7 @@ async function planGroup(
   if (!separately) {
     await refusePart(cluster, group, all);
     for (const each of chosen.length > 1 ? chosen : []) {
-      const history = await historyOf(cluster, each);
+      const history = await historyOf(cluster, each, note);
       if (history.backups.length > 0) histories.set(each, history);
     }
   }
@@ -91,7 +96,8 @@ async function planGroup(
     const { selector, volume } = each;
     await collect(plan, async () => {
       const backup =
-        pause?.backups[together.indexOf(each)] ?? (await chooseBackup(cluster, selector, id));
+        pause?.backups[together.indexOf(each)] ??
+        (await chooseBackup(cluster, selector, { id, note }));
       return { planned: [{ backup, volume, name: selector.name }], failures: [] };
     });
   }

@@ -22,10 +22,11 @@ export type PlannedRestore = {
 export async function chooseBackup(
   cluster: Cluster,
   selector: BackupSelector,
-  id?: string,
+  { id, note }: { readonly id: string | undefined; readonly note: (line: string) => void },
 ): Promise<VolumeBackup> {
   const { name } = selector;
-  const { backups, errors } = await cluster.backups.ListBackups(selector);
+  const { backups, errors, warnings } = await cluster.backups.ListBackups(selector);
+  for (const warning of warnings) note(`Warning: ${warning}`);
   const named = backups.find((each) => id !== undefined && each.id === shortBackupId(id));
   if (named !== undefined) return named;
   const newest =
@@ -71,7 +72,9 @@ export async function nodesSettled(
 export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: number): string {
   const when = `${backupTime(backup)} (${backupAge(backup, nowMs)})`;
   const isOfAnother = backup.recordId !== volume?.id;
-  const origin = isOfAnother ? ', which is of a removed volume of that name' : '';
+  const origin = isOfAnother
+    ? ", which is of a removed volume of that name, or of another cluster's"
+    : '';
   const hasNewerCopy = volume?.record?.standbys.some(
     ({ capturedAt }) => millisOf(capturedAt) > millisOf(backup.createdAt),
   );

@@ -18,6 +18,8 @@ export const backupColumns = (nowMs: number): readonly Column<VolumeBackup>[] =>
   { title: 'node', cell: ({ node }) => node },
 ];
 
+export const VOLUME_COLUMN: Column<VolumeBackup> = { title: 'volume', cell: ({ name }) => name };
+
 export const backupJson = (backup: VolumeBackup) => ({
   id: backup.id,
   volume: backup.name,
@@ -25,4 +27,5 @@ export const backupJson = (backup: VolumeBackup) => ({
   time: backupTime(backup),
   target: backup.target,
   node: backup.node,
+  empty: backup.isEmpty,
 });

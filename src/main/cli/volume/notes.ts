@@ -4,7 +4,7 @@ import { operationText } from '../../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { isSticky, localVolumesOf, modeName } from '../../../shared/model/volumes.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { UpdateConfigUpdateOrder } from '../../../shared/wire/gen/types.ts';
+import { MountType, UpdateConfigUpdateOrder } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
@@ -15,17 +15,18 @@ import { advice } from '../advice.ts';
 type Clients = Pick<Cluster, 'volumes'>;
 type Note = (volume: NamedVolume, spec: ServiceSpec) => string | undefined;
 
-/** The volumes that have a record; none under a leader that keeps no records. */
-async function trackedVolumes({ volumes }: Clients): Promise<readonly NamedVolume[]> {
+/** None under a leader that keeps no records. */
+async function allVolumes({ volumes }: Clients): Promise<readonly NamedVolume[]> {
   try {
-    return (await volumes.ListNamedVolumes({})).volumes.filter(
-      ({ record }) => record !== undefined,
-    );
+    return (await volumes.ListNamedVolumes({})).volumes;
   } catch (error) {
     if (hasCode(error, Code.UNIMPLEMENTED)) return [];
     throw error;
   }
 }
+
+const trackedVolumes = async (clients: Clients): Promise<readonly NamedVolume[]> =>
+  (await allVolumes(clients)).filter(({ record }) => record !== undefined);
 
 const linesOf = (notes: readonly (string | undefined)[]): string =>
   [...new Set(notes)].map((note) => (note === undefined ? '' : `${note}\n`)).join('');
@@ -134,9 +135,46 @@ const startFirst: Note = ({ name, record }, spec) => {
   );
 };
 
+/** Where a volume's backups or copies fall short of its settings. */
+export const protectionNotes = ({ name, protectionWarnings }: NamedVolume): readonly string[] =>
+  protectionWarnings.map((text) => escapeNewlines(`Warning: volume ${name}: ${text}`));
+
+/** @param configured the names and templates whose settings the command has set */
+async function notesAfterDeploy(
+  clients: Clients,
+  specs: readonly ServiceSpec[],
+  configured: readonly string[],
+): Promise<string> {
+  const notes = await notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]);
+  const mounts = specs.flatMap(({ task: { runtime } }) =>
+    runtime?.case === 'container' ? runtime.value.mounts : [],
+  );
+  const names = new Set([
+    ...configured,
+    ...mounts.filter(({ type }) => type === MountType.VOLUME).map(({ source }) => source),
+  ]);
+  if (names.size === 0) return notes;
+  const services = new Set(specs.map(({ annotations }) => annotations.name));
+  const concerned = (await allVolumes(clients)).filter(
+    ({ name, usedBy }) => names.has(name) || usedBy.some((service) => services.has(service)),
+  );
+  return notes + linesOf(concerned.flatMap(protectionNotes));
+}
+
 /** After services were created or updated. */
-export const deployNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
-  advice('volumes', notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]));
+export const deployNotes = (
+  clients: Clients,
+  specs: readonly ServiceSpec[],
+  configured: readonly { readonly name: string }[] = [],
+): Promise<string> =>
+  advice(
+    'volumes',
+    notesAfterDeploy(
+      clients,
+      specs,
+      configured.map(({ name }) => name),
+    ),
+  );
 
 export const scaleNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
   advice('volumes', notesOn(clients, specs, [scaledPastOne]));

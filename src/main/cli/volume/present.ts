@@ -150,6 +150,7 @@ export function volumeJson(volume: VolumeRow): Json {
     leftBehind: record?.leftBehind ?? false,
     backedUpAt: timeJson(volume.backupAt),
     backupError: volume.backupError,
+    warnings: volume.protectionWarnings,
     ...protectionJson(volume),
   };
 }

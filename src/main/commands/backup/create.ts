@@ -35,7 +35,7 @@ export class BackupCreateCommand extends ClientCommand {
       const text = 'specify at least one volume, e.g. skein backup create shop_data';
       throw new CommandError(text, ExitCode.USAGE);
     }
-    const { backups, errors } = await withCluster(flags.socket, async (cluster) => {
+    const { backups, errors, warnings } = await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups');
       const recordIds = [];
       for (const word of argv)
@@ -49,6 +49,7 @@ export class BackupCreateCommand extends ClientCommand {
       const json = JSON.stringify({ ...backupJson(backup), bytes, addedBytes });
       this.print(flags.quiet ? id : flags.format === 'json' ? json : text);
     }
+    for (const warning of warnings) this.terminal.err(`Warning: ${warning}\n`);
     if (errors.length > 0) throw combined(errors.map((error) => new CommandError(error)));
   }
 }

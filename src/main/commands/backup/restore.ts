@@ -157,11 +157,18 @@ export class BackupRestoreCommand extends ClientCommand {
     if (volume.usedBy.length === 0 || !volume.settings?.backup?.afterRestore.length) return;
     const hook = `the after_restore command of volume ${volume.name}`;
     if (!wait.quiet) this.terminal.err(`Waiting for ${hook}\n`);
+    let isRetried = false;
     await watch.until(async () => {
       const { states } = await cluster.backups.ListStates({});
       const state = states.find(({ recordId }) => recordId === volumeId);
+      if (!isRetried && state?.hookFailureOperationId === operationId) {
+        isRetried = true;
+        this.terminal.err(`Retrying ${hook} for up to five minutes: ${state.hookFailure?.error}\n`);
+      }
       if (!state?.hookError) return state?.hookOperationId !== operationId;
-      throw new CommandError(`the data was restored, but ${hook} failed: ${state.hookError}`);
+      throw new CommandError(
+        `the data was restored, but ${hook} failed: ${state.hookError}. Run it again with "skein backup after-restore ${volume.name}"`,
+      );
     });
   }
 }

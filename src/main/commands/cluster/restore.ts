@@ -72,6 +72,10 @@ export class ClusterRestoreCommand extends Command {
       description:
         "PEM file with the root CA's private key, for a cluster whose key is held by an external CA",
     }),
+    'resume-backups': Flags.boolean({
+      description:
+        'Let the restored cluster write to its backup targets at once; only if the original is gone',
+    }),
     availability: Flags.string({
       description: "Availability of the restored manager's node for tasks",
       options: ['active', 'pause', 'drain'],
@@ -106,13 +110,22 @@ export class ClusterRestoreCommand extends Command {
       const availability = availabilityOf(flags.availability);
       const path = flags['ca-key'];
       const rootKeyPem = path === undefined ? undefined : flagFile('ca-key', path).toString();
-      const restored = await restore({ file, stateDir, availability, rootKeyPem, env: realEnv });
+      const resumesBackups = flags['resume-backups'];
+      const restored = await restore({
+        file,
+        resumesBackups,
+        stateDir,
+        availability,
+        rootKeyPem,
+        env: realEnv,
+      });
       for (const images of [source.directory, flags.images])
         if (images !== undefined) await importBlobFiles(images, stateDir);
       this.terminal.out(
         flags.format === 'json' ? json(file, restored) : text(file, restored, stateDir),
       );
       if (flags.from !== undefined && flags.format !== 'json') this.terminal.out(VOLUMES_HINT);
+      if (!resumesBackups && flags.format !== 'json') this.terminal.out(READ_ONLY_HINT);
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
       throw new CommandError(`${args.file ?? `the backup in ${flags.from}`} ${error.message}`);
@@ -132,6 +145,12 @@ const VOLUMES_HINT = `
 Once the nodes that should run the tasks have joined, restore the volumes with:
 
     skein backup restore --lost
+`;
+
+const READ_ONLY_HINT = `
+Its backup targets, if it has any, are read-only. Unless this is a drill, resume backups with:
+
+    skein backup resume
 `;
 
 type TargetFlags = Readonly<

@@ -71,7 +71,7 @@ export class StackDeployCommand extends ClientCommand {
         await waitForServices(cluster, applied.services, { timeoutMs, progress });
       }
       // After the wait: a new volume has no record until its first task is placed.
-      this.terminal.err(await deployNotes(cluster, desired.services));
+      this.terminal.err(await deployNotes(cluster, desired.services, desired.volumeProtections));
       if (flags.detach) return printRouteAddresses(cluster, ids, flags, this.terminal);
       const changes = await removeKeptNetworks(cluster, desired, applied);
       if (changes.length > 0) this.terminal.err(summaryOf(changes));

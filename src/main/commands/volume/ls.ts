@@ -6,7 +6,7 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
-import { looseHint, placeNotes, workNotes } from '../../cli/volume/notes.ts';
+import { looseHint, placeNotes, protectionNotes, workNotes } from '../../cli/volume/notes.ts';
 import {
   keptRows,
   REASON_COLUMN,
@@ -51,7 +51,12 @@ export class VolumeLsCommand extends ClientCommand {
     });
     if (flags.quiet || flags.format !== 'table') return;
     for (const hint of new Set(
-      rows.flatMap((row) => [looseHint(row), ...placeNotes(row), ...workNotes(row)]),
+      rows.flatMap((row) => [
+        looseHint(row),
+        ...placeNotes(row),
+        ...workNotes(row),
+        ...protectionNotes(row),
+      ]),
     )) {
       if (hint !== undefined) this.terminal.err(`${hint}\n`);
     }

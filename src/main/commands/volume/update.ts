@@ -9,6 +9,7 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { eachReference } from '../../cli/each-reference.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
+import { protectionNotes } from '../../cli/volume/notes.ts';
 import {
   hasSettingsFlag,
   type SettingsFlags,
@@ -27,6 +28,11 @@ async function updateSettings(
   return (await volumes.SetSettings({ name, settings, parts: Object.keys(SETTINGS_PARTS) }))
     .changed;
 }
+
+/** A volume without a record does not say which template it is named by. */
+const mayExpandTo = (template: string, name: string): boolean =>
+  name.startsWith(template.slice(0, template.indexOf('{{'))) &&
+  name.endsWith(template.slice(template.lastIndexOf('}}') + 2));
 
 export class VolumeUpdateCommand extends ClientCommand {
   static override summary = 'Set the mode, standby copies and backups of volumes';
@@ -65,6 +71,7 @@ export class VolumeUpdateCommand extends ClientCommand {
     await withCluster(flags.socket, async (cluster) => {
       const known = await listVolumes(cluster);
       if (hasSettings) await requireFeature(cluster, 'volume-moves');
+      if (flags['backup-service']) await requireFeature(cluster, 'backup-guards');
       await eachReference('volume', argv, async (name) => {
         const hasNewSettings = hasSettings && (await updateSettings(cluster, name, flags));
         const hasNewMode =
@@ -76,6 +83,11 @@ export class VolumeUpdateCommand extends ClientCommand {
           this.terminal.err(
             `Note: no service mounts volume ${name} yet; the ${hasSettings ? 'settings apply' : 'mode applies'} when one does\n`,
           );
+        const affected = (await listVolumes(cluster)).filter(
+          (volume) =>
+            volume.name === name || (name.includes('{{') && mayExpandTo(name, volume.name)),
+        );
+        for (const note of affected.flatMap(protectionNotes)) this.terminal.err(`${note}\n`);
         this.print(name);
       });
     });

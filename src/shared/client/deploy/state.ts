@@ -160,7 +160,10 @@ async function checkSettings(
 ): Promise<ReadonlyMap<string, SettingsCheck>> {
   const checks = new Map<string, SettingsCheck>();
   if (volumeProtections.length === 0) return checks;
-  const unsupported = await answerOf(requireFeature(cluster, 'volume-moves'));
+  const namesService = volumeProtections.some(({ settings }) => settings.backup?.service);
+  const unsupported = await answerOf(
+    requireFeature(cluster, namesService ? 'backup-guards' : 'volume-moves'),
+  );
   for (const protection of volumeProtections) {
     const isUnsupported = typeof unsupported === 'string';
     const answer = isUnsupported

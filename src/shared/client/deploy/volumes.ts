@@ -1,6 +1,7 @@
 /** Plans the modes, copies and backups that a file sets for its volumes. */
 import { deepEqual } from '../../kit/deep-equal.ts';
-import { modeName, SETTINGS_PARTS } from '../../model/volumes.ts';
+import { hasHooks, hookCandidates, severalWritersText } from '../../model/backup-hooks.ts';
+import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../model/volumes.ts';
 import { settingsTexts } from '../../spec/volume-settings.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
@@ -26,6 +27,22 @@ function planMode(draft: Draft, name: string): Details {
   return [`mode: ${before} -> ${modeName(mode)}`];
 }
 
+/** The services of the files in which the volume's hooks could run, unless its settings name one. */
+function hookServicesOf(
+  { desired }: Draft,
+  name: string,
+  { backup }: VolumeSettings,
+): readonly string[] {
+  if (backup === undefined || !hasHooks(backup) || backup.service !== '') return [];
+  // Such a template gives each service a volume of its own.
+  if (name.includes('.Service.')) return [];
+  return hookCandidates(
+    desired.services.flatMap((spec) =>
+      localVolumesOf(spec.task).flatMap((mount) => (mount.source === name ? { spec, mount } : [])),
+    ),
+  );
+}
+
 function planSettings(draft: Draft, name: string): Details {
   const protection = draft.desired.volumeProtections?.find((each) => each.name === name);
   if (protection === undefined) return [];
@@ -35,9 +52,16 @@ function planSettings(draft: Draft, name: string): Details {
     return undefined;
   }
   if (!check.changed) return [];
-  draft.steps.push({ op: 'set-volume-settings', ...protection });
   const { settings, parts } = protection;
   const previous = check.previous ?? VolumeSettings.create();
+  const candidates = deepEqual(previous.backup, settings.backup)
+    ? []
+    : hookServicesOf(draft, name, settings);
+  if (candidates.length > 1) {
+    draft.refuse('conflict', { kind: 'volume', name }, severalWritersText(candidates));
+    return undefined;
+  }
+  draft.steps.push({ op: 'set-volume-settings', ...protection });
   const [before, after] = [settingsTexts(previous), settingsTexts(settings)];
   return Object.entries(SETTINGS_PARTS)
     .filter(([part, field]) => parts.includes(part) && !deepEqual(previous[field], settings[field]))

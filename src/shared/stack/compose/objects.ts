@@ -124,7 +124,12 @@ export class Objects {
           'x-skein',
           'a volume with another driver or with driver_opts is not tracked',
         );
-        return [];
+        // The cluster stores these, so that it lists them as problems.
+        const asked = [...entriesOf(own.value)].filter(([part]) =>
+          ['backup', 'copies'].includes(part),
+        );
+        const kept = { ...own, value: entriesAt(own.place, asked) };
+        return asked.length === 0 ? [] : [[this.#realName('volumes', key), kept] as const];
       }
       return [[this.#realName('volumes', key), own] as const];
     });

@@ -21,7 +21,11 @@ export class BackupTargetLsCommand extends ClientCommand {
     this.list(
       { ...flags, 'no-trunc': true },
       {
-        rows: targets.map(({ target, usedBy }) => ({ ...target, usedBy })),
+        rows: targets.map(({ target, usedBy, isReadOnly }) => ({
+          ...target,
+          usedBy,
+          readOnly: isReadOnly,
+        })),
         id: ({ name }) => name,
         columns: () => [
           { title: 'name', cell: ({ name }) => name },
@@ -34,5 +38,10 @@ export class BackupTargetLsCommand extends ClientCommand {
         }),
       },
     );
+    for (const { target } of targets.filter(({ isReadOnly }) => isReadOnly && !flags.quiet)) {
+      this.terminal.err(
+        `Note: ${target.name} is read-only since the cluster was restored; see "skein backup resume --help"\n`,
+      );
+    }
   }
 }

@@ -1,0 +1,24 @@
+/** `skein backup resume`. */
+import { requireFeature } from '../../../shared/client/features.ts';
+import { ClientCommand } from '../../cli/client-command.ts';
+import { withCluster } from '../../cli/connection.ts';
+
+export class BackupResumeCommand extends ClientCommand {
+  static override summary = 'Let a restored cluster write to its backup targets again';
+  static override description =
+    'After "skein cluster restore" the targets are read-only, so that a copy of a cluster cannot add to or ' +
+    'delete the backups of the original. Run this only if the original is gone. Missed backups start at once.';
+
+  async run(): Promise<void> {
+    const { flags } = await this.parse(BackupResumeCommand);
+    const { targets } = await withCluster(flags.socket, async (cluster) => {
+      await requireFeature(cluster, 'backup-guards');
+      return cluster.backups.Resume({});
+    });
+    this.print(
+      targets.length === 0
+        ? 'No backup target is read-only.'
+        : `Resumed backups to ${targets.join(', ')}.`,
+    );
+  }
+}
