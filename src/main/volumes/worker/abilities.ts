@@ -42,6 +42,7 @@ export async function abilitiesOf(
     hasRsync: rsync.problem === '',
     hasRestic: restic.problem === '',
     programs: [rsync, restic, ...others],
+    verifiesCopies: true,
     freeBytes: disk === undefined ? 0 : disk.bavail * disk.bsize,
     port,
     // With userns-remap, the engine's directory is named UID.GID.
