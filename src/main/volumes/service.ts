@@ -67,7 +67,7 @@ export function volumesService(context: VolumesContext): Implementation {
       owners: Object.fromEntries(ownersOf.flatMap((name) => ownerOf(context, name))),
       nodes: (withAbilities ? store.view((view) => [...view.nodes.all()]) : []).flatMap((node) => {
         const abilities = reports.abilitiesOf(node.id);
-        return abilities === undefined ? [] : { hostname: placeOf(node).hostname, abilities };
+        return abilities === undefined ? [] : { ...placeOf(node), abilities };
       }),
       volumes: store.view((view) => {
         const warningsOf = context.warningsIn?.(view);

@@ -45,3 +45,17 @@ test('S3 needs a key, and credentials set no other variable', () => {
   assert.match(credentialsProblem('s3:s3.test/b', { ...KEY, PATH: '/x' }) ?? '', /may only set/);
   assert.match(credentialsProblem('/mnt', KEY) ?? '', /takes no credentials/);
 });
+
+test('[PRG7] the credentials may set known S3 options, to valid values', () => {
+  const problemOf = (line: string) =>
+    credentialsProblem('s3:s3.test/b', { ...KEY, ...parseCredentials(line) });
+  assert.deepEqual(parseCredentials('s3.bucket-lookup = dns'), { 's3.bucket-lookup': 'dns' });
+  assert.equal(problemOf('s3.bucket-lookup=dns\ns3.connections=10'), undefined);
+  assert.equal(
+    problemOf('s3.bucket-lookup=dns,sftp.command=x'),
+    's3.bucket-lookup must be auto, dns or path',
+  );
+  assert.match(problemOf('s3.storage-class=GLACIER') ?? '', /must be STANDARD/);
+  for (const line of ['sftp.command=x', 's3.unsafe-anonymous-auth=true'])
+    assert.throws(() => parseCredentials(line), /line 1 is not KEY=VALUE with one of/);
+});

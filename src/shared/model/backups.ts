@@ -1,4 +1,5 @@
 /** Backup targets: their locations, passphrases and credentials, and how they are laid out. */
+import { S3_OPTION_NAMES, s3OptionProblem } from './s3-options.ts';
 
 export const BACKUP_TARGETS_MAX = 20;
 export const BACKUP_LOCATION_LENGTH_MAX = 1024;
@@ -67,7 +68,7 @@ export function passphraseProblem(passphrase: string): string | undefined {
 export type Credentials = Readonly<Record<string, string>>;
 
 const REQUIRED = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY'];
-const VARIABLES = [...REQUIRED, 'AWS_DEFAULT_REGION', 'AWS_SESSION_TOKEN'];
+const VARIABLES = [...REQUIRED, 'AWS_DEFAULT_REGION', 'AWS_SESSION_TOKEN', ...S3_OPTION_NAMES];
 
 /**
  * Reads an environment file, or an AWS credentials file with one profile.
@@ -80,8 +81,10 @@ export function parseCredentials(text: string): Credentials {
   const credentials: Record<string, string> = {};
   for (const [index, line] of text.split('\n').entries()) {
     if (/^(?:$|[#;[])/.test(line.trim())) continue;
-    const [, key = '', value = ''] = /^(?:export\s+)?(\w+)\s*=\s*(.*)$/.exec(line.trim()) ?? [];
-    const name = key.toUpperCase().replace(/^(?:AWS_)?REGION$/, 'AWS_DEFAULT_REGION');
+    const [, key = '', value = ''] = /^(?:export\s+)?([\w.-]+)\s*=\s*(.*)$/.exec(line.trim()) ?? [];
+    const name = key.startsWith('s3.')
+      ? key
+      : key.toUpperCase().replace(/^(?:AWS_)?REGION$/, 'AWS_DEFAULT_REGION');
     if (!VARIABLES.includes(name)) {
       throw new Error(`line ${index + 1} is not KEY=VALUE with one of ${VARIABLES.join(', ')}`);
     }
@@ -98,6 +101,8 @@ export function credentialsProblem(location: string, credentials: Credentials): 
   if (REQUIRED.some((name) => !credentials[name])) {
     return `S3 needs ${REQUIRED.join(' and ')}; put them in a file, and pass it with --credentials-file`;
   }
+  const [invalid] = entries.flatMap(([name, value]) => s3OptionProblem(name, value) ?? []);
+  if (invalid !== undefined) return invalid;
   const isValid = entries.every(
     ([name, value]) =>
       VARIABLES.includes(name) &&

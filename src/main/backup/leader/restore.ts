@@ -31,7 +31,7 @@ async function snapshotOf(
   const stored = term.store.view((view) => existingTarget(view, target));
   try {
     const repository = await openRepository(volumeAccess(stored, { name, recordId }), signal);
-    return { id, name, recordId, target, bytes: await repository.size(id), holeBytes: 0 };
+    return { id, name, recordId, target, ...(await repository.sizes(id)) };
   } catch (error) {
     throw failedPrecondition(`cannot restore backup ${id} of volume ${name}: ${whyOf(error)}`);
   }

@@ -12,7 +12,7 @@ import { flagFile } from '../flag-file.ts';
 export const credentialsFlag = {
   'credentials-file': Flags.string({
     description:
-      'File with the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., for an S3 target',
+      'File with the lines AWS_ACCESS_KEY_ID=... and AWS_SECRET_ACCESS_KEY=..., for an S3 target. It may also set restic options such as s3.bucket-lookup=dns',
   }),
 };
 

@@ -1,6 +1,7 @@
 /** What `cluster init` and `node add` find out about a host before they change it. */
 import { X509Certificate } from 'node:crypto';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { versionIn, versionProblem } from '../../../shared/model/programs.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 import { runScript } from '../../ssh/script.ts';
 import { subjectField } from '../../x509/chains.ts';
@@ -43,6 +44,8 @@ export type Facts = {
   readonly isJoining: boolean;
   readonly listeningPorts: readonly number[];
   readonly missingPrograms: readonly string[];
+  /** For rsync and restic, if they are installed but too old: why, and the fix. */
+  readonly outdatedPrograms: readonly string[];
   readonly ownAddresses: readonly string[];
   /** The host's address on the way to the manager, else the one at which SSH arrived. */
   readonly address: string;
@@ -68,6 +71,8 @@ for role in ${ROLES.join(' ')}; do
 done
 cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | sed -n 's/^ *[0-9]*: [0-9A-F]*:\\([0-9A-F]*\\) [0-9A-F:]* 0A .*/listening=\\1/p'
 for program in ${Object.keys(NETWORK_PROGRAMS).join(' ')}; do has $program || echo "missing=$program"; done
+has rsync && echo "rsync=$(timeout 20 rsync --version 2>/dev/null | head -n 1)"
+has restic && echo "restic=$(timeout 20 restic version 2>/dev/null | head -n 1)"
 ip -o address 2>/dev/null | sed -n 's/.* inet6* \\([0-9a-f.:]*\\).*/own=\\1/p'
 set -- $SSH_CONNECTION; echo "address=$3"
 ${managerHost === undefined ? '' : `ip -o route get ${shellQuote(managerHost)} 2>/dev/null | sed -n 's/.* src \\([^ ]*\\).*/address=\\1/p'`}
@@ -118,6 +123,9 @@ export function factsIn(output: string): Facts {
     isJoining: last('joining') !== '',
     listeningPorts: all('listening').map((hex) => Number.parseInt(hex, 16)),
     missingPrograms: all('missing'),
+    outdatedPrograms: (['rsync', 'restic'] as const).flatMap((name) =>
+      all(name).flatMap((text) => versionProblem(name, versionIn(text)) || []),
+    ),
     ownAddresses: all('own'),
     address: last('address'),
   };

@@ -177,6 +177,8 @@ export class HostSetup {
         `warning: overlay networks need these packages: ${missing.map(([, name]) => name).join(' ')}`,
       );
     }
+    for (const problem of facts.outdatedPrograms)
+      this.report(`warning: some features of volumes will be refused: ${problem}`);
     return facts;
   }
 

@@ -49,6 +49,7 @@ case $said in
   *) fail "the package is not a Skein binary for $(uname -m): $said";;
 esac`;
 
+/** A distribution's restic may be too old, as Ubuntu 22.04's is. The inspection that follows warns about that. */
 const INSTALL: Readonly<Record<Package['kind'], string>> = {
   deb: `command -v apt-get >/dev/null || fail 'the host has no apt-get; use the .tar.gz archive'
 mv "$dir/upload" "$dir/skein.deb"
