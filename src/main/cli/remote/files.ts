@@ -44,14 +44,21 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const sources = bindSources(written.services, written.relativeBinds);
   if (sources.length === 0) return { stack: written, warnings: [], describe: (changes) => changes };
   const stack = written.owner.value;
-  const [{ services }, { volumes }] = await Promise.all([
+  const [{ services }, { volumes, owners }] = await Promise.all([
     cluster.control.ListServices({}),
-    namedVolumes(cluster),
+    namedVolumes(
+      cluster,
+      sources.map((source) => volumeOf(stack, source)),
+    ),
   ]);
   const binds = new Binds(
     stack,
     ofStack(stack, services).map(({ spec }) => spec),
-    volumes.flatMap(({ name, record }) => (record === undefined ? [] : name)),
+    // Only the nodes know the volumes of a removed service that had several replicas.
+    [
+      ...Object.keys(owners),
+      ...volumes.flatMap(({ name, record }) => (record === undefined ? [] : name)),
+    ],
   );
   for (const source of sources) binds.decide(source, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
@@ -72,6 +79,7 @@ const FILE_NAME =
 
 const SQLITE = Buffer.from('SQLite format 3\0');
 
+const volumeOf = (stack: string, { name }: BindSource): string => `${stack}_${volumeKeyOf(name)}`;
 const placeOf = ({ service, target }: BindUse): string => `${target} in ${service}`;
 const isWriter = ({ mount }: BindUse): boolean => !mount.readonly;
 
@@ -99,7 +107,7 @@ class Binds {
   }
 
   decide(source: BindSource, isRemote: boolean): void {
-    const exists = this.#existingVolumes.has(this.#volumeOf(source));
+    const exists = this.#existingVolumes.has(volumeOf(this.#stack, source));
     if (!isRemote && !exists) return;
     try {
       const kind = kindOf(source.path, source.name);
@@ -139,14 +147,13 @@ class Binds {
   }
 
   /** Refuses the source if a service has been writing to other storage at its target. Returns whether none has. */
-  #keepsData({ name, uses }: BindSource, volume?: string): boolean {
+  #keepsData(source: BindSource): boolean {
+    const { name, uses } = source;
+    const own = volumeOf(this.#stack, source);
     const refusals = uses.filter(isWriter).flatMap((use) => {
       const old = this.#mountedBefore(use);
-      if (old === undefined || old.readonly || old.source === '' || old.source === volume)
-        return [];
+      if (old === undefined || old.readonly || old.source === '' || old.source === own) return [];
       const isBind = old.type === MountType.BIND;
-      // A file where a directory was missing before: the volume was a mistake.
-      if (old.source === `${this.#stack}_${volumeKeyOf(name)}`) return [];
       return [
         `cannot mount ${name} at ${placeOf(use)}: the service keeps that data in ` +
           `${isBind ? `${old.source} on its node` : `volume ${old.source}`}, which would be left behind`,
@@ -160,8 +167,8 @@ class Binds {
 
   #useVolume(source: BindSource, kind: SourceKind, reason: string): void {
     const { name, uses } = source;
-    const volume = this.#volumeOf(source);
-    if (!this.#keepsData(source, volume)) return;
+    const volume = volumeOf(this.#stack, source);
+    if (!this.#keepsData(source)) return;
     for (const { mount } of uses) {
       const { target, readonly } = mount;
       // A reader that starts first must not fill the volume from its own image.
@@ -227,10 +234,6 @@ class Binds {
         : 'unchanged';
     const secrets = payloads.map((payload) => payload.name);
     this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets });
-  }
-
-  #volumeOf({ name }: BindSource): string {
-    return `${this.#stack}_${volumeKeyOf(name)}`;
   }
 
   #mountedBefore({ service, target }: BindUse): Mount | undefined {
