@@ -161,7 +161,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   network_mode: rule(differs(`\`host\`, \`bridge\` or \`none\`; ${NO_JOIN}`)),
   volumes: rule(
     differs(
-      '[Named volumes](volumes.md) and [bind mounts](stacks.md#bind-mounts) are local to a node. SELinux options (`z`, `Z`) are ignored with a warning',
+      '[Named volumes](volumes.md) and [bind mounts](stacks.md#bind-mounts) are local to a node. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). SELinux options (`z`, `Z`) are ignored with a warning',
     ),
   ),
   tmpfs: rule(
