@@ -28,7 +28,7 @@ async function planOf(
   if (first === undefined) return planLost(cluster, choice);
   if (newName === undefined) return planNamed(cluster, references, choice);
   const { selector } = await selectBackups(cluster, first, choice.target);
-  const backup = await chooseBackup(cluster, selector, choice.id);
+  const backup = await chooseBackup(cluster, selector, choice);
   return { planned: [{ backup, volume: undefined, name: newName }], failures: [] };
 }
 
