@@ -19,6 +19,7 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
+import { programStatus } from '../kit/programs/status.ts';
 import { WakeFlag } from '../kit/wake-flag.ts';
 import type { Log } from '../log.ts';
 import type { NodeEdge } from './edge/node-edge.ts';
@@ -90,6 +91,8 @@ export class NodeMesh {
   /** Resolves when this node has containers on a network: only then do others there matter. */
   readonly #isBridged = Promise.withResolvers<void>();
   #ports: readonly MeshPort[] = [];
+  /** Why nft has failed its trial, although the mesh may have seen no error. */
+  #nftTrial = '';
   #news = new WakeFlag();
 
   constructor(options: NodeMeshOptions) {
@@ -197,7 +200,10 @@ export class NodeMesh {
     // Only a node that can have tunnels has the engine's bridges in its own network namespace.
     const hasBridges = plugins.some(({ type }) => type === TUNNEL_PLUGIN);
     if (hasBridges || this.#options.runsContainers === true) {
-      const { canServeVirtualIps, problem } = await this.#thread.nftables();
+      const { canServeVirtualIps, problem: failure } = await this.#thread.nftables();
+      const problem = failure || this.#nftTrial;
+      // For the next description: the trial must not delay the node's start.
+      void programStatus('nft').then((status) => (this.#nftTrial = status.problem));
       if (hasBridges && canServeVirtualIps)
         plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
       if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });

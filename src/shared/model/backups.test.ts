@@ -46,9 +46,10 @@ test('S3 needs a key, and credentials set no other variable', () => {
   assert.match(credentialsProblem('/mnt', KEY) ?? '', /takes no credentials/);
 });
 
+const problemOf = (line: string) =>
+  credentialsProblem('s3:s3.test/b', { ...KEY, ...parseCredentials(line) });
+
 test('[PRG7] the credentials may set known S3 options, to valid values', () => {
-  const problemOf = (line: string) =>
-    credentialsProblem('s3:s3.test/b', { ...KEY, ...parseCredentials(line) });
   assert.deepEqual(parseCredentials('s3.bucket-lookup = dns'), { 's3.bucket-lookup': 'dns' });
   assert.equal(problemOf('s3.bucket-lookup=dns\ns3.connections=10'), undefined);
   assert.equal(

@@ -144,8 +144,7 @@ export class Repository {
       .toSorted((a, b) => a.timeMs - b.timeMs);
   }
 
-  /** The size of a snapshot's files. */
-  async size(id: string, mode = 'restore-size'): Promise<number> {
+  async #size(id: string, mode = 'restore-size'): Promise<number> {
     const stats = await this.#json(['stats', '--json', '--no-lock', `--mode=${mode}`, id], LONG);
     // Restic only warns of an unknown snapshot.
     if (isObject(stats) && numberIn(stats, 'total_file_count') > 0)
@@ -155,13 +154,13 @@ export class Repository {
 
   /** The size of a snapshot's files, and how much of it is holes. */
   async sizes(id: string): Promise<{ bytes: number; holeBytes: number }> {
-    const bytes = await this.size(id);
+    const bytes = await this.#size(id);
     const snapshot = (await this.snapshots()).find((each) => each.id === id);
     const tagged = snapshot?.tags.find((tag) => tag.startsWith(DISK_TAG))?.slice(DISK_TAG.length);
     // Older snapshots lack the tag. Counting repeated content once gives the least that they can need.
     const onDisk = /^\d+$/.test(tagged ?? '')
       ? Number(tagged)
-      : await this.size(id, 'blobs-per-file').catch((error: unknown) => {
+      : await this.#size(id, 'blobs-per-file').catch((error: unknown) => {
           this.#signal.throwIfAborted();
           // As for a snapshot without files.
           if (hasFailure(error, 'other')) return bytes;

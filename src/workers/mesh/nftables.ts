@@ -69,7 +69,7 @@ export class Nftables {
   readonly #onProblem: (problem: string) => void;
   #queue: Promise<unknown> = Promise.resolve();
   #isChecking = false;
-  #probing: Promise<void> | undefined;
+  #isProbing = false;
   #checks = 0;
   #problem = '';
 
@@ -204,8 +204,10 @@ export class Nftables {
   }
 
   #startCheck(): void {
-    if ((this.#checks += 1) % CHECKS_PER_PROBE === 0)
-      this.#probing ??= this.#repeatProbes().finally(() => (this.#probing = undefined));
+    if ((this.#checks += 1) % CHECKS_PER_PROBE === 0 && !this.#isProbing) {
+      this.#isProbing = true;
+      void this.#repeatProbes().finally(() => (this.#isProbing = false));
+    }
     if (this.#isChecking || [...this.#tables].every(({ state }) => state === 'unwritten')) return;
     this.#isChecking = true;
     void this.#enqueue(() => this.#check()).finally(() => (this.#isChecking = false));

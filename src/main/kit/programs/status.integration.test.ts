@@ -76,15 +76,9 @@ test(
 );
 
 test('[PRG2] versions are compared as numbers', () => {
-  const isAccepted = (version: string): boolean => versionProblem('restic', version) === '';
-  assert.deepEqual(['0.9.6', '0.13.1', '', '0.14.0', '0.100.0', '1.0.0'].map(isAccepted), [
-    false,
-    false,
-    false,
-    true,
-    true,
-    true,
-  ]);
+  const versions = ['0.9.6', '0.13.1', '', '0.14.0', '0.100.0', '1.0.0'];
+  const accepted = versions.filter((version) => versionProblem('restic', version) === '');
+  assert.deepEqual(accepted, ['0.14.0', '0.100.0', '1.0.0']);
 });
 
 for (const [programs, expected] of [
