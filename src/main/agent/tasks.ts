@@ -324,11 +324,17 @@ export class TaskThreads implements AsyncDisposable {
         void this.#permitRemoval(message.id, index);
         break;
       case 'removed':
-        for (const id of message.ids) this.#removing.delete(id);
+        for (const id of message.ids) {
+          this.#removing.delete(id);
+          this.volumes.mounts.forget(id);
+        }
         await onRemoved(message.ids);
         break;
       case 'described':
         if (index === 0) this.#described(message.description, message.error);
+        break;
+      case 'mounts':
+        this.volumes.mounts.add(message.id, message.facts);
         break;
       case 'volumesAnswered':
       case 'volumesChanged':

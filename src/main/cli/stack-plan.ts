@@ -13,6 +13,7 @@ import { type Resolving, withDigests } from './service/image-digests.ts';
 import { openPorts, socketNotes } from '../../shared/client/deploy/cautions.ts';
 import type { Terminal } from './terminal.ts';
 import { driverChangesIn } from '../../shared/client/deploy/driver-changes.ts';
+import { plannedDiscardNotes } from './volume/node-data.ts';
 
 type PlanFlags = BuildFlags & {
   readonly prune: boolean;
@@ -55,5 +56,6 @@ export async function planStack(
   terminal.err(await openPorts(cluster, services));
   for (const line of socketNotes(services)) terminal.err(`${line}\n`);
   terminal.err(await driverChangesIn(control, services));
+  terminal.err(await plannedDiscardNotes(cluster, plan));
   return { desired, plan: { ...plan, changes: describe(plan.changes) } };
 }

@@ -27,6 +27,7 @@ import { handOverRecords, heldBy, heldText } from '../volumes/held.ts';
 import type { ControlContext } from './context.ts';
 import { type Facets, isOneOf, listMatching, matchesLabels } from './filters.ts';
 import { failedPrecondition, found, refuseProblems, required } from '../../shared/rpc/refusals.ts';
+import { handOverDirectories } from '../volumes/node-data/adopt.ts';
 
 type NodeHandlers = Pick<
   Handlers<'Control'>,
@@ -164,6 +165,7 @@ function removeIn(context: ControlContext, tx: Transaction, id: string, force: b
     );
   }
   handOverRecords(tx, id);
+  handOverDirectories(tx, id);
   for (const task of liveTasks(tx, id)) orphan(context, tx, task);
   bar(tx, node);
   tx.nodes.remove(id);

@@ -48,6 +48,7 @@ import {
 } from '../../shared/rpc/refusals.ts';
 import { inWords } from './store-errors.ts';
 import { refuseRouteConflicts } from './route-conflicts.ts';
+import { noteNewBinds } from '../volumes/node-data/records.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
@@ -84,6 +85,7 @@ function create(context: ControlContext, request: CreateServiceRequest): Promise
       ...begunWith(context, spec),
     });
     inWords({ NAME_CONFLICT: nameTaken(spec) }, () => tx.services.create(service));
+    noteNewBinds(tx, service, undefined, env.newId);
     return found(tx.services.get(service.id), 'service', service.id);
   });
 }
@@ -144,6 +146,8 @@ export function updateService(
       meta: { ...stored.meta, version },
       ...nextRun(context, tx, stored, changed),
     });
+    if (request.rollback !== UpdateServiceRequestRollback.PREVIOUS)
+      noteNewBinds(tx, changed, stored.spec, context.env.newId);
     return found(tx.services.get(id), 'service', id);
   });
 }

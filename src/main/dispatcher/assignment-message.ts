@@ -11,6 +11,7 @@ import { Writer } from '../../shared/wire/runtime.ts';
 import type { Delta, Dependency } from './core/assignments.ts';
 import { type Given, NOTHING_GIVEN } from './driven-secrets.ts';
 import { withNodeSocket } from './socket-mounts.ts';
+import { withVolumesFrom } from '../leader/node-data/anonymous.ts';
 import { withRegistryLogin } from '../registries/stored.ts';
 import type { View } from '../store/view.ts';
 import { guardedTask } from '../volumes/guard.ts';
@@ -100,7 +101,7 @@ export function assignmentsMessage(
     const row = view.tasks.get(id);
     if (row === undefined) continue;
     const mounted = withNodeSocket(view, row, guardedTask(view, row));
-    const changed = withRegistryLogin(view, row, mounted);
+    const changed = withRegistryLogin(view, row, withVolumesFrom(view, row, mounted));
     if (changed === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
     else writeChangeOf(TAG.task, () => Task.write(writer, changed), UPDATE);
   }

@@ -53,6 +53,7 @@ import { tokensService } from '../tokens/service.ts';
 import { ClusterUsage } from '../usage/cluster-usage.ts';
 import { withLoginOfImage } from '../registries/stored.ts';
 import { JobBoard } from '../volumes/moves/job-board.ts';
+import { mountsService } from '../volumes/node-data/service.ts';
 import { NodeVolumes } from '../volumes/node-volumes.ts';
 import { volumesService } from '../volumes/service.ts';
 import { WatchService } from '../watch/service.ts';
@@ -233,7 +234,7 @@ export class ManagerComponents {
       new StoredLogs({ store, links: this.links, clusterId, nowMs: env.nowMs, hasLostAccess, log }),
       { name: 'control API', services: this.#control() },
       this.usage,
-      { name: 'volumes API', services: [volumes] },
+      { name: 'volumes API', services: [volumes, mountsService(store, env)] },
       { name: 'task access', services: [taskAccess({ store, links: this.links, hasLostAccess })] },
       { name: 'tokens', services: [tokensService({ store, nowMs: env.nowMs })] },
       { name: 'registries', services: [registriesService(this.#registries(store))] },

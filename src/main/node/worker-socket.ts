@@ -54,6 +54,7 @@ export async function listenAsWorker(options: WorkerSocketOptions): Promise<Asyn
       refusing('Registries'),
       refusing('Usage'),
       refusing('Volumes'),
+      refusing('Mounts'),
       implement('Operations', {
         Leave: async ({ force }) => {
           const held = force ? [] : ((await heldVolumes?.()) ?? []);

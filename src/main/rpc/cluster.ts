@@ -25,6 +25,7 @@ const SERVICE_NAMES = {
   imageBlobs: 'ImageBlobs',
   logs: 'Logs',
   metrics: 'Metrics',
+  mounts: 'Mounts',
   operations: 'Operations',
   operator: 'Operator',
   problems: 'Problems',

@@ -66,6 +66,7 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   NodeBackups: { tcp: 'here', socket: 'here' },
   Tokens: { tcp: 'leader', socket: 'leader' },
   Volumes: { tcp: 'leader', socket: 'leader' },
+  Mounts: { tcp: 'leader', socket: 'leader' },
   NodeVolumes: { tcp: 'leader', socket: 'leader' },
   VolumeJobs: { tcp: 'leader', socket: 'leader' },
 };
@@ -81,6 +82,7 @@ const READABLE_HERE: ReadonlySet<ServiceName> = new Set([
   'Registries',
   'Tokens',
   'Volumes',
+  'Mounts',
 ]);
 
 /** The services that refuse a write only from the newest state. */
@@ -112,6 +114,7 @@ const REPEATABLE: ReadonlySet<string> = new Set([
   SERVICES.Edge.Report.path,
   SERVICES.Routes.SyncNetworks.path,
   SERVICES.Routes.ConfirmNetworks.path,
+  SERVICES.Mounts.Report.path,
   SERVICES.NodeVolumes.Report.path,
   SERVICES.NodeVolumes.CompleteOrder.path,
   SERVICES.VolumeJobs.ReportJobs.path,

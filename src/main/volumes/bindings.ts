@@ -124,7 +124,7 @@ function holderOf(
   return own === undefined ? undefined : 1;
 }
 
-function isSerialJob({ spec: { mode } }: Service): boolean {
+export function isSerialJob({ spec: { mode } }: Service): boolean {
   if (mode?.case !== 'replicatedJob') return false;
   const { maxConcurrent, totalCompletions } = mode.value;
   return Number(maxConcurrent) === 1 || Number(totalCompletions) <= 1;

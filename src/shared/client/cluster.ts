@@ -51,6 +51,8 @@ export type Cluster = {
   readonly tokens: ServiceClient<'Tokens'>;
   /** CPU, memory and disk; `readUsage` uses it. Older managers answer Unimplemented. */
   readonly usage: ServiceClient<'Usage'>;
+  /** Data in bind mounts and anonymous volumes. Older managers answer Unimplemented. */
+  readonly mounts: ServiceClient<'Mounts'>;
   /** Named volumes: where their data is, and their modes. */
   readonly volumes: ServiceClient<'Volumes'>;
   /** Changes of the cluster's objects. Older managers answer Unimplemented; `Changes` handles that. */

@@ -10,6 +10,7 @@
  */
 import type { ApiSocketMode, SocketOffer } from '../model/docker-socket.ts';
 import type { Refusable } from '../model/host-refusals.ts';
+import type { MountFacts } from '../model/node-data.ts';
 import type { AccessMessage } from './access.ts';
 import type { OpenTask } from './mesh.ts';
 import type { RunningContainer } from './records.ts';
@@ -97,6 +98,8 @@ export type ToTasks =
 export type FromTasks =
   | AccessMessage
   | FromVolumes
+  /** What a task's container has mounted, once it has started. */
+  | { readonly t: 'mounts'; readonly id: string; readonly facts: MountFacts }
   /** New statuses as `docker.swarmkit.v1.TaskStatus`, `statuses[i]` of `ids[i]`; the newest of each. */
   | {
       readonly t: 'statuses';

@@ -15,6 +15,7 @@ import { ROUTE_LABEL_PREFIX } from './http-routes.ts';
 import { HTTPS_LABEL_PREFIX } from './https-settings.ts';
 import { LOCAL_MANAGER_LABEL } from './local-manager.ts';
 import { LOG_KEEP_LABEL } from './log-store.ts';
+import { BIND_LABEL, bindModeOf } from './node-data.ts';
 import { REBALANCE_LABEL, rebalanceModeOf } from './rebalance.ts';
 import { IMAGE_UNUSED_LABEL } from './registries.ts';
 import { SCHEDULE_LABEL, scheduleOf } from './schedule.ts';
@@ -93,6 +94,12 @@ const TABLE = {
     title: 'restores of several volumes, "volume revert" and "volume confirm"',
     without:
       'tasks start on volumes whose place is unconfirmed, and a move whose task cannot start does not go back',
+  },
+  'bind-mounts': {
+    title: 'pinned bind mounts',
+    without:
+      'a task may start on another node without the data of its bind mounts, and a restart loses anonymous volumes',
+    inService: (spec) => (bindModeOf(spec) === 'pinned' ? [BIND_LABEL] : []),
   },
   'host-access': {
     title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',

@@ -76,6 +76,7 @@ export const clusterOverLane = (calls: Calls): Cluster => ({
   storedLogs: client(calls, 'StoredLogs'),
   tokens: client(calls, 'Tokens'),
   usage: client(calls, 'Usage'),
+  mounts: client(calls, 'Mounts'),
   volumes: client(calls, 'Volumes'),
   watch: client(calls, 'Watch'),
   clock: { nowMs: () => Date.now(), sleep: (ms, signal) => sleep(ms, undefined, { signal }) },

@@ -2,6 +2,7 @@
 import type { RunningContainer } from '../../shared/lanes/records.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type { FromTasks, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
+import type { MountFacts } from '../../shared/model/node-data.ts';
 import { EndingTasks } from './ending-tasks.ts';
 import { TaskHost } from './task-host.ts';
 import type { VolumeKeeper } from './executors/docker/volume-keeper.ts';
@@ -35,6 +36,7 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
       askForImageEndpoint: images.ask,
       onRunning: (id: string, container: RunningContainer) =>
         void lane.send({ t: 'running', id, container }),
+      onMounts: (id: string, facts: MountFacts) => void lane.send({ t: 'mounts', id, facts }),
     };
     const executor = openExecutor(data, { clock, log, names, ...asks });
     const { nodeId, threads } = data;

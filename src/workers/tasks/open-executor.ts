@@ -22,6 +22,7 @@ export type ExecutorParts = {
   readonly askForSocket?: AskForSocket;
   readonly askForImageEndpoint?: AskForImageEndpoint;
   readonly onRunning?: DockerOptions['onRunning'];
+  readonly onMounts?: DockerOptions['onMounts'];
 };
 
 /** Only a Docker Engine has volumes, and only a node that has one asks for them. */

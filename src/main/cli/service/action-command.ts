@@ -9,6 +9,7 @@ import { ClientCommand } from '../client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { withCluster } from '../connection.ts';
 import { progressOn } from '../progress.ts';
+import { discardNotes } from '../volume/node-data.ts';
 import { timeoutMsOf, waitForServices, type WaitOptions } from '../wait.ts';
 import { waitFlags } from './flags.ts';
 
@@ -53,11 +54,11 @@ export abstract class ServiceActionCommand extends ClientCommand {
   }
 
   /** Checks all services before any is changed. */
-  async #checkedIds({ control }: Cluster, references: readonly string[]): Promise<Set<string>> {
+  async #checkedIds(cluster: Cluster, references: readonly string[]): Promise<Set<string>> {
     const ids = new Set<string>();
     for (const reference of references) {
-      const { id, spec } = await findService(control, reference);
-      this.preview(spec);
+      const { id, spec } = await findService(cluster.control, reference);
+      this.terminal.err(await discardNotes(cluster, [spec], [this.preview(spec)]));
       ids.add(id);
     }
     return ids;

@@ -20,6 +20,7 @@ import type { Store } from '../../store/transaction.ts';
 import { FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import { NO_REPORTS } from '../../volumes/moves/job-board.ts';
+import { mountsService } from '../../volumes/node-data/service.ts';
 import { NodeVolumes } from '../../volumes/node-volumes.ts';
 import { volumesService } from '../../volumes/service.ts';
 import { Network, type Cluster, type Node } from '../../../shared/wire/gen/objects.ts';
@@ -61,6 +62,19 @@ export type ControlSocketOptions = {
   readonly operations?: Partial<Handlers<'Operations'>>;
 };
 
+function volumeServices(store: Store): readonly Implementation[] {
+  const nodes = new NodeVolumes(store, realEnv, silentLog);
+  nodes.start();
+  const volumes = volumesService({
+    store,
+    env: realEnv,
+    nodes,
+    reports: NO_REPORTS,
+    requireSupport: () => Promise.resolve(),
+  });
+  return [volumes, nodes.implementation, mountsService(store, realEnv)];
+}
+
 export async function openControlSocket(
   options: ControlSocketOptions = {},
 ): Promise<ControlSocket> {
@@ -88,15 +102,6 @@ export async function openControlSocket(
     secretDriverProblem: async (name) => (name === 'vault' ? undefined : 'not found'),
     nextTurn: () => Promise.resolve(),
   };
-  const nodes = new NodeVolumes(store, realEnv, silentLog);
-  nodes.start();
-  const volumes = volumesService({
-    store,
-    env: realEnv,
-    nodes,
-    reports: NO_REPORTS,
-    requireSupport: () => Promise.resolve(),
-  });
   const events = new EventsService({ store, nowMs: realEnv.nowMs, hasLostAccess: () => false });
   events.start();
   const listener = await listenSocket({
@@ -107,7 +112,7 @@ export async function openControlSocket(
       ...(options.hasOperator === false ? [] : [implement('Operator', operatorHandlers(context))]),
       events.implementation,
       ...(options.services ?? []),
-      ...(options.hasVolumes === false ? [] : [volumes, nodes.implementation]),
+      ...(options.hasVolumes === false ? [] : volumeServices(store)),
       ...(options.logs === undefined ? [] : [implement('Logs', options.logs)]),
       implement('Operations', {
         ListFeatures: () => ({ managers: [SELF] }),

@@ -19,6 +19,7 @@ import { unservedPorts } from '../../../shared/client/published-ports.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import type { Terminal } from '../terminal.ts';
 import { driverChangesIn } from '../../../shared/client/deploy/driver-changes.ts';
+import { plannedDiscardNotes } from '../volume/node-data.ts';
 import { deployNotes } from '../volume/notes.ts';
 import { NotConverged, waitForServices } from '../wait.ts';
 import { createBindSources } from './bind-sources.ts';
@@ -62,6 +63,7 @@ export async function bringUp(
   requireAccepted(plan);
   terminal.err(warningsOf(plan.warnings));
   terminal.err(await driverChangesIn(control, desired.services));
+  terminal.err(await plannedDiscardNotes(clients, plan));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {
     for (const line of createBindSources(sources)) warn(`${line}\n`);

@@ -11,8 +11,9 @@ import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
 import { advice } from '../advice.ts';
+import { deployedDataNotes, leftDataNotes, scaledDataNotes } from './node-data.ts';
 
-type Clients = Pick<Cluster, 'volumes'>;
+type Clients = Pick<Cluster, 'volumes' | 'mounts'>;
 type Note = (volume: NamedVolume, spec: ServiceSpec) => string | undefined;
 
 /** None under a leader that keeps no records. */
@@ -145,7 +146,10 @@ async function notesAfterDeploy(
   specs: readonly ServiceSpec[],
   configured: readonly string[],
 ): Promise<string> {
-  const notes = await notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]);
+  const notes = await joined(
+    notesOn(clients, specs, [leftBehind, looseHint, scaledPastOne, startFirst]),
+    deployedDataNotes(clients, specs),
+  );
   const mounts = specs.flatMap(({ task: { runtime } }) =>
     runtime?.case === 'container' ? runtime.value.mounts : [],
   );
@@ -160,6 +164,9 @@ async function notesAfterDeploy(
   );
   return notes + linesOf(concerned.flatMap(protectionNotes));
 }
+
+const joined = async (...notes: readonly Promise<string>[]): Promise<string> =>
+  (await Promise.all(notes)).join('');
 
 /** After services were created or updated. */
 export const deployNotes = (
@@ -177,11 +184,14 @@ export const deployNotes = (
   );
 
 export const scaleNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
-  advice('volumes', notesOn(clients, specs, [scaledPastOne]));
+  advice(
+    'volumes',
+    joined(notesOn(clients, specs, [scaledPastOne]), scaledDataNotes(clients, specs)),
+  );
 
 /** Beside a list of tasks. */
 export const taskNotes = (clients: Clients, specs: readonly ServiceSpec[]): Promise<string> =>
-  notesOn(clients, specs, [leftBehind]);
+  joined(notesOn(clients, specs, [leftBehind]), leftDataNotes(clients, specs));
 
 /** What draining this node does to the services whose data only it has. */
 export async function drainNotes(clients: Cluster, nodeId: string): Promise<string> {

@@ -7,6 +7,7 @@ import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { sizeText } from '../../cli/present/size.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { backupDataNotes } from '../../cli/volume/node-data.ts';
 
 export class BackupCreateCommand extends ClientCommand {
   static override summary = "Back up volumes and the cluster's state now";
@@ -37,9 +38,16 @@ export class BackupCreateCommand extends ClientCommand {
     }
     const { backups, errors, warnings } = await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups');
-      const recordIds = [];
+      const volumes = [];
       for (const word of argv)
-        recordIds.push((await findTrackedVolume(cluster, String(word), 'back up')).id);
+        volumes.push(await findTrackedVolume(cluster, String(word), 'back up'));
+      this.terminal.err(
+        await backupDataNotes(
+          cluster,
+          volumes.flatMap(({ usedBy }) => usedBy),
+        ),
+      );
+      const recordIds = volumes.map(({ id }) => id);
       return cluster.backups.CreateBackup({ recordIds, target: flags.target ?? '' });
     });
     for (const { backup, bytes, addedBytes } of backups) {

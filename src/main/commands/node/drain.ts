@@ -13,6 +13,7 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { combined, CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { VolumeWatch } from '../../cli/volume/follow.ts';
+import { leftByDrain } from '../../cli/volume/node-data.ts';
 import { boundServices, drainNotes } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
@@ -21,7 +22,8 @@ export class NodeDrainCommand extends ClientCommand {
   static override summary = "Move a node's tasks and volumes to other nodes, and wait for that";
   static override description =
     'Sets the availability to drain. A task with a volume in mode follow runs until its data has been ' +
-    'copied. If a volume cannot move, its task stops and waits, and the command fails with the reason.';
+    'copied. If a volume cannot move, its task stops and waits, and the command fails with the reason. ' +
+    'The same applies to a task that is pinned by a bind mount.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> worker-1',
@@ -32,7 +34,7 @@ export class NodeDrainCommand extends ClientCommand {
   static override flags = {
     'leave-volumes': Flags.boolean({
       description:
-        'Keep the volumes on the node, as for a reboot; their tasks stop until it is active again',
+        'Keep the volumes and bind mounts on the node, as for a reboot; their tasks stop until it is active again',
       default: false,
     }),
     ...volumeWaitFlags,
@@ -46,13 +48,14 @@ export class NodeDrainCommand extends ClientCommand {
       const { id: nodeId } = await findNode(cluster.control, args.node);
       const listed = await unless(Code.UNIMPLEMENTED, cluster.volumes.ListNamedVolumes({}));
       refuseLoose(listed?.volumes ?? [], nodeId, args.node);
+      const left = await leftByDrain(cluster, nodeId);
       const drained = await unless(
         Code.UNIMPLEMENTED,
         cluster.volumes.Drain({ nodeId, leaveVolumes }),
       );
       // An older leader moves no volumes.
       if (drained === undefined) await drainNode(cluster, nodeId);
-      this.terminal.err(await drainNotes(cluster, nodeId));
+      this.terminal.err((await drainNotes(cluster, nodeId)) + left.notes);
       if (!flags.detach) {
         const own = (listed?.volumes ?? []).filter((volume) => isLeaving(volume, nodeId));
         const ids = drained === undefined || leaveVolumes ? [] : own.map(({ id }) => id);
@@ -62,6 +65,7 @@ export class NodeDrainCommand extends ClientCommand {
         await watch.until(() => isEmpty(cluster, nodeId, args.node));
         await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
         const failures = volumes.filter((volume) => hasStayed(volume, nodeId)).map(failureOf);
+        if (!leaveVolumes) failures.push(...left.failures);
         if (failures.length > 0) throw combined(failures);
       }
       this.print(nodeId);

@@ -9,6 +9,7 @@ import { flagMap } from '../../cli/flag-map.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { availabilityOf } from '../../cli/availability.ts';
+import { leftByDrain } from '../../cli/volume/node-data.ts';
 import { drainNotes } from '../../cli/volume/notes.ts';
 
 const many = (description: string) =>
@@ -61,9 +62,10 @@ export class NodeUpdateCommand extends ClientCommand {
           flags.availability === undefined ? spec.availability : availabilityOf(flags.availability),
         desiredRole: roleOf(flags.role) ?? spec.desiredRole,
       };
+      const left = flags.availability === 'drain' ? await leftByDrain(cluster, id) : undefined;
       if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
       else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
-      if (flags.availability === 'drain') this.terminal.err(await drainNotes(cluster, id));
+      if (left !== undefined) this.terminal.err((await drainNotes(cluster, id)) + left.notes);
       this.print(id);
     });
   }

@@ -20,6 +20,7 @@ import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { driverChangeNotes } from '../../../shared/client/deploy/driver-changes.ts';
+import { discardNotes } from '../../cli/volume/node-data.ts';
 import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 
@@ -72,6 +73,8 @@ export class ServiceUpdateCommand extends ClientCommand {
         throw new CommandError('no changes detected');
       const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
       const { id } = service;
+      const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
+      this.terminal.err(await discardNotes(cluster, [service.spec], [next]));
       await control.UpdateService({
         serviceId: id,
         serviceVersion: service.meta.version,

@@ -6,7 +6,8 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
-import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, usersOf } from '../../cli/volume/lookup.ts';
+import { movedDataNotes } from '../../cli/volume/node-data.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 
@@ -42,6 +43,8 @@ export class VolumeMoveCommand extends ClientCommand {
         this.terminal.err(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
       else if (others.length > 0)
         this.terminal.err(`Also moving ${others.join(', ')}, which the same tasks use\n`);
+      if (operationId !== '')
+        this.terminal.err(await movedDataNotes(cluster, await usersOf(cluster, names)));
       if (operationId !== '' && !flags.detach)
         await followOperation(cluster, this.terminal, {
           volumeId: id,

@@ -5,6 +5,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import { volumeHolderIn } from '../node-data/anonymous.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { isDead } from '../services/core/tasks.ts';
@@ -91,7 +92,9 @@ export class History implements Controller {
   #freesHistory(row: TaskRow, old: TaskRow): boolean {
     if (isHistory(row) && !isHistory(old)) return true;
     if (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY) return true;
-    return this.#isShort && isUnprepared(old) && !isUnprepared(row) && this.#hasOthers(row);
+    if (!this.#isShort) return false;
+    const hasStarted = old.state < TaskState.STARTING && row.state >= TaskState.STARTING;
+    return (hasStarted || (isUnprepared(old) && !isUnprepared(row))) && this.#hasOthers(row);
   }
 
   #noteSlot({ serviceId, slot, nodeId }: SlotOfTask): void {
@@ -197,5 +200,6 @@ function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonl
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
   const limit = retention(clusterLimit, attemptsOf(service));
-  return surplus(rowsOf(view, service.id, slot), limit);
+  const rows = rowsOf(view, service.id, slot);
+  return surplus(rows, limit, volumeHolderIn(view, service, rows));
 }

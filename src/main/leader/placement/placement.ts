@@ -21,6 +21,7 @@ import { ThreadPool } from '../../threads/thread-pool.ts';
 import { workerEntry } from '../../threads/entry.ts';
 import { NO_INVENTORY, type VolumeInventory } from '../../volumes/inventory.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import { claimDirectories, hasDirectories } from '../node-data/pin.ts';
 import { VolumeClaims } from '../volumes/claim.ts';
 import type { Pin } from '../volumes/pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
@@ -282,7 +283,10 @@ export class Placement implements Controller {
     if (this.#withVolumes.pinOf(taskId) === undefined) return true;
     const row = tx.tasks.get(taskId, place);
     const node = tx.nodes.get(nodeId);
-    return row !== undefined && node !== undefined && this.#claims.claim(tx, row, node);
+    if (row === undefined || node === undefined || !hasDirectories(tx, row, node)) return false;
+    if (!this.#claims.claim(tx, row, node)) return false;
+    claimDirectories(tx, row, node, this.#leading.env);
+    return true;
   }
 
   /** The volume record or the decision that rules this one out has been committed since the thread decided, or is about to be. */

@@ -2,6 +2,7 @@
 import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { holderSlotsOf } from '../../volumes/bindings.ts';
+import { bindHolderSlotsOf } from '../../volumes/node-data/binds.ts';
 import type { Enqueue } from '../controller.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { Standings } from './core/surplus.ts';
@@ -22,7 +23,11 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
     const standings = new Standings(service);
     yield* eachTask(leading, service, (row) => standings.meet(row));
     const going = store.head((view) =>
-      standings.surplus(wanted, (id) => view.nodes.get(id), holderSlotsOf(view, service)),
+      standings.surplus(
+        wanted,
+        (id) => view.nodes.get(id),
+        new Set([...holderSlotsOf(view, service), ...bindHolderSlotsOf(view, service)]),
+      ),
     );
     for (const slot of going) surplus.add(slot);
     yield* slots.reconcileAll(service, surplus, enqueue, { gate: 'gone' });

@@ -16,6 +16,7 @@ import { startOperation, whyImmovable } from '../../volumes/moves/begin.ts';
 import { groupOf, membersOf, type Volume } from '../../volumes/moves/groups.ts';
 import { directoryOf, isInPlace } from '../../volumes/moves/transitions.ts';
 import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
+import { whyTiedElsewhere } from '../../volumes/node-data/moves.ts';
 import { volumeRecords } from '../../volumes/records.ts';
 import type { Write } from '../controller.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
@@ -117,6 +118,10 @@ export function routeOf(
     sourceId,
     candidates: candidatesOf(view, first, request),
     isReturn: request.undoes !== undefined,
+    excludes: ({ id }) =>
+      kind === MOVE && request.undoes === undefined
+        ? whyTiedElsewhere(view, volumes, id)
+        : undefined,
     needs: ({ id }) => {
       if (id === sourceId) return { program: undefined, bytes: 0 };
       const sizes = volumes.map(

@@ -79,6 +79,8 @@ export type Search = {
   readonly candidates: readonly Node[];
   /** The volumes go back to the node that they have just left, which may be drained. */
   readonly isReturn?: boolean;
+  /** Completes "node NAME ..." for a node that must not be chosen. */
+  readonly excludes?: (node: Node) => string | undefined;
   /** Lower is better. It counts before the services' own preferences. */
   readonly penalty: (node: Node) => number;
 };
@@ -112,6 +114,8 @@ function whyOccupied(view: View, node: Node, { id, value }: Volume): Refusal | u
 
 function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   const { view, reports } = context;
+  const exclusion = search.excludes?.(node);
+  if (exclusion !== undefined) return refusal(node, exclusion);
   const { program, bytes } = search.needs(node);
   const end = endOn(context, node, program);
   if (isRefusal(end)) return end;

@@ -2,6 +2,7 @@
  * Holds a task that writes to a local volume at READY until it is safe to start (VOL3), and wakes
  * its slot when what it waits for has changed.
  */
+import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
@@ -18,9 +19,9 @@ import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../controller.ts';
 import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
 import { lastReportMs } from '../services/core/tasks.ts';
+import { dataPinOf } from '../node-data/pin.ts';
 import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
-import { pinOf } from './pin.ts';
 import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';
 
 /** An engine's grace period where the spec has none. */
@@ -63,9 +64,13 @@ export class StartGate {
   ofSlot(view: View, service: Service, slot: number | string, key: () => string): SlotVolumes {
     return {
       blocksPlacement: () => {
-        if (typeof slot !== 'number' || localVolumesOf(service.spec.task).length === 0)
+        const { task } = service.spec;
+        if (
+          typeof slot !== 'number' ||
+          localVolumesOf(task).length + dataBindsOf(task).length === 0
+        )
           return false;
-        const isBlocked = pinOf(view, claimantOfSlot(service, slot)).problem !== '';
+        const isBlocked = dataPinOf(view, claimantOfSlot(service, slot)).problem !== '';
         if (isBlocked) this.#await(ANY, key());
         return isBlocked;
       },

@@ -1,16 +1,21 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import type { Change, Store } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { claimantOf, nameOf } from '../../volumes/bindings.ts';
+import { bindRecords } from '../../volumes/node-data/records.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
-import { NO_PIN, type Pin, pinOf } from './pin.ts';
+import { hasAnonymousVolumes } from '../node-data/anonymous.ts';
+import { taskPinOf } from '../node-data/pin.ts';
+import { NO_PIN, type Pin } from './pin.ts';
 
 type Waiting = {
   readonly serviceId: string;
   /** The names of its volumes, expanded and as written. */
   readonly names: readonly string[];
+  readonly hasBinds: boolean;
   pin: Pin;
 };
 
@@ -22,22 +27,30 @@ export class WaitingTasks {
     this.#store = store;
   }
 
-  /** Starts to track a task that waits for a node, if it mounts a local volume. */
+  /** Starts to track a task that waits for a node, if it has data on one. */
   add(row: TaskRow): Pin {
     const mounts = localVolumesOf(row.shared().spec);
-    if (mounts.length === 0) return NO_PIN;
+    const hasBinds = dataBindsOf(row.shared().spec).length > 0;
+    if (mounts.length === 0 && !hasBinds && !this.#hasAnonymousVolumes(row)) return NO_PIN;
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, nameOf(source, claimant).name]);
-    const pin = this.#store.view((view) => pinOf(view, claimant));
-    this.#tasks.set(row.id, { serviceId: row.serviceId, names, pin });
+    const pin = this.#store.view((view) => taskPinOf(view, row));
+    this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, pin });
     return pin;
+  }
+
+  #hasAnonymousVolumes({ serviceId }: TaskRow): boolean {
+    return this.#store.view((view) => {
+      const service = view.services.get(serviceId);
+      return service !== undefined && hasAnonymousVolumes(view, service);
+    });
   }
 
   delete(row: TaskRow): void {
     if (this.#tasks.size > 0) this.#tasks.delete(row.id);
   }
 
-  /** Undefined for a task without local volumes. */
+  /** Undefined for a task without data on a node. */
   pinOf(taskId: string): Pin | undefined {
     return this.#tasks.size === 0 ? undefined : this.#tasks.get(taskId)?.pin;
   }
@@ -48,22 +61,25 @@ export class WaitingTasks {
     const names = new Set<string>();
     const services = new Set<string>();
     let hasNodes = false;
+    let hasBindRecords = false;
     for (const change of changes) {
       if (change.kind === 'node') hasNodes = true;
       if (change.kind === 'service') services.add(change.object.id);
+      if (bindRecords.of(change) !== undefined) hasBindRecords = true;
       const stored = volumeRecords.of(change) ?? volumePolicies.of(change);
       if (stored !== undefined) names.add(stored.value.name);
     }
-    if (!hasNodes && names.size + services.size === 0) return;
+    if (!hasNodes && !hasBindRecords && names.size + services.size === 0) return;
     this.#store.view((view) => {
       const hasRecord = (name: string): boolean => volumeRecords.find(view, name).length > 0;
       for (const [id, waiting] of this.#tasks) {
         const isConcerned =
           (hasNodes && waiting.names.some(hasRecord)) ||
+          (waiting.hasBinds && (hasNodes || hasBindRecords || services.size > 0)) ||
           services.has(waiting.serviceId) ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
-        const pin = row && pinOf(view, claimantOf(row));
+        const pin = row && taskPinOf(view, row);
         if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
         waiting.pin = pin;
         changed(row);

@@ -25,6 +25,7 @@ import type { MoveVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../machines.ts';
+import { whyTiedDown } from '../node-data/moves.ts';
 import { placeOf, volumeRecords } from '../records.ts';
 import { groupOf, isBoundTo, membersOf, slotsOfAll, type Volume, writersOn } from './groups.ts';
 import { calledOff } from './transitions.ts';
@@ -92,7 +93,7 @@ export function whyImmovable(view: View, group: readonly Volume[]): string | und
       return `service ${service} also writes to volume ${name} on node ${home.hostname}, and would not follow it; stop that service first`;
     }
   }
-  return undefined;
+  return whyTiedDown(view, group);
 }
 
 /** A task with this restart condition is not replaced once it was stopped. */

@@ -5,10 +5,12 @@ import type {
   ToVolumes,
   VolumeRequest,
 } from '../../../shared/lanes/volumes.ts';
+import { TaskMountReports } from './task-mounts.ts';
 
 export class ThreadVolumes {
   /** Called whenever the last list may be out of date. */
   onChange: () => void = () => undefined;
+  readonly mounts = new TaskMountReports();
   readonly #send: (message: ToVolumes) => void;
   readonly #pending = new Map<number, PromiseWithResolvers<readonly NodeVolume[]>>();
   #nextRequest = 1;

@@ -7,7 +7,7 @@ import { WakeFlag } from '../../kit/wake-flag.ts';
 import type { Log } from '../../log.ts';
 import type { Channel } from '../../rpc/client.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
-import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
+import { Code, hasCode, RpcError, unless } from '../../../shared/rpc/errors.ts';
 import type { ThreadVolumes } from './thread-volumes.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;
@@ -51,6 +51,12 @@ export class VolumeAgent {
     this.#leader = leader;
     await Promise.all([
       keepUp('report volumes', () => this.#report(leader, changed, signal)),
+      keepUp('report mounts', () =>
+        this.#volumes.mounts.report((tasks) => {
+          const options = { signal, timeoutMs: CALL_TIMEOUT_MS };
+          return unless(Code.UNIMPLEMENTED, channel.service('Mounts').Report({ tasks }, options));
+        }, signal),
+      ),
       keepUp('receive volume requests', async () => {
         for await (const order of leader.WatchOrders({}, { signal }))
           void this.#obey(leader, order, signal);

@@ -12,6 +12,7 @@ import { invalid, notNegative, type Path, type Problems } from './problem.ts';
 import { socketProblems } from './socket-checks.ts';
 import { taskProblems } from './task-checks.ts';
 import { changesRouting, routeProblems } from './route-checks.ts';
+import { BIND_LABEL, BIND_MODES, bindModeOf } from '../node-data.ts';
 
 /** First count that a signed 64-bit integer cannot hold. */
 const COUNT_LIMIT = 1n << 63n;
@@ -34,6 +35,15 @@ export function* serviceProblems(spec: ServiceSpec, stored?: Stored): Problems {
   yield* endpointProblems(['endpoint'], spec.endpoint);
   yield* hostAccessProblems(spec);
   yield* socketProblems(spec);
+  const bindMode = labels[BIND_LABEL];
+  if (
+    bindModeOf(spec) === undefined &&
+    bindMode !== stored?.spec.annotations.labels[BIND_LABEL] &&
+    bindMode !== undefined
+  ) {
+    const text = `label ${BIND_LABEL}: ${JSON.stringify(bindMode)} is not valid; use ${BIND_MODES.join(' or ')}`;
+    yield invalid(['annotations', 'labels'], text);
+  }
   if (changesRouting(spec, stored?.spec)) yield* routeProblems(spec);
   yield* durationProblems(spec, stored);
   yield* sizeProblems(spec);

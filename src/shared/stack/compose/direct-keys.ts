@@ -3,6 +3,7 @@
  * frozen, so a new key needs no entry in its schema.
  */
 import { LOG_STORE_LABEL } from '../../model/log-store.ts';
+import { BIND_LABEL, BIND_MODES } from '../../model/node-data.ts';
 import { REBALANCE_LABEL, REBALANCE_MODES } from '../../model/rebalance.ts';
 import {
   METRICS_PATH,
@@ -44,6 +45,9 @@ export const DIRECT_KEYS: Readonly<Record<string, DirectKey>> = {
   ),
   'x-skein.rebalance': directKey(word(...REBALANCE_MODES), (writer, mode) =>
     writer.add(LISTS.labels, [[REBALANCE_LABEL, mode]]),
+  ),
+  'x-skein.bind_mounts': directKey(word(...BIND_MODES), (writer, mode) =>
+    writer.add(LISTS.labels, [[BIND_LABEL, mode]]),
   ),
   'x-skein.metrics': directKey(metrics, (writer, { port, path }) => {
     if (port !== undefined) writer.add(LISTS.labels, [[METRICS_PORT_LABEL, port]]);

@@ -275,6 +275,14 @@ import {
   ScrapeTaskResponse,
 } from './metrics.ts';
 import {
+  AdoptDirectoryRequest,
+  AdoptDirectoryResponse,
+  ListServiceDataRequest,
+  ListServiceDataResponse,
+  ReportMountsRequest,
+  ReportMountsResponse,
+} from './mounts.ts';
+import {
   AnnounceStopRequest,
   AnnounceStopResponse,
   DepartRequest,
@@ -1644,6 +1652,34 @@ export const SERVICES = {
       responseStream: true,
       roles: ['swarm-manager'],
       access: 'viewer',
+    },
+  },
+  Mounts: {
+    ListServiceData: {
+      path: '/skein.v1.Mounts/ListServiceData',
+      request: ListServiceDataRequest,
+      response: ListServiceDataResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
+    },
+    AdoptDirectory: {
+      path: '/skein.v1.Mounts/AdoptDirectory',
+      request: AdoptDirectoryRequest,
+      response: AdoptDirectoryResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'admin',
+    },
+    Report: {
+      path: '/skein.v1.Mounts/Report',
+      request: ReportMountsRequest,
+      response: ReportMountsResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-worker', 'swarm-manager'],
     },
   },
   Nodes: {

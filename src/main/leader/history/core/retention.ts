@@ -38,8 +38,9 @@ const isTriedAgain = ([newest, before]: readonly TaskRow[]): boolean =>
  * the limit: its newest task, the one that a waiting task follows, and the try before one that is not prepared yet.
  *
  * @param limit tasks kept; negative keeps all
+ * @param kept one more that must stay
  */
-export function surplus(all: readonly TaskRow[], limit: number): string[] {
+export function surplus(all: readonly TaskRow[], limit: number, kept?: TaskRow): string[] {
   if (limit < 0 || all.length <= limit) return [];
   const rows = withoutWithdrawn(all);
   const newestFirst = rows.toSorted(
@@ -50,7 +51,7 @@ export function surplus(all: readonly TaskRow[], limit: number): string[] {
   const beside = newestFirst.slice(1).filter((row) => !isHistory(row)).length;
   return newestFirst
     .slice(waits || isTriedAgain(newestFirst) ? 2 : 1)
-    .filter(isHistory)
+    .filter((row) => isHistory(row) && row.id !== kept?.id)
     .toSorted((a, b) => Number(counts(a)) - Number(counts(b)) || a.createdAtMs - b.createdAtMs)
     .slice(0, Math.max(0, rows.length - beside - limit))
     .map((row) => row.id);

@@ -4,6 +4,7 @@ import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { hasEnded, isDead, isWanted, lastReportMs, newestFirst, wasPlaced } from './tasks.ts';
 import { awaitsVolumeWork, VOLUME_WAIT } from './volume-wait.ts';
+import { DIRECTORY_WAIT } from '../../../../shared/model/node-data.ts';
 
 /** How long an update may be blocked before it is reported as stalled. */
 export const PROGRESS_DEADLINE_MS = 60_000;
@@ -48,7 +49,8 @@ export function combined(a: Blockage, b: Blockage): Blockage {
 /** What the update waits for, and what the operator can do about it. */
 export function stallReason({ cause, lacks }: Blockage, isRollback: boolean): string {
   // The cause names its own remedy, and no other node would help.
-  if (cause.startsWith(VOLUME_WAIT)) return `cannot schedule a new task: ${cause}`;
+  if (cause.startsWith(VOLUME_WAIT) || cause.startsWith(DIRECTORY_WAIT))
+    return `cannot schedule a new task: ${cause}`;
   const orRollBack = isRollback ? '' : ', or roll back';
   if (lacks === 'allocation') {
     return `cannot allocate a new task: ${cause}. Free an address or port, or change the service's networks or ports${orRollBack}`;

@@ -60,12 +60,6 @@ export async function ignoring<T>(
   }
 }
 
-/** The engine's message names neither remedy. */
-const withHint = (text: string): string =>
-  text.includes('bind source path does not exist')
-    ? `${text}; create it on this node, or set create_host_path on the mount`
-    : text;
-
 function engineError(error: unknown): unknown {
   if (!(error instanceof Error)) return new FatalError(String(error));
   const { code, statusCode } = fields(error);
@@ -73,7 +67,7 @@ function engineError(error: unknown): unknown {
     const text = error.message.replace(/^\(HTTP code \d+\) [^-]*- /, '').trim();
     return /removal of container \w+ is already in progress/.test(text)
       ? new TemporaryError(text)
-      : new EngineError(withHint(text), statusCode);
+      : new EngineError(text, statusCode);
   }
   if ((code !== undefined && AWAY.has(code)) || error.message === 'socket hang up') {
     return new TemporaryError(`Cannot connect to the Docker Engine: ${error.message}`, {

@@ -11,8 +11,9 @@ import type { RunningContainer } from '../../../../shared/lanes/records.ts';
 import { isSocketMount } from '../../../../shared/model/docker-socket.ts';
 import { reportedContainerId } from '../../../../shared/model/named-places.ts';
 import { taskName } from '../../../../shared/model/names.ts';
+import type { MountFacts } from '../../../../shared/model/node-data.ts';
 import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
-import type { PayloadSources } from '../../../../shared/model/templates.ts';
+import { expandTemplate, type PayloadSources } from '../../../../shared/model/templates.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -35,6 +36,7 @@ import type { Controller, ExecutorLog, LogOptions, LogRecord } from '../executor
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { containerAccess } from './access.ts';
+import { removeContainer, requireSoleUser, withInheritedVolumes } from './anonymous-volumes.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { createContainer, type EngineClient } from './client.ts';
 import { confirmingEnd } from './confirm-end.ts';
@@ -44,6 +46,8 @@ import { requireCpuset } from './host-settings.ts';
 import { imageReference, type EngineImages } from './images.ts';
 import type { LogLimit } from './log-limit.ts';
 import { containerLogs } from './logs.ts';
+import { mountFactsOf } from './mount-facts.ts';
+import { withBindHint } from './mounts.ts';
 import type { EngineNetworks } from './networks.ts';
 import { HEALTH_POLL_MS, isUnhealthyByPause } from './pause-health.ts';
 import { containerSettings, GRACE_MS, portsOf, TASK_ID_LABEL } from './settings.ts';
@@ -63,6 +67,8 @@ export type DockerParts = {
   readonly askForSocket: AskForSocket | undefined;
   /** Called when a task's container is first seen running, which is before it is healthy. */
   readonly onRunning: ((taskId: string, container: RunningContainer) => void) | undefined;
+  /** Called once a task's container has started, if it has anonymous volumes or writable bind mounts. */
+  readonly onMounts: ((taskId: string, facts: MountFacts) => void) | undefined;
   readonly log: ExecutorLog;
 };
 
@@ -89,6 +95,9 @@ export class DockerController implements Controller {
   /** Whether this controller has created the container. */
   #isCreator = false;
   #wasSeenRunning = false;
+  #hasReportedMounts = false;
+  /** Whether the container that this controller has created takes over anonymous volumes. */
+  #inherits = false;
   /** From the engine's last `die` event that ended a wait, or 0. */
   #reportedExitCode = 0;
   /** The container's ID, from its creation until its start. */
@@ -123,7 +132,8 @@ export class DockerController implements Controller {
       // An existing container makes the error irrelevant, unless its setup is what has failed.
       const isConflict = error instanceof EngineError && error.statusCode === 409;
       const mayExist = isConflict || (isNew && !this.#isCreator);
-      if (!mayExist || (await this.#own(cancellation)) === undefined) throw error;
+      if (!mayExist || (await this.#own(cancellation)) === undefined)
+        throw withBindHint(error, expandTemplate('{{.Node.Hostname}}', this.#sources.context));
     }
   }
 
@@ -131,7 +141,9 @@ export class DockerController implements Controller {
     const { images } = this.#parts;
     await requireCpuset(this.#parts.docker, this.#spec, cancellation);
     const files = filesOf(this.#spec, this.#sources);
-    const spec = await withManagerSocket(this.#task, this.#spec, this.#parts.askForSocket);
+    const own = await withManagerSocket(this.#task, this.#spec, this.#parts.askForSocket);
+    const spec = await withInheritedVolumes(this.#parts.docker, this.#task, own, cancellation);
+    this.#inherits = spec !== own;
     if (images.acceptsLocal(this.#task, this.#spec)) {
       try {
         return await this.#create(spec, files, cancellation);
@@ -157,7 +169,7 @@ export class DockerController implements Controller {
   async #start(cancellation: Cancellation): Promise<void> {
     const createdId = this.#created.value;
     this.#forget();
-    if (createdId === undefined || this.#spec.mounts.some(isSocketMount)) {
+    if (createdId === undefined || this.#inherits || this.#spec.mounts.some(isSocketMount)) {
       await this.#startExisting(cancellation);
     } else {
       this.#containerId = createdId;
@@ -176,6 +188,11 @@ export class DockerController implements Controller {
     const found = await this.#existing(cancellation);
     this.#containerId = found.Id;
     if (found.State.StartedAt === NEVER) {
+      await requireSoleUser(
+        this.#parts.docker,
+        { ...found, Labels: found.Config.Labels },
+        cancellation,
+      );
       await this.#launch(socketLinks(this.#spec, found), cancellation);
     } else if (found.State.Running) {
       // Started before this worker restarted: it may need DNS and tunnels to become healthy.
@@ -247,11 +264,7 @@ export class DockerController implements Controller {
     const found = await this.#own();
     if (found !== undefined) {
       await this.#confirmingEnd(this.#stop());
-      const container = this.#container();
-      await ignoring(
-        [404],
-        call(() => container.remove({ v: true, force: true })),
-      );
+      await removeContainer(this.#parts.docker, { ...found, Labels: found.Config.Labels });
     }
     files.wipe(this.#task.id);
     await networks.release(this.#task);
@@ -440,10 +453,24 @@ export class DockerController implements Controller {
         this.#wasSeenRunning = true;
         this.#parts.onRunning?.(this.#task.id, { id, pid: State.Pid, hasTty: Config.Tty });
       }
+      if (!this.#hasReportedMounts) void this.#reportMounts(found);
       return { value: found, watch };
     } catch (error) {
       watch.stop();
       throw error;
+    }
+  }
+
+  /** The task does not wait for this, because a file system may hang. */
+  async #reportMounts({ Mounts }: Inspected): Promise<void> {
+    const { onMounts, log } = this.#parts;
+    this.#hasReportedMounts = true;
+    if (onMounts === undefined) return;
+    try {
+      const facts = await mountFactsOf(this.#spec, Mounts);
+      if (facts !== undefined) onMounts(this.#task.id, facts);
+    } catch (error) {
+      log.warn({ taskId: this.#task.id, error: String(error) }, "cannot examine a task's mounts");
     }
   }
 

@@ -22,7 +22,8 @@ import { FatalError } from '../errors.ts';
 import type { Controller, Executor, ExecutorLog, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
-import { call, ignoring } from './calls.ts';
+import { removeContainer } from './anonymous-volumes.ts';
+import { call } from './calls.ts';
 import { engineClient } from './client.ts';
 import { DockerController, type DockerParts } from './controller.ts';
 import { EngineEvents } from './events.ts';
@@ -55,6 +56,7 @@ export type DockerOptions = {
   /** Without it, the node cannot fetch the images of the cluster's store. */
   readonly askForImageEndpoint?: AskForImageEndpoint;
   readonly onRunning?: DockerParts['onRunning'];
+  readonly onMounts?: DockerParts['onMounts'];
 };
 
 export const SOCKET_DEFAULT = '/var/run/docker.sock';
@@ -87,6 +89,7 @@ export function dockerExecutor(
     files,
     askForSocket: options.askForSocket,
     onRunning: options.onRunning,
+    onMounts: options.onMounts,
     log,
   };
   parts.images.endpoint = options.askForImageEndpoint;
@@ -180,13 +183,8 @@ class DockerExecutor implements Executor {
   }
 
   async discard(taskId: string): Promise<void> {
-    for (const { Id } of await this.#containers(taskId)) {
-      const container = this.#parts.docker.getContainer(Id);
-      await ignoring(
-        [404],
-        call(() => container.remove({ v: true, force: true })),
-      );
-    }
+    for (const container of await this.#containers(taskId))
+      await removeContainer(this.#parts.docker, container);
     this.#parts.files.wipe(taskId);
   }
 

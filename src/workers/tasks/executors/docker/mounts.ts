@@ -77,6 +77,17 @@ export function storage(
   return { Binds: made.map(bindText), Mounts: [...mounts, ...fileMounts] };
 }
 
+/** The engine's error for a missing bind source names neither the node nor a remedy. */
+export function withBindHint(error: unknown, hostname: string): unknown {
+  if (!(error instanceof Error) || !error.message.includes('bind source path does not exist'))
+    return error;
+  return new FatalError(
+    `${error.message} on node ${hostname}. For data, use a named volume instead, which Skein can move and ` +
+      'back up. Otherwise create the path on that node, or set create_host_path on the mount',
+    { cause: error },
+  );
+}
+
 /** By the number of the wire's enum. */
 const PROPAGATIONS = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'] as const;
 const CONSISTENCIES = [undefined, 'consistent', 'cached', 'delegated'] as const;

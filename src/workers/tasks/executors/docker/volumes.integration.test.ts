@@ -1,6 +1,6 @@
 /** The Docker executor's checks on named volumes, on a real engine. */
 import assert from 'node:assert/strict';
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import {
@@ -9,9 +9,11 @@ import {
   missingVolumeText,
   RECORD_LABEL,
 } from '../../../../shared/model/volume-guard.ts';
+import { type MountFacts, VOLUMES_FROM_LABEL } from '../../../../shared/model/node-data.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { type Mount, MountType } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { until } from '../../../../../test/support/until.ts';
 import { DependencyStore } from '../../core/dependencies.ts';
 import { Cancellation } from '../cancellation.ts';
 import type { Controller, Executor } from '../executor.ts';
@@ -38,6 +40,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
   let engine: OwnEngine;
   let executor: Executor;
   const ending = new Set<string>();
+  const facts = new Map<string, MountFacts>();
 
   before(async () => {
     engine = await OwnEngine.start();
@@ -47,6 +50,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
       labels: {},
       markersDir: join(engine.directory, 'markers'),
       endingAmong: (ids: readonly string[]) => Promise.resolve(ids.filter((id) => ending.has(id))),
+      onMounts: (id: string, found: MountFacts) => void facts.set(id, found),
     } as const;
     executor = dockerExecutor({ nodeId: 'node1', hostname: 'a' }, options, LOG);
   });
@@ -55,7 +59,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     await engine.stop();
   });
 
-  function controllerOf(id: string, mount: Init<Mount>): Controller {
+  function controllerOf(id: string, mount: Init<Mount>, from?: string): Controller {
     const mounts = [{ type: MountType.VOLUME, target: '/data', ...mount }];
     const value = { image: IMAGE, command: ['sleep', '999'], stopSignal: 'SIGKILL', mounts };
     const spec = { runtime: { case: 'container', value } } as const;
@@ -63,6 +67,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
       id,
       nodeId: 'node1',
       slot: 1,
+      annotations: { labels: from === undefined ? {} : { [VOLUMES_FROM_LABEL]: from } },
       serviceAnnotations: { name: 'db' },
       spec,
     });
@@ -97,6 +102,42 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     await runOnce('adopted', tracked('data', 2, true));
     await runOnce('restored', tracked('data', 1, true));
     assert.deepEqual(JSON.parse(await marker()), { record: 'record1', epoch: 2 });
+  });
+
+  test('[ANON3] an anonymous volume passes from task to task, has one user at a time, and goes with the last', async () => {
+    const names = async (): Promise<string[]> =>
+      (await engine.docker.listVolumes()).Volumes.map(({ Name }) => Name).filter(
+        ({ length }) => length === 64,
+      );
+    const first = await start(controllerOf('anon1', {}));
+    const [name = ''] = await names();
+    const file = join(engine.directory, 'data/volumes', name, '_data/order');
+    await writeFile(file, '1');
+    const second = controllerOf('anon2', {}, 'anon1');
+    await assert.rejects(start(second), {
+      name: 'TemporaryError',
+      message: /^waiting for task anon1 to stop/,
+    });
+    await first.remove();
+    await second.start(new Cancellation());
+    await second.shutdown(new Cancellation());
+    await start(controllerOf('anon3', {}, 'anon2'));
+    await second.remove();
+    assert.deepEqual([await names(), await readFile(file, 'utf8')], [[name], '1']);
+    assert.deepEqual(facts.get('anon3')?.anonymousTargets, ['/data']);
+    await executor.discard('anon3');
+    assert.deepEqual(await names(), []);
+  });
+
+  test('[BIND2] [DOC4] a bind source is reported as what it is, and a missing one names the node', async () => {
+    const type = MountType.BIND;
+    await runOnce('directory', { type, source: join(engine.directory, 'data/volumes') });
+    await until('the report', 30_000, () => facts.has('directory'));
+    assert.deepEqual(facts.get('directory')?.localTargets, ['/data']);
+    await assert.rejects(
+      start(controllerOf('absent', { type, source: '/absent' })),
+      /does not exist: \/absent on node a\. For data, use a named volume/,
+    );
   });
 
   test('[VAPI16] a writer waits for a writer that is ending, and for no other task', async () => {

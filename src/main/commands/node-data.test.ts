@@ -1,0 +1,113 @@
+/** What commands report about data in bind mounts and anonymous volumes. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { containerOf } from '../../shared/spec/edit.ts';
+import { BindRecord } from '../../shared/wire/gen/mounts.ts';
+import { Task } from '../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
+import { FakeTerminal } from '../cli/testing/control-socket.ts';
+import { realEnv } from '../env.ts';
+import {
+  bindRecords,
+  serviceMountsRecords,
+  updateMountsRecord,
+} from '../volumes/node-data/records.ts';
+import { fails, run, socket, useCluster } from './testing/typed.ts';
+
+async function deploy(service: string, volumes = '{}'): Promise<string> {
+  const input = `services: { db: { ${service} } }\nvolumes: ${volumes}`;
+  const argv = ['-d', '--resolve-image', 'never', '-c', '-', 's'];
+  return (await run('stack:deploy', argv, new FakeTerminal({ input }))).stderr;
+}
+
+const BIND = 'image: postgres, volumes: ["/srv/db:/data"]';
+
+async function deployOnW1(): Promise<void> {
+  await deploy(BIND);
+  const home = { nodeId: 'node2', hostname: 'w1' };
+  const record = BindRecord.create({
+    service: 's_db',
+    path: '/srv/db',
+    slot: 1,
+    home,
+    isUsed: true,
+  });
+  await socket.store.update((tx) => bindRecords.create(tx, 'bind1', record));
+}
+
+describe('data outside named volumes', () => {
+  useCluster();
+
+  test('[BIND7] a drain fails for a service that waits, unless that is asked for', async () => {
+    await deployOnW1();
+    assert.doesNotMatch(await deploy(BIND), /Warning|update/);
+    await fails(
+      'node:drain',
+      ['w1'],
+      /^cannot move service s_db: the bind mount \/srv\/db is on node w1/,
+    );
+    const { stderr } = await run('node:drain', ['--leave-volumes', 'w1']);
+    assert.match(
+      stderr,
+      /s_db cannot run until node w1 is active again: the bind mount \/srv\/db stays/,
+    );
+    await run('volume:adopt', ['--yes', '/srv/db@w1', 'm1']);
+    assert.equal((await run('node:drain', ['w1'])).stderr, '');
+  });
+
+  test('[BIND7] a service that is not pinned is warned about until a mode is chosen', async () => {
+    await deployOnW1();
+    await socket.store.update((tx) => {
+      for (const { id } of serviceMountsRecords.all(tx)) serviceMountsRecords.remove(tx, id);
+    });
+    assert.match(
+      await deploy(BIND),
+      /s_db writes to the bind mount \/srv\/db on node w1, and may start/,
+    );
+    assert.match(
+      (await run('node:drain', ['w1'])).stderr,
+      /s_db moves to another node without its data/,
+    );
+    assert.doesNotMatch(await deploy(`${BIND}, x-skein: { bind_mounts: unpinned }`), /Warning/);
+    const argv = ['-d', '--label-add', 'com.skein.bind-mounts=yes', 's_db'];
+    await fails('service:update', argv, /"yes" is not valid; use pinned or unpinned/);
+  });
+
+  test('[ANON4] deploys, updates, stops and drains warn about an anonymous volume, with the fix', async () => {
+    const nested = 'image: postgres, volumes: ["data:/pg"]';
+    await deploy(nested, '{ data: }');
+    await socket.store.update((tx) => {
+      const { id: serviceId, spec } = tx.services.byName('s_db') ?? assert.fail();
+      const status = { state: TaskState.RUNNING };
+      tx.tasks.create(
+        Task.create({ id: 't', serviceId, slot: 1, nodeId: 'node2', spec: spec.task, status }),
+      );
+      updateMountsRecord(
+        tx,
+        serviceId,
+        { image: containerOf(spec).image, imageVolumes: ['/pg/data'] },
+        realEnv.newId,
+      );
+    });
+    const same = await deploy(nested, '{ data: }');
+    assert.match(
+      same,
+      /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. .* add "s_db-data:\/pg\/data" to/,
+    );
+    assert.doesNotMatch(same, /discards/);
+    assert.doesNotMatch((await run('service:restart', ['-d', 's_db'])).stderr, /discards/);
+    assert.match(
+      (await run('node:drain', ['w1'])).stderr,
+      /\/pg\/data .* starts without that data/,
+    );
+    assert.match(await deploy(`${nested}, command: [x]`, '{ data: }'), /This change discards/);
+    assert.match(
+      (await run('service:update', ['-d', '--env-add', 'A=1', 's_db'])).stderr,
+      /discards/,
+    );
+    assert.match((await run('service:stop', ['-d', 's_db'])).stderr, /discards/);
+    const fixed = 'image: postgres, volumes: ["data:/pg", "s_db-data:/pg/data"]';
+    await deploy(fixed, '{ data: , s_db-data: }');
+    assert.doesNotMatch(await deploy(fixed, '{ data: , s_db-data: }'), /anonymous/);
+  });
+});

@@ -1,0 +1,139 @@
+/** Keeps the records of bind mounts in step with the tasks that use them. Placement creates most records. */
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { dataBindsOf } from '../../../shared/model/node-data.ts';
+import type { BindRecord } from '../../../shared/wire/gen/mounts.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+import type { Change } from '../../store/transaction.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+import { claimantOf, isSerialJob } from '../../volumes/bindings.ts';
+import { isSameMachine } from '../../volumes/machines.ts';
+import { afterStart, bindsOf, pathOf, writeBindRecord } from '../../volumes/node-data/binds.ts';
+import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/records.ts';
+import type { Controller, Enqueue, Leading, Reconciliation, Write } from '../controller.ts';
+import { isGlobal } from '../services/core/rules.ts';
+import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
+import { hasStarted } from '../volumes/evidence.ts';
+
+/** Precedes the ID of a service that may be gone. Any other key is the name of a service. */
+const REMOVED = 'removed ';
+
+export class BindMounts implements Controller {
+  readonly name = 'bind mounts';
+  readonly #leading: Leading;
+  /** The names of the services that have had bind mounts in this term, by ID. */
+  readonly #services = new Map<string, string>();
+
+  constructor(leading: Leading) {
+    this.#leading = leading;
+  }
+
+  onChanges(changes: readonly Change[], enqueue: Enqueue): void {
+    for (const change of changes) {
+      if (change.kind === 'task') {
+        const name = this.#services.size > 0 && this.#services.get(change.object.serviceId);
+        if (name && change.object.state >= TaskState.ASSIGNED) enqueue(name);
+      } else if (change.kind === 'service') this.#onService(change, enqueue);
+      else if (change.kind === 'resource' && change.action === 'create') {
+        const serviceId = serviceMountsRecords.of(change)?.value.serviceId;
+        if (serviceId !== undefined) enqueue(REMOVED + serviceId);
+        const name = bindRecords.of(change)?.value.service;
+        if (name !== undefined) enqueue(name);
+      } else if (change.kind === 'node' && change.action === 'remove') {
+        for (const { value } of this.#leading.store.view((view) => bindRecords.all(view)))
+          enqueue(value.service);
+      }
+    }
+  }
+
+  #onService(
+    { action, object }: Extract<Change, { readonly kind: 'service' }>,
+    enqueue: Enqueue,
+  ): void {
+    const { id, spec } = object;
+    const { name } = spec.annotations;
+    if (!isGlobal(object) && dataBindsOf(spec.task).length > 0) this.#services.set(id, name);
+    if (this.#services.has(id)) enqueue(name);
+    if (action !== 'remove') return;
+    this.#services.delete(id);
+    enqueue(REMOVED + id);
+  }
+
+  *reconcile(key: string): Reconciliation {
+    const { store, env } = this.#leading;
+    for (;;) {
+      const write = store.head((view) =>
+        key.startsWith(REMOVED)
+          ? forgetService(view, key.slice(REMOVED.length))
+          : nextWrite(view, key, env.newId),
+      );
+      if (write === undefined) return undefined;
+      yield write;
+    }
+  }
+}
+
+function forgetService(view: View, serviceId: string): Write | undefined {
+  const [record] = serviceMountsRecords.find(view, serviceId);
+  if (record === undefined || view.services.get(serviceId) !== undefined) return undefined;
+  return (tx) => serviceMountsRecords.remove(tx, record.id);
+}
+
+function nextWrite(view: View, name: string, newId: () => string): Write | undefined {
+  const service = view.services.byName(name);
+  const records = bindRecords.find(view, name);
+  const slots = records.map(({ value }) => value.slot);
+  const rows = service === undefined ? [] : newestFirst(tasksOf(view, service, slots));
+  const started = rows.find(hasStarted);
+  // While a service is scaled down to one replica, it is not yet known which one remains.
+  const isSettled =
+    service !== undefined &&
+    (isSerialJob(service) || rows.every(({ slot }) => slot === started?.slot));
+  for (const bind of started === undefined ? [] : bindsOf(view, claimantOf(started))) {
+    if (started === undefined || (bind.own === undefined && !isSettled)) continue;
+    const next = afterStart(view, bind, started);
+    if (next === undefined || deepEqual(next, bind.own?.value)) continue;
+    if (next.readonly && !isLive(started)) continue;
+    return (tx) => writeBindRecord(tx, bind, next, newId);
+  }
+  const unused = records.find(({ value }) => !isNeeded(view, value, service, rows));
+  return unused && ((tx) => bindRecords.remove(tx, unused.id));
+}
+
+/** Of a service with several replicas, only the slots that keep a directory are read. */
+function tasksOf(view: View, service: Service, slots: readonly number[]): readonly TaskRow[] {
+  const { mode } = service.spec;
+  const isSingle = mode?.case === 'replicated' ? mode.value.replicas <= 1n : isSerialJob(service);
+  const rows = isSingle
+    ? view.tasks.byService(service.id)
+    : [...new Set(slots)].flatMap((slot) => view.tasks.bySlot(service.id, slot));
+  return rows.filter(({ desiredState }) => desiredState < TaskState.REMOVE);
+}
+
+const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
+
+/** A node that is cut off may have started the task without reporting it. */
+const mayHaveStarted = (row: TaskRow): boolean =>
+  row.state >= TaskState.ASSIGNED &&
+  (!hasEnded(row) || row.state === TaskState.ORPHANED || hasStarted(row));
+
+function isNeeded(
+  view: View,
+  record: BindRecord,
+  service: Service | undefined,
+  rows: readonly TaskRow[],
+): boolean {
+  const homeId = record.home?.nodeId ?? '';
+  // Data is remembered for a service that is created again, for as long as its node exists.
+  if (record.isUsed) {
+    return service !== undefined || (!record.isPortable && view.nodes.get(homeId) !== undefined);
+  }
+  const mountsIt = (row: TaskRow): boolean =>
+    dataBindsOf(row.shared().spec).some((mount) => pathOf(mount, claimantOf(row)) === record.path);
+  return rows.some(
+    (row) =>
+      (record.readonly ? isLive(row) : mayHaveStarted(row)) &&
+      isSameMachine(view, homeId, row.nodeId) &&
+      mountsIt(row),
+  );
+}

@@ -1,0 +1,99 @@
+/** Where a task's volumes and directories let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
+import type { Env } from '../../../shared/kit/env.ts';
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import { BIND_LABEL, DIRECTORY_WAIT } from '../../../shared/model/node-data.ts';
+import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import type { Transaction } from '../../store/transaction.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+import { bindingsOf, type Claimant, claimantOf } from '../../volumes/bindings.ts';
+import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
+import {
+  bindsOf,
+  hostnameOf,
+  newBindRecord,
+  type Tie,
+  tiesOf,
+  writeBindRecord,
+} from '../../volumes/node-data/binds.ts';
+import { staysWithBinds } from '../../volumes/node-data/records.ts';
+import { type Pin, pinOf } from '../volumes/pin.ts';
+import { preferredNodeOf } from './anonymous.ts';
+
+/** The pin of a task that waits for a node. */
+export function taskPinOf(view: View, row: TaskRow): Pin {
+  const pin = dataPinOf(view, claimantOf(row));
+  if (pin.homes !== undefined || pin.preferred !== undefined) return pin;
+  const preferred = preferredNodeOf(view, row);
+  return preferred === undefined ? pin : { ...pin, preferred };
+}
+
+/** The pin of the named volumes, narrowed to the host that has the directories. */
+export function dataPinOf(view: View, claimant: Claimant): Pin {
+  const ofVolumes = pinOf(view, claimant);
+  const [tie, ...others] = tiesOf(view, claimant);
+  if (tie === undefined || ofVolumes.homes?.length === 0) return ofVolumes;
+  const hostname = hostnameOf(view, tie.home);
+  const lead = `${DIRECTORY_WAIT}${tie.path} (a bind mount), which is on node ${hostname}`;
+  const nowhere = (problem: string): Pin => ({ homes: [], preferred: undefined, lead, problem });
+  const nodes = nodesOfMachine(view, tie.home.nodeId);
+  const matches = constraintTest(claimant.spec.placement?.constraints ?? []);
+  const takesTask = (node: Node): boolean =>
+    (isAvailable(node) || (ofVolumes.outlastsDrain === true && isOnlyDrained(node))) &&
+    matches(node);
+  if (!nodes.some(takesTask)) {
+    const why = whyNot(view.nodes.get(tie.home.nodeId), matches);
+    return nowhere(`${lead} ${why}. ${waysOut(tie)}`);
+  }
+  const apart = others.find(({ home }) => !isSameMachine(view, tie.home.nodeId, home.nodeId));
+  if (apart !== undefined) {
+    return nowhere(
+      `${lead}, while directory ${apart.path} is on node ${hostnameOf(view, apart.home)}. Copy one of ` +
+        'them to the other node and run: skein volume adopt DIRECTORY NODE',
+    );
+  }
+  const homes = nodes.map(({ id }) => id).toSorted();
+  if (ofVolumes.homes === undefined) return { homes, preferred: undefined, lead, problem: '' };
+  if (ofVolumes.problem !== '' || ofVolumes.homes.some((id) => homes.includes(id))) {
+    return { ...ofVolumes, homes: ofVolumes.homes.filter((id) => homes.includes(id)) };
+  }
+  const away = bindingsOf(view, claimant).find(({ record }) =>
+    ofVolumes.homes?.includes(record?.value.home?.nodeId ?? ''),
+  );
+  const name = away?.name ?? 'VOLUME';
+  return nowhere(
+    `${ofVolumes.lead}, while directory ${tie.path} is on node ${hostname}. Run "skein volume move ` +
+      `${name} ${hostname}", or copy the directory and run: skein volume adopt ${tie.path} NODE`,
+  );
+}
+
+const waysOut = ({ path }: Tie): string =>
+  `To use another node, copy or create the directory there and run: skein volume adopt ${path} NODE. ` +
+  `If it holds no data to keep, set the service label ${BIND_LABEL}=unpinned`;
+
+function whyNot(node: Node | undefined, matches: (node: Node) => boolean): string {
+  if (node === undefined) return '(removed from the cluster)';
+  if (!matches(node)) return '(excluded by the constraints)';
+  const { availability } = node.spec;
+  if (availability !== NodeSpecAvailability.ACTIVE) {
+    const state = availability === NodeSpecAvailability.DRAIN ? 'drained' : 'paused';
+    return `(${state}). The task starts when the node is active again`;
+  }
+  const { state, message } = node.status;
+  const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
+  return `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back`;
+}
+
+/** False if a record that the placement thread did not know puts one of the task's directories elsewhere. */
+export const hasDirectories = (view: View, row: TaskRow, node: Node): boolean =>
+  tiesOf(view, claimantOf(row)).every(({ home }) => isSameMachine(view, home.nodeId, node.id));
+
+/** Gives the task's directories a tentative home, in the transaction that assigns it (BIND3). */
+export function claimDirectories(tx: Transaction, row: TaskRow, node: Node, env: Env): void {
+  for (const bind of bindsOf(tx, claimantOf(row))) {
+    if (!staysWithBinds(tx, bind.service) || bind.own?.value.readonly === false) continue;
+    writeBindRecord(tx, bind, newBindRecord(tx, bind, node, env.nowMs()), env.newId);
+  }
+}

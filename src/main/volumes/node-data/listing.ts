@@ -1,0 +1,72 @@
+/** The data that services keep outside named volumes, for the warnings of commands. */
+import { cleanPath, mountsOf } from '../../../shared/model/docker-socket.ts';
+import { bindModeOf, isWithin } from '../../../shared/model/node-data.ts';
+import type {
+  AnonymousVolume,
+  BoundDirectory,
+  ServiceData,
+} from '../../../shared/wire/gen/mounts.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { MountType, TaskState } from '../../../shared/wire/gen/types.ts';
+import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
+import type { View } from '../../store/view.ts';
+import { claimantOfSlot, nameOf } from '../bindings.ts';
+import { isSameMachine, nodesOfMachine } from '../machines.ts';
+import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
+import { anonymousVolumesOf, bindRecords, staysWithBinds } from './records.ts';
+
+export function listServiceData(view: View): ServiceData[] {
+  return [...view.services.all()].flatMap((service) => {
+    const directories = directoriesOf(view, service);
+    const targets = anonymousVolumesOf(view, service, { ofAnyImage: false });
+    if (directories.length + targets.length === 0) return [];
+    const running = (targets.length === 0 ? [] : view.tasks.byService(service.id)).filter(
+      ({ state }) => state === TaskState.RUNNING,
+    );
+    return {
+      service: service.spec.annotations.name,
+      stays: staysWithBinds(view, service),
+      isChosen: bindModeOf(service.spec) !== undefined,
+      directories,
+      anonymousVolumes: targets.map((target) => anonymousVolume(service, target)),
+      nodeIds: [...new Set(running.map(({ nodeId }) => nodeId))],
+    };
+  });
+}
+
+/** Those that it writes to, and those of other services that keep it on their node. */
+function directoriesOf(view: View, service: Service): readonly BoundDirectory[] {
+  const records = bindRecords.find(view, service.spec.annotations.name);
+  const directory = (path: string, home: VolumePlace, leftOn?: VolumePlace): BoundDirectory => ({
+    path,
+    hostname: hostnameOf(view, home),
+    nodeIds: nodesOfMachine(view, home.nodeId).map(({ id }) => id),
+    leftOn: leftOn === undefined ? '' : hostnameOf(view, leftOn),
+  });
+  const found = [...new Set(records.map(({ value }) => value.slot))].flatMap((slot) => {
+    const claimant = claimantOfSlot(service, slot);
+    const ties = tiesOf(view, claimant);
+    const own = bindsOf(view, claimant).flatMap(({ own: record, path }) => {
+      const { home, isUsed, isPortable, leftOn } = record?.value ?? {};
+      if (home === undefined || isPortable === true) return [];
+      if (isUsed === true) return [directory(path, home, leftOn)];
+      // A reader that was running before its writer was placed elsewhere.
+      const apart = ties.find(
+        (tie) => isWithin(path, tie.path) && !isSameMachine(view, tie.home.nodeId, home.nodeId),
+      );
+      return apart === undefined ? [] : [directory(path, home, apart.home)];
+    });
+    return [...ties.map(({ path, home }) => directory(path, home)), ...own];
+  });
+  return [...new Map(found.map((each) => [each.path, each])).values()];
+}
+
+function anonymousVolume(service: Service, target: string): AnonymousVolume {
+  const [outer] = mountsOf(service.spec.task)
+    .filter(({ source }) => source !== '')
+    .filter((mount) => isWithin(target, cleanPath(mount.target)))
+    .toSorted((a, b) => b.target.length - a.target.length);
+  if (outer === undefined) return { target, inside: '' };
+  const { name } = nameOf(outer.source, claimantOfSlot(service, 1));
+  return { target, inside: outer.type === MountType.BIND ? cleanPath(name) : name };
+}

@@ -1,0 +1,89 @@
+/** Stores what nodes have found in the containers of their tasks (BIND2, ANON4). */
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { cleanPath } from '../../../shared/model/docker-socket.ts';
+import {
+  anonymousTargetsOf,
+  dataBindsOf,
+  MOUNT_REPORT_LIMITS,
+} from '../../../shared/model/node-data.ts';
+import { invalidArgument } from '../../../shared/rpc/refusals.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import type { ReportMountsRequest, TaskMounts } from '../../../shared/wire/gen/mounts.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+import type { Transaction } from '../../store/transaction.ts';
+import type { TaskRow } from '../../store/view.ts';
+import { claimantOf } from '../bindings.ts';
+import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
+import { mountsRecordOf, updateMountsRecord } from './records.ts';
+
+const { tasks: TASKS_MAX, targets: TARGETS_MAX, pathLength: LENGTH_MAX } = MOUNT_REPORT_LIMITS;
+
+const isTooLarge = ({ localTargets, portableTargets, anonymousTargets }: TaskMounts): boolean =>
+  [localTargets, portableTargets, anonymousTargets].some(
+    (paths) => paths.length > TARGETS_MAX || paths.some(({ length }) => length > LENGTH_MAX),
+  );
+
+type Report = { readonly row: TaskRow; readonly service: Service; readonly found: TaskMounts };
+
+/** A node is believed only about its own tasks. */
+export function believeMounts(
+  tx: Transaction,
+  nodeId: string,
+  { tasks }: ReportMountsRequest,
+  newId: () => string,
+): void {
+  if (tasks.length > TASKS_MAX || tasks.some(isTooLarge)) {
+    throw invalidArgument(
+      `cannot report mounts: the limits are ${TASKS_MAX} tasks, ${TARGETS_MAX} paths in a list, and ${LENGTH_MAX} characters in a path`,
+    );
+  }
+  for (const found of tasks) {
+    const row = tx.tasks.get(found.taskId);
+    const service = tx.services.get(row?.serviceId ?? '');
+    if (row?.nodeId !== nodeId || row.desiredState === TaskState.REMOVE || !service) continue;
+    believeBinds(tx, { row, service, found }, newId);
+    believeImageVolumes(tx, { row, service, found }, newId);
+  }
+}
+
+const union = (a: readonly string[], b: readonly string[]): string[] =>
+  [...new Set([...a, ...b])].slice(-TARGETS_MAX).toSorted();
+
+function believeBinds(tx: Transaction, { row, service, found }: Report, newId: () => string): void {
+  const claimant = claimantOf(row);
+  const pathsAt = (targets: readonly string[]): readonly string[] =>
+    dataBindsOf(claimant.spec)
+      .filter(({ target }) => targets.includes(cleanPath(target)))
+      .flatMap((mount) => pathOf(mount, claimant) ?? []);
+  const [local, portable] = [pathsAt(found.localTargets), pathsAt(found.portableTargets)];
+  const binds = bindsOf(tx, claimant);
+  for (const bind of binds) {
+    const isPortable = portable.includes(bind.path);
+    const started = isPortable || local.includes(bind.path) ? afterStart(tx, bind, row) : undefined;
+    if (started === undefined) continue;
+    const next = { ...started, isPortable, leftOn: isPortable ? undefined : started.leftOn };
+    if (!deepEqual(next, bind.own?.value)) writeBindRecord(tx, bind, next, newId);
+  }
+  if (binds.length > 0 || service.spec.mode?.case !== 'replicated') return;
+  const known = mountsRecordOf(tx, service.id)?.portablePaths ?? [];
+  const portablePaths = union(known, portable).filter((path) => !local.includes(path));
+  updateMountsRecord(tx, service.id, { portablePaths }, newId);
+}
+
+function believeImageVolumes(
+  tx: Transaction,
+  { row, service, found }: Report,
+  newId: () => string,
+): void {
+  const { spec } = row.shared();
+  const asked = anonymousTargetsOf(spec);
+  const paths = found.anonymousTargets.map(cleanPath).filter((path) => !asked.includes(path));
+  if (paths.length === 0 || spec.runtime?.case !== 'container') return;
+  const { image } = spec.runtime.value;
+  const { image: knownImage = '', imageVolumes = [] } = mountsRecordOf(tx, service.id) ?? {};
+  // During an update, tasks of both images report.
+  if (knownImage !== '' && image !== containerOf(service.spec).image) return;
+  const all = union(knownImage === image ? imageVolumes : [], paths);
+  updateMountsRecord(tx, service.id, { image, imageVolumes: all }, newId);
+}

@@ -1,0 +1,60 @@
+/** Data outside named volumes: the sources of bind mounts, and anonymous volumes. */
+import { deepEqual } from '../kit/deep-equal.ts';
+import type { TaskMounts } from '../wire/gen/mounts.ts';
+import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
+import { type Mount, MountType } from '../wire/gen/types.ts';
+import { cleanPath, mountsOf } from './docker-socket.ts';
+
+/** The service label that overrides whether a task stays with its bind mounts. */
+export const BIND_LABEL = 'com.skein.bind-mounts';
+export const BIND_MODES = ['pinned', 'unpinned'] as const;
+
+export const bindModeOf = ({ annotations }: ServiceSpec): (typeof BIND_MODES)[number] | undefined =>
+  BIND_MODES.find((mode) => mode === annotations.labels[BIND_LABEL]);
+
+/** In an assignment: the task on the same node whose anonymous volumes this task takes over. */
+export const VOLUMES_FROM_LABEL = 'com.skein.volumes-from';
+
+/** Of one report about mounts: its tasks, the paths in each list, and the length of a path. */
+export const MOUNT_REPORT_LIMITS = { tasks: 100, targets: 32, pathLength: 256 } as const;
+
+/** Sources that hold no service's data on any host, so that no node has to be asked. */
+const SYSTEM_PATH =
+  /^\/(?:proc|sys|dev|var\/run|run(?!\/media\/))(?:\/|$)|^\/etc\/(?:localtime|timezone)$|\.sock$/;
+
+const NONE: readonly Mount[] = [];
+
+/** The bind mounts whose source may be a directory with data. */
+export function dataBindsOf(spec: TaskSpec): readonly Mount[] {
+  const mounts = mountsOf(spec);
+  if (mounts.length === 0) return NONE;
+  return mounts.filter(
+    ({ type, source }) => type === MountType.BIND && !SYSTEM_PATH.test(cleanPath(source)),
+  );
+}
+
+export const writesDataBind = (spec: TaskSpec): boolean =>
+  dataBindsOf(spec).some(({ readonly }) => !readonly);
+
+/** The paths at which the spec itself asks for a writable anonymous volume. */
+export const anonymousTargetsOf = (spec: TaskSpec): readonly string[] =>
+  mountsOf(spec)
+    .filter(({ type, source, readonly }) => type === MountType.VOLUME && source === '' && !readonly)
+    .map(({ target }) => cleanPath(target));
+
+/** Whether a clean path is this directory or lies below it. The root does not count as containing everything. */
+export const isWithin = (path: string, directory: string): boolean =>
+  path === directory || path.startsWith(`${directory}/`);
+
+/** Whether two specs ask for the same container, as the two sides of a restart do. */
+export function isSameContainer({ runtime: a }: TaskSpec, { runtime: b }: TaskSpec): boolean {
+  if (a?.case !== 'container' || b?.case !== 'container') return false;
+  if (a.value === b.value) return true;
+  return deepEqual({ ...a.value, pullOptions: undefined }, { ...b.value, pullOptions: undefined });
+}
+
+/** What a node has found in a task's container, as in `skein.v1.TaskMounts`. */
+export type MountFacts = Omit<TaskMounts, 'taskId'>;
+
+/** How the error of a task that waits for the node with a bind mount's directory begins. */
+export const DIRECTORY_WAIT = 'waiting for directory ';

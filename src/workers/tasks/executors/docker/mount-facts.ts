@@ -1,0 +1,66 @@
+/** What only the node knows about a task's mounts: its anonymous volumes, and what its bind sources are (BIND2). */
+import { readFile, realpath, stat } from 'node:fs/promises';
+import {
+  isWithin,
+  MOUNT_REPORT_LIMITS,
+  type MountFacts,
+} from '../../../../shared/model/node-data.ts';
+import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
+import { type ContainerMount, isAnonymous } from './anonymous-volumes.ts';
+
+/** Types of file systems that several hosts mount at once. Other FUSE file systems may be local. */
+const NETWORK_FILE_SYSTEM =
+  /^(?:nfs4?|cifs|smb3|smbfs|ceph|afs|lustre|gpfs|beegfs|gfs2|ocfs2|fuse\.(?:glusterfs|ceph|ceph-fuse|sshfs|s3fs|rclone|juicefs|seaweedfs|mfs|gcsfuse))$/;
+
+const unescaped = (field: string): string =>
+  field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
+    String.fromCodePoint(Number.parseInt(octal, 8)),
+  );
+
+/** @param table the text of `/proc/self/mounts`, in which later entries cover earlier ones */
+function isOnNetwork(path: string, table: string): boolean {
+  const entries = table.split('\n').map((line) => line.split(' '));
+  const [, , type = ''] =
+    entries.findLast(([, point]) => point === '/' || (point && isWithin(path, unescaped(point)))) ??
+    [];
+  return NETWORK_FILE_SYSTEM.test(type);
+}
+
+/** Undefined if this process cannot see the source, as when its engine runs in a virtual machine. */
+export async function kindOfSource(
+  source: string,
+  table: string,
+): Promise<'local' | 'portable' | undefined> {
+  // Before any call that would hang while the file server is down.
+  if (isOnNetwork(source, table)) return 'portable';
+  try {
+    const path = await realpath(source);
+    return isOnNetwork(path, table) || !(await stat(path)).isDirectory() ? 'portable' : 'local';
+  } catch (error) {
+    if (error instanceof Error && 'code' in error) return undefined;
+    throw error;
+  }
+}
+
+const targetsOf = (mounts: readonly ContainerMount[]): string[] =>
+  mounts
+    .map(({ Destination }) => Destination)
+    .filter(({ length }) => length <= MOUNT_REPORT_LIMITS.pathLength)
+    .slice(0, MOUNT_REPORT_LIMITS.targets);
+
+/** Undefined for a container without anonymous volumes and writable bind mounts. */
+export async function mountFactsOf(
+  spec: ContainerSpec,
+  mounts: readonly ContainerMount[],
+): Promise<MountFacts | undefined> {
+  const anonymous = mounts.filter((mount) => mount.RW && isAnonymous(mount, spec));
+  const binds = mounts.filter(({ Type, RW }) => RW && Type === 'bind');
+  if (anonymous.length + binds.length === 0) return undefined;
+  const table = binds.length === 0 ? '' : await readFile('/proc/self/mounts', 'utf8');
+  const kinds = await Promise.all(binds.map(({ Source }) => kindOfSource(Source, table)));
+  return {
+    localTargets: targetsOf(binds.filter((_, index) => kinds[index] === 'local')),
+    portableTargets: targetsOf(binds.filter((_, index) => kinds[index] === 'portable')),
+    anonymousTargets: targetsOf(anonymous),
+  };
+}

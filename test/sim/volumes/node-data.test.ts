@@ -1,0 +1,353 @@
+/** Bind mounts and anonymous volumes under a real leader. The tests report for the nodes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { beginMove } from '../../../src/main/volumes/moves/begin.ts';
+import { adoptDirectory } from '../../../src/main/volumes/node-data/adopt.ts';
+import { listServiceData } from '../../../src/main/volumes/node-data/listing.ts';
+import { bindRecords, serviceMountsRecords } from '../../../src/main/volumes/node-data/records.ts';
+import { believeMounts } from '../../../src/main/volumes/node-data/reports.ts';
+import { realEnv } from '../../../src/main/env.ts';
+import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/node-data.ts';
+import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
+import {
+  AdoptDirectoryRequest,
+  ReportMountsRequest,
+  type TaskMounts,
+} from '../../../src/shared/wire/gen/mounts.ts';
+import { NodeSpecAvailability, ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
+import {
+  type Mount,
+  MountType,
+  NodeDescription,
+  TaskState,
+  UpdateConfigUpdateOrder,
+} from '../../../src/shared/wire/gen/types.ts';
+import type { Init } from '../../../src/shared/wire/runtime.ts';
+import { alone } from '../leader/alone.ts';
+import { EPOCH_MS, World } from '../world.ts';
+import { VolumeCluster } from './cluster.ts';
+
+const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
+
+const bind = (source: string, readonly = false): Init<Mount> => ({
+  type: MountType.BIND,
+  source,
+  target: source,
+  readonly,
+});
+
+type Options = {
+  readonly mounts?: readonly Init<Mount>[];
+  readonly image?: string;
+  readonly replicas?: number;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly constraints?: readonly string[];
+  readonly forceUpdate?: number;
+  readonly update?: Init<ServiceSpec>['update'];
+};
+
+function specOf(name: string, options: Options): ServiceSpec {
+  const { mounts = [bind('/srv/db')], image = 'db', replicas = 1, labels = {} } = options;
+  const { constraints = [], forceUpdate = 0, update } = options;
+  const runtime = { case: 'container', value: { image, mounts } } as const;
+  return ServiceSpec.create({
+    annotations: { name, labels },
+    mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
+    task: { runtime, placement: { constraints }, forceUpdate },
+    update,
+  });
+}
+
+async function open(historyLimit = 5) {
+  const world = new World(1n, undefined, EPOCH_MS);
+  const cluster = new VolumeCluster(world, alone(world), 3);
+  await cluster.open(historyLimit);
+  const pass = (seconds: number) => world.pass(seconds * 1000);
+  const store = async (name: string, options: Options = {}) => {
+    const { control } = cluster.stage.leader();
+    const [spec, known] = [specOf(name, options), cluster.service(name)];
+    if (known === undefined)
+      await cluster.during(control.ask('operator', 'CreateService', { spec }));
+    else {
+      const request = { serviceId: known.id, serviceVersion: known.meta.version, spec };
+      await cluster.during(control.ask('operator', 'UpdateService', request));
+    }
+    assert.deepEqual(cluster.service(name)?.spec, spec);
+  };
+  const deploy = async (name: string, options?: Options) => {
+    await store(name, options);
+    await pass(20);
+  };
+  const where = (name = 'db') => cluster.runsOn(name).map(({ id }) => id);
+  const running = (name = 'db') => {
+    const [engine] = cluster.runsOn(name);
+    const container = engine?.running.find(({ task }) => task.serviceAnnotations.name === name);
+    assert(engine !== undefined && container !== undefined, `${name} does not run`);
+    return { engine, container };
+  };
+  const crash = async () => {
+    const { engine, container } = running();
+    engine.crash(container);
+    await pass(20);
+  };
+  const report = (found: Init<TaskMounts>, nodeId = running().engine.id) => {
+    const tasks = [{ taskId: running().container.task.id, ...found }];
+    const request = ReportMountsRequest.create({ tasks });
+    return cluster.write((tx) => believeMounts(tx, nodeId, request, realEnv.newId));
+  };
+  const set = async (nodeId: string, availability: NodeSpecAvailability) => {
+    await cluster.setNode(nodeId, { availability });
+    await pass(20);
+  };
+  /** The busiest node is the last that placement would choose. */
+  const crowd = (nodeId: string) =>
+    deploy('busy', { mounts: [], replicas: 4, constraints: [`node.id==${nodeId}`] });
+  const adopt = async (path: string, nodeId: string) => {
+    const request = AdoptDirectoryRequest.create({ path, nodeId });
+    const nowMs = cluster.stage.store.view((view) =>
+      Math.max(...view.tasks.byService(cluster.service('db')?.id ?? '').map((t) => t.createdAtMs)),
+    );
+    await cluster.write((tx) => void adoptDirectory(tx, request, nowMs));
+    await pass(20);
+  };
+  const errorOf = (name = 'db') => cluster.wanted(name)[0]?.status.err ?? '';
+  const data = () => cluster.stage.store.view(listServiceData);
+  return {
+    cluster,
+    pass,
+    store,
+    deploy,
+    where,
+    running,
+    crash,
+    report,
+    set,
+    crowd,
+    adopt,
+    errorOf,
+    data,
+  };
+}
+
+async function withDb(options?: Options, historyLimit?: number) {
+  const opened = await open(historyLimit);
+  await opened.deploy('db', options);
+  const home = opened.running().engine.id;
+  return { ...opened, home, other: home === 'n1' ? 'n2' : 'n1' };
+}
+
+test('[BIND1] a task stays with its directory through crashes, updates, elections and removal', async () => {
+  const { cluster, pass, deploy, where, crash, crowd, home } = await withDb({}, 0);
+  await crowd(home);
+  for (let i = 0; i < 6; i++) await crash();
+  assert.deepEqual(where(), [home]);
+  cluster.stage.begin();
+  await pass(30);
+  await deploy('db', { image: 'next' });
+  assert.deepEqual(where(), [home]);
+  await cluster.remove('db');
+  await pass(20);
+  assert.deepEqual(
+    cluster.stage.store.view((view) => serviceMountsRecords.all(view)),
+    [],
+  );
+  await deploy('db');
+  assert.deepEqual(where(), [home]);
+});
+
+test('[BIND1] the replica with the directory stays when the service is scaled up and down', async () => {
+  const { deploy, where, crowd, home } = await withDb();
+  await crowd(home);
+  await deploy('db', { replicas: 3 });
+  assert.deepEqual(where(), ['n1', 'n2', 'n3']);
+  await deploy('db', { replicas: 1, image: 'next' });
+  assert.deepEqual(where(), [home]);
+});
+
+test('[BIND1] a service from an older leader moves as before, until a label pins it', async () => {
+  const { cluster, deploy, where, set, home, data } = await withDb();
+  await cluster.write((tx) => {
+    for (const { id } of serviceMountsRecords.all(tx)) serviceMountsRecords.remove(tx, id);
+    for (const { id } of bindRecords.all(tx)) bindRecords.remove(tx, id);
+  });
+  await deploy('db', { image: 'next', constraints: [`node.id==${home}`] });
+  await deploy('db', { image: 'next' });
+  await set(home, DRAIN);
+  const [now = ''] = where();
+  assert.ok(now !== '' && now !== home);
+  const directories = [{ path: '/srv/db', hostname: now, nodeIds: [now], leftOn: home }];
+  assert.partialDeepStrictEqual(data(), [{ service: 'db', stays: false, directories }]);
+  await deploy('db', { image: 'next', labels: { [BIND_LABEL]: 'pinned' } });
+  await set(now, DRAIN);
+  assert.deepEqual(where(), []);
+});
+
+test('[BIND2] read-only mounts, sockets, and what the node reports as portable do not pin', async () => {
+  const mounts = [
+    bind('/srv/db'),
+    bind('/etc/app', true),
+    bind('/run/x.sock'),
+    bind('/etc/localtime'),
+  ];
+  const { where, report, set, home, other, data, errorOf } = await withDb({ mounts });
+  await report({ portableTargets: ['/srv/db'] }, other);
+  assert.equal(data().length, 1, 'another node was believed');
+  await report({ portableTargets: ['/srv/db'] });
+  await set(home, DRAIN);
+  assert.deepEqual([where().length, data()], [1, []]);
+  // The share is not mounted there.
+  await report({ localTargets: ['/srv/db'] });
+  await set(where()[0] ?? '', DRAIN);
+  assert.match(errorOf(), /^waiting for directory \/srv\/db /);
+});
+
+test('[BIND2] a file stays portable when its service is scaled down to one replica', async () => {
+  const { deploy, where, report, set } = await withDb({ replicas: 3 });
+  await report({ portableTargets: ['/srv/db'] });
+  await deploy('db');
+  await set(where()[0] ?? '', DRAIN);
+  assert.equal(where().length, 1);
+});
+
+test('[BIND3] services that share a directory run together, in whichever order they come', async () => {
+  const { store, pass, where } = await open();
+  await store('web', { mounts: [bind('/srv/app/public', true)] });
+  await store('app', { mounts: [bind('/srv/app/')] });
+  await store('cron', { mounts: [bind('/srv/app/spool')] });
+  await store('monitor', { mounts: [bind('/srv', true)] });
+  await pass(20);
+  const [home = ''] = where('app');
+  assert.deepEqual([where('web'), where('cron')], [[home], [home]]);
+  assert.notEqual(where('monitor')[0], home);
+  await store('own', { mounts: [bind('/srv/app')], constraints: [`node.id!=${home}`] });
+  await pass(20);
+  assert.equal(where('own').length, 1);
+});
+
+test('[BIND3] a node that rejects the first task does not become the home', async () => {
+  const { cluster, store, pass, where } = await open();
+  const [first] = cluster.engines;
+  assert(first !== undefined);
+  for (const id of ['n2', 'n3']) await cluster.setNode(id, { availability: PAUSE });
+  first.isCutOff = true;
+  await store('db');
+  await pass(0.5);
+  const [task] = cluster.wanted('db');
+  assert.equal(task?.nodeId, 'n1');
+  await cluster.write((tx) => tx.tasks.patch(task.id, { state: TaskState.REJECTED }));
+  await cluster.setNode('n1', { availability: PAUSE });
+  await cluster.setNode('n2', { availability: ACTIVE });
+  await pass(60);
+  assert.deepEqual(where(), ['n2']);
+});
+
+test('[BIND4] a task waits for the node with its directory, and says why and what helps', async () => {
+  const { pass, deploy, where, running, set, home, errorOf } = await withDb();
+  const { engine } = running();
+  const lead = `^waiting for directory /srv/db \\(a bind mount\\), which is on node ${home} `;
+  await deploy('db', { constraints: [`node.id!=${home}`] });
+  assert.deepEqual(where(), [home]);
+  assert.match(errorOf(), new RegExp(`${lead}\\(excluded by the constraints\\)`));
+  await deploy('db');
+  await set(home, DRAIN);
+  assert.deepEqual(where(), []);
+  assert.match(errorOf(), new RegExp(`${lead}\\(drained\\).*skein volume adopt /srv/db NODE`));
+  engine.isCutOff = true;
+  await pass(60);
+  await set(home, ACTIVE);
+  assert.match(errorOf(), new RegExp(`${lead}\\(down.*${BIND_LABEL}=unpinned`));
+  await deploy('db', { labels: { [BIND_LABEL]: 'unpinned' } });
+  assert.equal(where().length, 1);
+});
+
+test('[BIND5] adopt moves every service that shares the directory, and pins them there', async () => {
+  const { deploy, where, crash, crowd, adopt, other } = await withDb();
+  await deploy('web', { mounts: [bind('/srv/db/public', true)] });
+  await adopt('/srv/db', other);
+  await crowd(other);
+  await crash();
+  assert.deepEqual([where(), where('web')], [[other], [other]]);
+  await assert.rejects(adopt('/srv/none', other), /no service has used it/);
+});
+
+test('[BIND6] a volume does not move away from a directory, and is told to follow it', async () => {
+  const volumeOptions = { labels: { 'com.docker.stack.namespace': 'shop' } };
+  const volume = { type: MountType.VOLUME, source: 'data', target: '/data', volumeOptions };
+  const { cluster, where, adopt, errorOf, other } = await withDb({
+    mounts: [volume, bind('/srv/db')],
+  });
+  const request = { id: cluster.records()[0]?.id ?? '', nodeId: other };
+  await assert.rejects(
+    cluster.write((tx) => void beginMove(tx, realEnv, request)),
+    /also uses the bind mount \/srv\/db on node n\d, which does not move/,
+  );
+  await adopt('/srv/db', other);
+  assert.deepEqual(where(), []);
+  assert.match(
+    errorOf(),
+    new RegExp(`while directory /srv/db is on .*"skein volume move data ${other}"`),
+  );
+});
+
+/** A service whose image declares a volume, on Skein's workers. */
+async function withImageVolume(historyLimit?: number) {
+  const opened = await withDb({ mounts: [] }, historyLimit);
+  const { cluster, report, running } = opened;
+  await cluster.write((tx) => {
+    const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+    for (const node of tx.nodes.all()) {
+      tx.nodes.update({
+        ...node,
+        description: NodeDescription.create({ hostname: node.id, engine }),
+      });
+    }
+  });
+  await report({ anonymousTargets: ['/data'] });
+  /** By task ID: the task whose volumes it was told to take over, if its container still existed. */
+  const sources = new Map<string, string | undefined>();
+  cluster.onStart = (engine, { task }) => {
+    const from = task.annotations.labels[VOLUMES_FROM_LABEL] ?? '';
+    sources.set(task.id, engine.containers.get(from)?.isRemoved === false ? from : undefined);
+  };
+  const inherits = async (change: () => Promise<void>): Promise<boolean> => {
+    const before = running().container.task.id;
+    await change();
+    const { id } = running().container.task;
+    assert.notEqual(id, before);
+    return sources.get(id) === before;
+  };
+  return { ...opened, inherits };
+}
+
+test('[ANON1] a restart takes over the anonymous volumes, and an update or an overlap does not', async () => {
+  const { deploy, crash, inherits } = await withImageVolume();
+  assert.equal(await inherits(crash), true);
+  assert.equal(await inherits(() => deploy('db', { mounts: [], forceUpdate: 1 })), true);
+  const update = { order: UpdateConfigUpdateOrder.START_FIRST, parallelism: 1 };
+  assert.equal(await inherits(() => deploy('db', { mounts: [], forceUpdate: 2, update })), false);
+  assert.equal(await inherits(crash), true);
+  assert.equal(await inherits(() => deploy('db', { mounts: [], image: 'next' })), false);
+});
+
+test('[ANON2] a restart prefers the node with the volumes, which outlive the history limit', async () => {
+  const { cluster, pass, crash, crowd, inherits, set, where, home, running } =
+    await withImageVolume(0);
+  await crowd(home);
+  for (let i = 0; i < 6; i++) assert.equal(await inherits(crash), true);
+  const interrupted = async () => {
+    for (const id of ['n1', 'n2', 'n3']) await cluster.setNode(id, { availability: PAUSE });
+    await crash();
+    // The replacement is replaced in turn before it gets a node.
+    const id = cluster.wanted('db')[0]?.id ?? '';
+    await cluster.write((tx) => tx.tasks.patch(id, { desiredState: TaskState.SHUTDOWN }));
+    await pass(60);
+    for (const each of [home, 'n1', 'n2', 'n3']) await set(each, ACTIVE);
+  };
+  assert.equal(await inherits(interrupted), true);
+  const kept = [...running().engine.containers.values()].filter(
+    ({ task, isRemoved }) => task.serviceAnnotations.name === 'db' && !isRemoved,
+  );
+  assert.equal(kept.length, 1);
+  assert.equal(await inherits(() => set(home, DRAIN)), false);
+  assert.notDeepEqual(where(), [home]);
+});
