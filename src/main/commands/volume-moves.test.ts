@@ -81,6 +81,26 @@ describe('commands for moves and copies', () => {
     await run('node:update', ['--availability=active', 'm1']);
   });
 
+  test('[BAK16] a deploy with ambiguous hooks is refused until they name a service', async () => {
+    const service = '{ image: postgres, command: [x], volumes: ["data:/data"] }';
+    const withKeys = (keys: string) => {
+      const input = `services: { db: ${service}, cron: ${service} }\nvolumes: { data: { x-skein: { backup: { to: vault, before: dump${keys} } } } }`;
+      return run(
+        'stack:deploy',
+        ['-d', '--resolve-image', 'never', '-c', '-', 'hook'],
+        new FakeTerminal({ input }),
+      );
+    };
+    await assert.rejects(withKeys(''), /could run in any of the services hook_cron, hook_db/);
+    await withKeys(', service: db');
+    assert.equal(settings('hook_data')?.backup?.service, 'db');
+    await addRecord('hook_data');
+    await assert.rejects(
+      run('volume:update', ['--backup-service=', 'hook_data']),
+      /could run in any/,
+    );
+  });
+
   test('[VAPI17] a flag changes one setting, a key in a file one part, and the rest stays', async () => {
     await run('volume:update', [
       '--backup-to=vault',

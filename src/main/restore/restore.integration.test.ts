@@ -17,6 +17,8 @@ import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
 import { Node } from '../node/node.ts';
 import { Channel } from '../rpc/client.ts';
+import { StoredBackupTarget } from '../../shared/wire/gen/backups.ts';
+import { putTarget } from '../backup/targets.ts';
 import { BackupFile, writeBackup } from '../backup/backup-file.ts';
 import { BackupError } from '../backup/records.ts';
 import { volumeRecords } from '../volumes/records.ts';
@@ -83,7 +85,7 @@ describe('restore', () => {
   after(() => webhook[Symbol.dispose]());
   after(() => rm(directory, { recursive: true }));
 
-  test('[BAK4] [VAPI19] it is the same cluster with another manager, at another address', async (t) => {
+  test('[BAK4] [BAK19] [VAPI19] it is the same cluster with another manager, at another address', async (t) => {
     const stateDir = scratch('restored');
     using file = new BackupFile(backup);
     const availability = NodeSpecAvailability.DRAIN;
@@ -116,6 +118,14 @@ describe('restore', () => {
 
     const { volumes } = await channel.service('Volumes').ListNamedVolumes({});
     assert.ok(volumes[0]?.record?.unconfirmed, 'no task starts on the volume yet');
+
+    const isReadOnly = async () =>
+      (await channel.service('Backups').ListTargets({})).targets.map((each) => each.isReadOnly);
+    const target = StoredBackupTarget.create({ target: { name: 'vault', id: 't' } });
+    await node.manager?.store.update((tx) => putTarget(tx, { ...target, secretId: 's' }));
+    assert.deepEqual(await isReadOnly(), [true]);
+    assert.deepEqual((await channel.service('Backups').Resume({})).targets, ['vault']);
+    assert.deepEqual(await isReadOnly(), [false]);
 
     // The one of before is a node like any that is lost.
     const { nodes } = await control.ListNodes({});

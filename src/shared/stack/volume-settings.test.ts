@@ -120,3 +120,10 @@ test('[VAPI17] automatic failover, and values outside their limits, are errors',
     assert.throws(() => protection(keys), problem);
   }
 });
+
+test('[BAK15] backups of a volume that is never tracked are stored, so that they are a problem', () => {
+  const { volumeProtections } = compose(
+    '{ driver_opts: { type: nfs }, x-skein: { backup: { to: vault } } }',
+  );
+  assert.equal(volumeProtections?.[0]?.settings.backup?.to, 'vault');
+});

@@ -49,6 +49,17 @@ async function setUp(t: TestContext, disk?: Disk) {
 const ALL_CALLS = ['exec before', 'pause db', 'unpause db', 'exec after'];
 
 describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
+  test('[BAK16] hooks run only in their service, and are reported as skipped otherwise', async (t) => {
+    const { engine, capture } = await setUp(t);
+    engine.run('cron', 'data', { service: 'shop_cron' });
+    let skipped = 0;
+    const onHookSkipped = (): void => void (skipped += 1);
+    for (const hookService of ['shop_other', 'shop_cron']) {
+      await using _ = await capture({ hookService, onHookSkipped, pause: false });
+    }
+    assert.deepEqual([skipped, engine.calls], [2, ['exec before', 'exec after']]);
+  });
+
   test('[VND7] the volumes are captured in one pause of their writers, between the hooks', async (t) => {
     const { engine, path, capture, restarted } = await setUp(t);
     const paths = [path, (await engine.create('wal')).path];

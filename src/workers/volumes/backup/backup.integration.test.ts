@@ -138,6 +138,23 @@ async function survivesStaleLock(site: Site): Promise<void> {
   assert.equal(sh(await site.restore(id), 'cat orders'), 'ORDERS\n');
 }
 
+async function keepsDataOverEmptiness(site: Site): Promise<void> {
+  const repository = await openRepository(site.tools, site.repository, signal);
+  const before = await repository.snapshots();
+  // What is left is excluded.
+  sh(
+    join(site.volume, '_data'),
+    'find . -mindepth 1 -delete; mkdir cache; echo x > cache/a; touch dump',
+  );
+  await site.backUp();
+  const { id, bytes, forgetError } = await site.backUp();
+  assert.deepEqual([bytes, forgetError], [0, '']);
+  assert.deepEqual(
+    (await repository.snapshots()).map((each) => each.id),
+    [...before.map((each) => each.id), id],
+  );
+}
+
 async function refusesBeforeCapture(site: Site): Promise<void> {
   const { captures, repository, root } = site;
   await assert.rejects(site.backUp({ ...repository, location: root }), /cannot read .*; mount the/);
@@ -160,6 +177,7 @@ test('with the restic of the host', needsRestic, async (t) => {
   const site = new Site(root.path);
   await t.test('[BAK6] a restore has all attributes', () => restoresEverything(site));
   await t.test('[BAK7] retention works after a killed run', () => survivesStaleLock(site));
+  await t.test('[BAK17] empty backups displace no other', () => keepsDataOverEmptiness(site));
   await t.test('[BAK8] a wrong target is refused first', () => refusesBeforeCapture(site));
   await t.test('[BAK9] maintenance finds damage', () => findsDamage(site));
 });
