@@ -11,7 +11,7 @@ export type BackupsContext = {
   readonly servesBackups: (nodeId: string) => boolean;
   /** @throws RpcError with the cause and the fix if it does not */
   readonly client: (nodeId: string) => ServiceClient<'NodeBackups'>;
-  readonly abilitiesOf?: (nodeId: string) => VolumeAbilities | undefined;
+  readonly abilitiesOf: (nodeId: string) => VolumeAbilities | undefined;
   readonly clusterId: string;
   /** Has this manager's blobs of stored images. */
   readonly imagesDirectory: string;

@@ -9,6 +9,7 @@ import { taskAccess } from '../access/task-access.ts';
 import { Alerts } from '../alerts/alerts.ts';
 import { attachments } from '../attachments/attachments.ts';
 import { Backups } from '../backup/backups.ts';
+import { Gaps } from '../backup/gaps.ts';
 import { restoreOrder } from '../backup/targets.ts';
 import { authoritiesFor } from '../ca/external.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
@@ -219,6 +220,10 @@ export class ManagerComponents {
       env,
       nodes: this.#nodeVolumes,
       reports: this.#volumeJobs,
+      warningsIn: (view) => {
+        const gaps = new Gaps(view, this.#volumeJobs.abilitiesOf);
+        return (volume) => gaps.warnings(volume, env.nowMs());
+      },
       requireSupport: (feature) => gate.require([{ feature, of: 'managers' }]),
     });
     const clusterId = this.#context.security.identity.organization;
@@ -328,6 +333,7 @@ export class ManagerComponents {
       log,
       servesBackups: (id) => this.links.get(id)?.services.includes('NodeBackups') === true,
       client: (id) => this.links.client(id, 'NodeBackups'),
+      abilitiesOf: this.#volumeJobs.abilitiesOf,
       clusterId,
       imagesDirectory: this.#context.imagesDirectory,
       hostname: () => managers.nameOf(nodeId),

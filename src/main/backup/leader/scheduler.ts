@@ -121,7 +121,7 @@ export class Scheduler {
         if (record.state === VolumeRecordState.NEW) return [];
         const isOpen = hasHooks(backup) && backup.service === '' && !state?.hookService;
         const { service = '' } = isOpen ? hookServiceOf(view, { id, value: record }, backup) : {};
-        const error = abilitiesOf && whyNodeCannot(view, record, backup, abilitiesOf);
+        const error = whyNodeCannot(view, record, backup, abilitiesOf);
         if (service === '' && error === state?.nodeFailure?.error) return [];
         return [{ entry, service, error }];
       }),
