@@ -1,4 +1,5 @@
 /** The beginning of an operation: its source, its target, and its turn (VMOV5, VMOV6). */
+import { reportedVersion, restoresHoles } from '../../../shared/model/programs.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { MOVE_ATTEMPTS } from '../../../shared/model/volume-moves.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -94,8 +95,19 @@ const spareOn = ({ value }: Volume, nodeId: string) =>
     ({ place, spareDirectory }) => place?.nodeId === nodeId && spareDirectory !== '',
   );
 
-const expectedBytes = (context: Context, volume: Volume, kind: VolumeOperationKind): number =>
-  kind === MOVE ? bytesOf(context, volume) : (volume.value.operation?.bytes ?? 0);
+/** How much the volume will take on the target's disk. */
+function expectedBytes(
+  context: Context,
+  volume: Volume,
+  kind: VolumeOperationKind,
+  targetId: string,
+): number {
+  if (kind === MOVE) return bytesOf(context, volume);
+  const { snapshot, bytes = 0 } = volume.value.operation ?? {};
+  if (snapshot === undefined) return bytes;
+  const restic = reportedVersion(context.reports.abilitiesOf(targetId), 'restic');
+  return snapshot.bytes - (restoresHoles(restic) ? snapshot.holeBytes : 0);
+}
 
 export function routeOf(
   context: Context,
@@ -126,7 +138,7 @@ export function routeOf(
       if (id === sourceId) return { program: undefined, bytes: 0 };
       const sizes = volumes.map(
         (each) =>
-          expectedBytes(context, each, kind) -
+          expectedBytes(context, each, kind, id) -
           (kind === MOVE ? (spareOn(each, id)?.bytes ?? 0) : 0),
       );
       return {
@@ -161,7 +173,7 @@ export function beginCopying(
       sourceAddress: source?.address ?? '',
       target: target.place,
       targetAddress: target.address,
-      bytes: expectedBytes({ ...context, view: tx }, member, chosen.kind),
+      bytes: expectedBytes({ ...context, view: tx }, member, chosen.kind, target.place.nodeId),
     };
     const directory = isInPlace(routed)
       ? routed.sourceDirectory

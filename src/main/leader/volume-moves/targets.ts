@@ -4,6 +4,8 @@ import { sizeText } from '../../../shared/kit/size-text.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../shared/model/host-filters.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
+import { reportedProblem } from '../../../shared/model/programs.ts';
+import { printable } from '../../../shared/restic/output.ts';
 import { type Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -55,7 +57,10 @@ export function endOn({ reports }: Context, node: Node, program: Program): End |
   const { problem, hasRsync, hasRestic, port } = abilities;
   if (problem !== '') return refusal(node, `cannot work on volumes: ${problem}`);
   if (program !== undefined && !(program === 'rsync' ? hasRsync : hasRestic))
-    return refusal(node, `has no ${program}`);
+    return refusal(
+      node,
+      `has no ${program} that works: ${printable(reportedProblem(abilities, program))}`,
+    );
   const host = abilities.host === '' ? node.status.addr : abilities.host;
   return { place: placeOf(node), address: `${isIPv6(host) ? `[${host}]` : host}:${port}` };
 }
