@@ -18,6 +18,7 @@ import { LeaderLab } from '../leader/testing/lab.ts';
 import { protectionProblems } from '../problems/protections.ts';
 import { changeBackupState } from '../volumes/backup-state.ts';
 import { listVolumes } from '../volumes/listing.ts';
+import { updateMountsRecord } from '../volumes/node-data/records.ts';
 import { updatePolicy, volumeRecords } from '../volumes/records.ts';
 import { Gaps } from './gaps.ts';
 import { holdBackups, resumeBackups } from './hold.ts';
@@ -169,6 +170,20 @@ test('[BAK15] a tracked volume has no gap until a task writes to a namesake on a
   assert.deepEqual([lab.notes, lab.problems], ['', '']);
   await lab.service('agent', { case: 'global', value: {} }, {}, 'b');
   assert.match(lab.problems, /^backup-partial: .* agent writes .* on node b.*\ncopy-partial: /);
+});
+
+test('[ANON4] an anonymous volume inside a protected one is a gap, and one beside it is not', async () => {
+  const lab = await Lab.with(BOTH);
+  await lab.track();
+  const declare = (path: string) =>
+    lab.write((tx) => updateMountsRecord(tx, 'db', { imageVolumes: [path] }, lab.env.newId));
+  await declare('/database');
+  assert.equal(lab.problems, '');
+  await declare('/data/pg');
+  assert.match(
+    lab.problems,
+    /^backup-partial: .* not include \/data\/pg, .*"db-pg:\/data\/pg".*\ncopy-partial: /,
+  );
 });
 
 test('[BAK15] a target that does not exist, and a node that cannot do the work', async () => {

@@ -23,6 +23,7 @@ import { awaitsAfterRestore, backupStateOf, hookFailureOf } from '../volumes/bac
 import { isSameMachine } from '../volumes/machines.ts';
 import { placedTasks, type ServiceMount, serviceMounts } from '../volumes/mounts.ts';
 import { homeNodesOf, isUp } from '../volumes/moves/wishes.ts';
+import { nestedVolumeCause } from '../volumes/node-data/listing.ts';
 import { placeOf } from '../volumes/records.ts';
 import { configuredMs, scatteredCause, untrackedCause } from '../volumes/untracked.ts';
 import { isReadOnly, READ_ONLY_CAUSE } from './hold.ts';
@@ -179,6 +180,11 @@ export class Gaps {
         const reason = `its ${noun} cover only node ${volume.hostname}: ${scattered}`;
         yield { code: `${kind}-partial`, reason, command: skeinCommand('volume', 'inspect', name) };
       }
+    }
+    const nested = nestedVolumeCause(view, name, volume.usedBy);
+    for (const { kind, noun } of nested === undefined ? [] : asked) {
+      const reason = `its ${noun} do not include ${nested}`;
+      yield { code: `${kind}-partial`, reason, command: skeinCommand('volume', 'inspect', name) };
     }
     if (backup !== undefined) yield* this.#ofBackups({ ...volume, record }, backup);
     if (copies?.count) yield* this.#ofCopies(record, copies.count);

@@ -92,7 +92,7 @@ describe('data outside named volumes', () => {
     const same = await deploy(nested, '{ data: }');
     assert.match(
       same,
-      /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. .* add "s_db-data:\/pg\/data" to/,
+      /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. .* add "db-data:\/pg\/data" to/,
     );
     assert.doesNotMatch(same, /discards/);
     assert.doesNotMatch((await run('service:restart', ['-d', 's_db'])).stderr, /discards/);
@@ -106,8 +106,8 @@ describe('data outside named volumes', () => {
       /discards/,
     );
     assert.match((await run('service:stop', ['-d', 's_db'])).stderr, /discards/);
-    const fixed = 'image: postgres, volumes: ["data:/pg", "s_db-data:/pg/data"]';
-    await deploy(fixed, '{ data: , s_db-data: }');
-    assert.doesNotMatch(await deploy(fixed, '{ data: , s_db-data: }'), /anonymous/);
+    const fixed = 'image: postgres, volumes: ["data:/pg", "db-data:/pg/data"]';
+    await deploy(fixed, '{ data: , db-data: }');
+    assert.doesNotMatch(await deploy(fixed, '{ data: , db-data: }'), /anonymous/);
   });
 });

@@ -53,6 +53,20 @@ export function isSameContainer({ runtime: a }: TaskSpec, { runtime: b }: TaskSp
   return deepEqual({ ...a.value, pullOptions: undefined }, { ...b.value, pullOptions: undefined });
 }
 
+/** The lines of a Compose file that give a service's anonymous volume a name. */
+export function protectionText(service: string, target: string): string {
+  // A deploy puts the stack's name in front again.
+  const name =
+    `${service.replace(/^[^_]+_(?=[a-z0-9])/i, '')}-${target.split('/').at(-1)}`.replaceAll(
+      /[^\w.-]/g,
+      '-',
+    );
+  return (
+    `To keep it, add ${JSON.stringify(`${name}:${target}`)} to the service's volumes and "${name}:" to the ` +
+    'top-level volumes. The new volume starts empty, so copy existing data out first with "skein cp"'
+  );
+}
+
 /** What a node has found in a task's container, as in `skein.v1.TaskMounts`. */
 export type MountFacts = Omit<TaskMounts, 'taskId'>;
 

@@ -9,6 +9,7 @@ import {
   bindModeOf,
   dataBindsOf,
   isSameContainer,
+  protectionText,
 } from '../../../shared/model/node-data.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
@@ -42,15 +43,6 @@ async function notesOn(
   );
 }
 
-/** The lines of a Compose file that give the path a named volume. */
-function protection({ service }: ServiceData, { target }: AnonymousVolume): string {
-  const name = `${service}-${target.split('/').at(-1)}`.replaceAll(/[^\w.-]/g, '-');
-  return (
-    `To keep it, add ${JSON.stringify(`${name}:${target}`)} to the service's volumes and "${name}:" to the ` +
-    'top-level volumes. The new volume starts empty, so copy existing data out first with "skein cp"'
-  );
-}
-
 function whereKept({ service }: ServiceData, { target, inside }: AnonymousVolume): string {
   const outer = inside.startsWith('/') ? `the bind mount ${inside}` : `volume ${inside}`;
   const nested = inside === '' ? '' : `, not in ${outer}`;
@@ -59,7 +51,8 @@ function whereKept({ service }: ServiceData, { target, inside }: AnonymousVolume
 
 const anonymousNotes = (data: ServiceData, fate: string): readonly string[] =>
   data.anonymousVolumes.map(
-    (volume) => `Warning: ${whereKept(data, volume)}. ${fate}. ${protection(data, volume)}`,
+    (volume) =>
+      `Warning: ${whereKept(data, volume)}. ${fate}. ${protectionText(data.service, volume.target)}`,
   );
 
 const leftBehindNotes = ({ service, directories, isChosen, stays }: ServiceData): string[] =>

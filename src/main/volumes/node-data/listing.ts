@@ -1,6 +1,6 @@
 /** The data that services keep outside named volumes, for the warnings of commands. */
 import { cleanPath, mountsOf } from '../../../shared/model/docker-socket.ts';
-import { bindModeOf, isWithin } from '../../../shared/model/node-data.ts';
+import { bindModeOf, isWithin, protectionText } from '../../../shared/model/node-data.ts';
 import type {
   AnonymousVolume,
   BoundDirectory,
@@ -59,6 +59,23 @@ function directoriesOf(view: View, service: Service): readonly BoundDirectory[] 
     return [...ties.map(({ path, home }) => directory(path, home)), ...own];
   });
   return [...new Map(found.map((each) => [each.path, each])).values()];
+}
+
+/** What a backup or copy of this volume lacks, although it appears to be inside; undefined if nothing does. */
+export function nestedVolumeCause(
+  view: View,
+  name: string,
+  services: readonly string[],
+): string | undefined {
+  for (const service of services.flatMap((each) => view.services.byName(each) ?? [])) {
+    const target = anonymousVolumesOf(view, service, { ofAnyImage: false }).find(
+      (each) => anonymousVolume(service, each).inside === name,
+    );
+    const owner = service.spec.annotations.name;
+    if (target !== undefined)
+      return `${target}, which service ${owner} keeps in an anonymous volume. ${protectionText(owner, target)}`;
+  }
+  return undefined;
 }
 
 function anonymousVolume(service: Service, target: string): AnonymousVolume {
