@@ -242,6 +242,8 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
   await t.test(
     '[REM6] [REM7] files of the laptop are sent, and a directory keeps its data',
     async () => {
+      // As on Debian and Ubuntu.
+      for (const host of hosts) await host.sh('mount -o remount,bind,noexec /run');
       await laptop.write('binds/compose.yaml', BINDS_STACK);
       await laptop.write('binds/tools/show', '#!/bin/sh\ncat /data/starts\n', '755');
       await laptop.sh('cd binds/tools; mkdir -p a/none; touch a/empty');

@@ -5,9 +5,12 @@
  * there for the tasks that run on.
  */
 import {
+  accessSync,
   chmodSync,
   chownSync,
+  constants,
   existsSync,
+  lstatSync,
   mkdirSync,
   readdirSync,
   rmdirSync,
@@ -72,16 +75,21 @@ function fileOf(
 /** `statfs` type of tmpfs. */
 const TMPFS = 0x01021994;
 
+const SHARED_MEMORY = '/dev/shm';
+
 export class TaskFiles {
   /** Everything of this node is below it. */
   readonly directory: string;
   /** Whether it is in memory. */
   readonly inMemory: boolean;
+  /** For executable files where `directory` is mounted noexec, as /run is on Debian and Ubuntu. */
+  readonly #executables: string;
 
   /** @param base where to keep it; undefined for the first memory file system that can be written */
   constructor(nodeId: string, base: string = firstInMemory() ?? tmpdir()) {
     this.directory = join(base, `skein-${nodeId}`);
     this.inMemory = isInMemory(base);
+    this.#executables = join(SHARED_MEMORY, `skein-${nodeId}-exec`);
   }
 
   directoryOf(taskId: string): string {
@@ -103,11 +111,22 @@ export class TaskFiles {
     return files.map((file, index) => {
       const path = join(this.directoryOf(taskId), pathOf(file, index));
       mkdirSync(dirname(path), { recursive: true, mode: 0o755 });
-      rmSync(path, { force: true });
-      writeFileSync(path, file.data, { mode: 0o600 });
-      own(path, file);
-      chmodSync(path, file.mode);
+      writeOne(path, file);
       return path;
+    });
+  }
+
+  /** Writes files to be bind-mounted. Such a mount inherits noexec from the file system of its source. */
+  writeForMounts(taskId: string, files: readonly TaskFile[]): string[] {
+    const paths = this.write(taskId, files, (_, index) => String(index));
+    return files.map((file, index) => {
+      const path = paths[index] ?? '';
+      if ((file.mode & 0o111) === 0 || isExecutable(path)) return path;
+      if (!makePrivateDirectory(this.#executables)) return path;
+      const copy = join(this.#executables, taskId, String(index));
+      mkdirSync(dirname(copy), { recursive: true, mode: 0o700 });
+      writeOne(copy, file);
+      return copy;
     });
   }
 
@@ -123,18 +142,57 @@ export class TaskFiles {
 
   /** Takes a task's files away, and with the last ones the node's directory. */
   wipe(taskId: string): void {
-    rmSync(this.directoryOf(taskId), { recursive: true, force: true });
-    try {
-      if (existsSync(this.directory)) rmdirSync(this.directory);
-    } catch {
-      // Other tasks have files there.
-    }
+    if (isPrivateDirectory(this.#executables)) wipeIn(this.#executables, taskId);
+    wipeIn(this.directory, taskId);
   }
 
   /** Tasks that have files here. */
   taskIds(): string[] {
     return existsSync(this.directory) ? readdirSync(this.directory) : [];
   }
+}
+
+function writeOne(path: string, file: TaskFile): void {
+  rmSync(path, { force: true });
+  writeFileSync(path, file.data, { mode: 0o600 });
+  own(path, file);
+  chmodSync(path, file.mode);
+}
+
+function wipeIn(directory: string, taskId: string): void {
+  rmSync(join(directory, taskId), { recursive: true, force: true });
+  try {
+    if (existsSync(directory)) rmdirSync(directory);
+  } catch {
+    // Other tasks have files there.
+  }
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, constants.X_OK);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Any user can create an entry in /dev/shm before this process does. */
+function isPrivateDirectory(path: string): boolean {
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  return (
+    stats?.isDirectory() === true && stats.uid === process.getuid?.() && (stats.mode & 0o077) === 0
+  );
+}
+
+/** Returns whether there is now such a directory, in memory. */
+function makePrivateDirectory(path: string): boolean {
+  try {
+    if (isInMemory(dirname(path))) mkdirSync(path, { mode: 0o700 });
+  } catch {
+    // It exists already, or this host has no shared memory to write to.
+  }
+  return isPrivateDirectory(path);
 }
 
 /** Gives a file to its owner; an unprivileged worker can only give it to itself. */
@@ -152,7 +210,7 @@ function isInMemory(path: string): boolean {
 }
 
 function firstInMemory(): string | undefined {
-  const candidates = ['/run', process.env['XDG_RUNTIME_DIR'] ?? '', '/dev/shm'];
+  const candidates = ['/run', process.env['XDG_RUNTIME_DIR'] ?? '', SHARED_MEMORY];
   return candidates.find((path) => {
     if (path === '') return false;
     try {

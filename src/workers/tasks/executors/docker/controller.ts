@@ -21,6 +21,7 @@ import {
   type ContainerStatus,
   type PortStatus,
   TaskState,
+  MountType,
 } from '../../../../shared/wire/gen/types.ts';
 import { readHostDns } from '../../../host-dns.ts';
 import type { AskForSocket } from '../../manager-sockets.ts';
@@ -370,7 +371,9 @@ export class DockerController implements Controller {
       networks.known.inspect(name, cancellation),
     );
     const settings = (withFiles: boolean): Docker.ContainerCreateOptions => {
-      const asked = containerSettings(this.#task, spec, withFiles ? mounts : [], api);
+      const asked = withFiles
+        ? containerSettings(this.#task, spec, mounts, api)
+        : containerSettings(this.#task, withoutCovers(spec, files), [], api);
       const made = withDns(asked, { task: this.#task, doors, host: readHostDns() });
       const exposed = Object.keys(bindings).map((key) => [key, {}]);
       return {
@@ -396,7 +399,8 @@ export class DockerController implements Controller {
     try {
       ({ id } = await create(true));
     } catch (error) {
-      const unseen = error instanceof Error && error.message.includes(store.directory);
+      const paths = [store.directory, ...mounts.map(({ source }) => source)];
+      const unseen = error instanceof Error && paths.some((path) => error.message.includes(path));
       if (!unseen) throw error;
       // The engine has another view of the file system than this worker.
       log.warn(
@@ -412,7 +416,7 @@ export class DockerController implements Controller {
   }
 
   #writeFiles(files: readonly TaskFile[]): { source: string; target: string }[] {
-    const paths = this.#parts.files.write(this.#task.id, files, (_, index) => String(index));
+    const paths = this.#parts.files.writeForMounts(this.#task.id, files);
     return files.map((file, index) => ({ source: paths[index] ?? '', target: targetOf(file) }));
   }
 
@@ -531,6 +535,17 @@ function isNotFound(error: unknown): boolean {
 function targetOf(file: TaskFile): string {
   if (file.target.startsWith('/')) return file.target;
   return file.kind === 'secret' ? join('/run/secrets', file.target) : join('/', file.target);
+}
+
+/** Copied files land below a tmpfs. A read-only one holds nothing else, so it would only hide them. */
+function withoutCovers(spec: ContainerSpec, files: readonly TaskFile[]): ContainerSpec {
+  const mounts = spec.mounts.filter(
+    ({ type, readonly, target }) =>
+      type !== MountType.TMPFS ||
+      !readonly ||
+      !files.some((file) => targetOf(file).startsWith(join(target, '/'))),
+  );
+  return { ...spec, mounts };
 }
 
 function archiveOf(files: readonly TaskFile[]): Buffer {
