@@ -115,6 +115,15 @@ describe('commands for recovery', () => {
     );
   });
 
+  test('[BAK21] --lost leaves an unconfirmed volume to the user if a node may have its data', async () => {
+    const loose = { mode: VolumeMode.LOOSE, home: DOWN };
+    assert.equal(await restored({ data: { ...loose, unconfirmed: {} } }, '--lost'), 'data2');
+    assert.match(
+      await restored({ data: { ...loose, unconfirmed: { holders: [UP] } } }, '--lost'),
+      /^cannot restore volume data: node m1 has a volume of this name/,
+    );
+  });
+
   test('[VAPI19] [VAPI21] ls says why a volume is in doubt, and confirm ends that', async () => {
     await addRecords(socket, {
       data: { unconfirmed: { awaited: [DOWN] } },

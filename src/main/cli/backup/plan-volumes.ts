@@ -3,6 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
+import { isSticky } from '../../../shared/model/volumes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
@@ -157,6 +158,13 @@ function whyNotLost(volume: NamedVolume, upNodeIds: ReadonlySet<string>): string
   // The leader begins all restores or none, so this one would hold up the others.
   if (record?.operation !== undefined)
     return `it is already being restored or moved; see "skein volume inspect ${name}"`;
+  // The restored record cannot tell whether this is the volume's newest data.
+  const holder = record?.unconfirmed?.holders.find(
+    ({ nodeId, hostname }) =>
+      upNodeIds.has(nodeId) && (hostname === volume.hostname || !isSticky(volume.mode)),
+  );
+  if (holder !== undefined)
+    return `node ${holder.hostname} has a volume of this name, which may be newer than the backup. Use it with "skein volume adopt ${name} ${holder.hostname}", or run "skein backup restore ${name}"`;
   const [former] = record?.formerHomes ?? [];
   if (record?.leftBehind !== true || former === undefined) return undefined;
   const keep = `or keep the present data with "skein volume confirm ${name}"`;
