@@ -180,6 +180,25 @@ describe('commands for moves and copies', () => {
     assert.equal(recordOf('lost').operation?.sourceDirectory, 'c1');
   });
 
+  test('[VMOV7] a copy that an older version made is shown as not verified, also by a failover', async () => {
+    for (const verified of [true, false]) {
+      const name = `made_${verified}`;
+      await addRecord(name, { home: DOWN, standbys: [{ ...COPY, verified }] });
+      const says = async (
+        text: string,
+        command: Parameters<typeof run>[0],
+        ...args: string[]
+      ): Promise<boolean> => (await run(command, args)).stdout.includes(text);
+      const warned = [
+        await says('did not verify it', 'volume:failover', '--dry-run', name),
+        await says('"unverified":true', 'volume:failover', '--dry-run', '--format=json', name),
+        await says('(not verified)', 'volume:ls', '-f', `name=${name}`),
+        await says('"verified":false', 'volume:inspect', '--format=json', name),
+      ];
+      assert.deepEqual(warned, Array(4).fill(!verified));
+    }
+  });
+
   test('[VMOV10] ls --all lists what is kept on other nodes, and rm deletes it', async () => {
     const aside = { place: DOWN, directory: 'old', reason: SetAsideDataReason.FAILOVER };
     await addRecord('kept', {

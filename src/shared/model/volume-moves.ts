@@ -20,6 +20,10 @@ export const MOVE_ATTEMPTS = 3;
 /** The error of an operation that a user has canceled. */
 export const CANCELED = 'it was canceled';
 
+/** Follows the name of a node. */
+export const CANNOT_VERIFY =
+  'runs an older version of Skein, which cannot verify a copy; upgrade it';
+
 /** How long the source of a move is kept. */
 export const MOVED_KEEP_MS = 7 * 86_400_000;
 
@@ -43,15 +47,21 @@ export type Fallback = {
   readonly directory: string;
   readonly atMs: number;
   readonly bytes: number;
+  /** A standby copy that an older version of Skein made. */
+  readonly isUnverified: boolean;
 };
 
 /** The standby copies and the sources of moves, the newest first. */
 export function fallbacksOf(record: VolumeRecord): readonly Fallback[] {
-  const copies = completeCopiesOf(record).map((copy) => ({ ...copy, at: copy.capturedAt }));
+  const copies = completeCopiesOf(record).map((copy) => ({
+    ...copy,
+    at: copy.capturedAt,
+    isUnverified: !copy.verified,
+  }));
   const moved = record.setAside.filter(({ reason }) => reason === SetAsideDataReason.MOVED);
-  return [...copies, ...moved]
-    .flatMap(({ place, directory, at, bytes }) =>
-      place === undefined ? [] : [{ place, directory, atMs: millisOf(at), bytes }],
+  return [...copies, ...moved.map((data) => ({ ...data, isUnverified: false }))]
+    .flatMap(({ place, directory, at, bytes, isUnverified }) =>
+      place === undefined ? [] : [{ place, directory, atMs: millisOf(at), bytes, isUnverified }],
     )
     .toSorted((a, b) => b.atMs - a.atMs);
 }

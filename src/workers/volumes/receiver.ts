@@ -3,6 +3,7 @@ import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { whyOf } from '../../shared/kit/why.ts';
+import { CANNOT_VERIFY } from '../../shared/model/volume-moves.ts';
 import type { JobVolume } from '../../shared/wire/gen/volume_jobs.ts';
 import { CopyReader } from './copy-reader.ts';
 import { Directory, type DirectoryState } from './directories.ts';
@@ -13,12 +14,7 @@ import { hasLz4, MODULE, splice, STALL_MS } from './pass.ts';
 import { run, syncFileSystem } from './programs.ts';
 import { isNearlyFull, requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
-import {
-  CANNOT_VERIFY,
-  lineOf,
-  type TransferRequest,
-  type TransferResponse,
-} from './transfer-protocol.ts';
+import { lineOf, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
 
 type Request<Op> = Extract<TransferRequest, { op: Op }>;
 

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { whyOf } from '../../shared/kit/why.ts';
+import { CANNOT_VERIFY } from '../../shared/model/volume-moves.ts';
 import {
   type JobVolume,
   TransferKind,
@@ -26,7 +27,7 @@ import {
   type Survey,
   survey,
 } from './survey.ts';
-import { CANNOT_VERIFY, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
+import { type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
 import { type Copied, type Copy, MismatchError, verifyExact, verifyLive } from './verify.ts';
 
 /** How long the receiver has to get its job and start its thread. */

@@ -8,9 +8,6 @@ import * as v from 'valibot';
 
 const LINE_BYTES_MAX = 1 << 20;
 
-export const CANNOT_VERIFY =
-  'runs an older version of Skein, which cannot verify a copy; upgrade it';
-
 const volume = { job: v.string(), recordId: v.string() };
 
 export const TransferRequest = v.variant('op', [

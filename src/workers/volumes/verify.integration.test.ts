@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
@@ -97,6 +98,9 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
         const copy = b.engine.pathOf('data.skein-x');
         const writer = new RandomWriter(path, new Random(TEST_SEED));
         shell(path, 'head -c 100000 /dev/urandom | tee zeroed >image; truncate -s 24M image');
+        shell(path, 'mkdir run; mknod run/whiteout c 0 0');
+        const socket = createServer().listen(join(path, 'run/socket'));
+        t.after(() => socket.close());
         a.engine.run('db', 'data');
         await settle();
         using _ = setInterval(() => {
@@ -182,11 +186,14 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
 
   test('[VND11] the last pass hashes only what the passes before it have left', async (t) => {
     const { a, b, path } = await twoNodes(t);
-    shell(path, 'mkdir db; echo 1 >db/cold; echo 1 >db/hot');
+    shell(path, 'mkdir db; echo 1 >db/hot; seq -f db/%0100g 1500 | xargs touch');
     await settle();
-    await transfer(a, b, LIVE);
-    shell(path, 'echo 2 >db/hot');
     const hash = t.mock.method(CopyReader.prototype, 'hash');
+    await transfer(a, b, LIVE);
+    const hashed = hash.mock.calls.flatMap((call) => call.arguments[0].map(([each]) => each));
+    assert.equal(new Set(hashed).size, 1501);
+    hash.mock.resetCalls();
+    shell(path, 'echo 2 >db/hot');
     await transfer(a, b, FINAL);
     assert.deepEqual(
       hash.mock.calls.flatMap((call) => call.arguments[0]),

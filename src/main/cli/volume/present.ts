@@ -50,7 +50,11 @@ function copyText({ record, settings, kept }: VolumeRow): string {
   const copy = record && newestCopyOf(record);
   if (copy === undefined && settings?.copies === undefined) return '';
   const age = copy === undefined ? 'none' : ago(copy.capturedAt);
-  return record?.copyFailure === undefined ? age : `${age} (failing)`;
+  const notes = [
+    ...(copy?.verified === false ? ['not verified'] : []),
+    ...(record?.copyFailure === undefined ? [] : ['failing']),
+  ];
+  return notes.length === 0 ? age : `${age} (${notes.join(', ')})`;
 }
 
 function backupText({ backupAt, backupError, settings }: VolumeRow): string {
@@ -115,9 +119,10 @@ function protectionJson({
     lastOperationError: record?.outcome?.error ?? '',
     copiedAt: timeJson(record && newestCopyOf(record)?.capturedAt),
     copyError: record?.copyFailure?.error ?? '',
-    copies: (record?.standbys ?? []).map(({ place, capturedAt, bytes }) => ({
+    copies: (record?.standbys ?? []).map(({ place, directory, capturedAt, bytes, verified }) => ({
       node: place?.hostname ?? '',
       capturedAt: timeJson(capturedAt),
+      verified: verified && directory !== '',
       sizeBytes: bytes,
     })),
     setAside: (record?.setAside ?? []).map(({ place, directory, reason, at, bytes, pending }) => ({

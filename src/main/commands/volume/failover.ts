@@ -88,6 +88,7 @@ const planJson = (plan: FailOverVolumeResponse): string =>
     copyOn: plan.source?.hostname ?? '',
     dataAt: timeOf(plan),
     volumesWithoutCopy: plan.uncopiedNames,
+    unverified: plan.unverified,
   });
 
 function lossText(
@@ -109,5 +110,10 @@ function lossText(
       (name) =>
         `Volume ${name} has no copy there, so the tasks wait until you restore or reset it.`,
     ),
+    ...(plan.unverified
+      ? [
+          'An older version of Skein made the copy and did not verify it, so its files may be damaged. Check the data after the failover, or restore a backup instead.',
+        ]
+      : []),
   ].join(' ');
 }

@@ -129,6 +129,8 @@ function followRun(context: Context, run: VolumeCopyRun): Action {
   );
   const status = reports.statusOf(run.target?.nodeId ?? '', run.id);
   if (!isVoid && status?.state === VolumeJobStatusState.DONE) {
+    // An older leader may have begun the run between older nodes.
+    const verified = reports.abilitiesOf(run.target?.nodeId ?? '')?.verifiesCopies === true;
     return writeAll(context, volumes, ({ id, value }) => {
       const next = withStandby(value, run.target, ({ directory, spareDirectory, triedAt }) => ({
         directory: spareDirectory,
@@ -136,6 +138,7 @@ function followRun(context: Context, run: VolumeCopyRun): Action {
         capturedAt: status.capturedAt ?? triedAt,
         bytes: status.filled.find(({ recordId }) => recordId === id)?.bytes ?? 0,
         failingSince: undefined,
+        verified,
       }));
       const isSound =
         next.standbys.filter(({ failingSince }) => failingSince === undefined).length >=
@@ -233,10 +236,12 @@ function schedule(context: Context, { first, volumes, served, isShort }: Schedul
   const everyMs = Math.min(
     ...volumes.map(({ value }) => durationMs(settingsOf(view, value)?.copies?.every)),
   );
-  // A volume that has just got copies does not wait for the schedule of the others.
+  // A volume that has just got copies does not wait for the schedule of the others, nor does an unverified copy.
   const lacksOne = ({ place, failingSince }: VolumeStandby): boolean =>
     failingSince === undefined &&
-    volumes.some(({ value }) => !completeCopiesOf(value).some((copy) => isOn(copy, place)));
+    volumes.some(
+      ({ value }) => !completeCopiesOf(value).some((copy) => copy.verified && isOn(copy, place)),
+    );
   const dueOf = (standby: VolumeStandby): number =>
     lacksOne(standby) ? 0 : dueAtMs(standby, everyMs);
   const [next] = served.toSorted((a, b) => dueOf(a) - dueOf(b));

@@ -6,6 +6,7 @@ import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../shared/model/host-fi
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { reportedProblem } from '../../../shared/model/programs.ts';
 import { printable } from '../../../shared/restic/output.ts';
+import { CANNOT_VERIFY } from '../../../shared/model/volume-moves.ts';
 import { type Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -61,6 +62,7 @@ export function endOn({ reports }: Context, node: Node, program: Program): End |
       node,
       `has no ${program} that works: ${printable(reportedProblem(abilities, program))}`,
     );
+  if (program === 'rsync' && !abilities.verifiesCopies) return refusal(node, CANNOT_VERIFY);
   const host = abilities.host === '' ? node.status.addr : abilities.host;
   return { place: placeOf(node), address: `${isIPv6(host) ? `[${host}]` : host}:${port}` };
 }

@@ -64,6 +64,7 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
     source,
     dataAt: timestampOf(Math.min(...[...copies.values()].map(({ atMs }) => atMs))),
     uncopiedNames: lost.filter((each) => !copies.has(each)).map(({ value }) => value.name),
+    unverified: [...copies.values()].some(({ isUnverified }) => isUnverified),
   };
   return { copies, summary };
 }
