@@ -124,7 +124,8 @@ test('[REB1] a plan has only the moves that are needed', async () => {
 test('[REB1] preferences come before the counts on nodes', async () => {
   const zones = await Lopsided.with({ web: replicated(4, prefers('node.labels.zone')) }, 4);
   await zones.join('south', { zone: 'south' });
-  assert.deepEqual(zones.moves(), ['web n1>south', 'web n2>south']);
+  // The four nodes are equal, so any two of them may give a task.
+  assert.match(zones.moves().join(), /^web (n[1-4])>south,web (?!\1)n[1-4]>south$/);
   const likes = await Lopsided.with({ web: replicated(2, prefers('affinity=node.id==n1')) });
   await likes.join('n2');
   assert.deepEqual(likes.moves(), []);
