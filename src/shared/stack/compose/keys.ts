@@ -161,7 +161,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   network_mode: rule(differs(`\`host\`, \`bridge\` or \`none\`; ${NO_JOIN}`)),
   volumes: rule(
     differs(
-      '[Named volumes](volumes.md) and [bind mounts](stacks.md#bind-mounts) are local to a node. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). SELinux options (`z`, `Z`) are ignored with a warning',
+      '[Named volumes](volumes.md) and [bind mounts](bind-mounts.md) are local to a node. An [anonymous volume](bind-mounts.md#anonymous-volumes) survives a restart, but not an update. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). SELinux options (`z`, `Z`) are ignored with a warning',
     ),
   ),
   tmpfs: rule(
@@ -182,7 +182,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   profiles: rule(see('several files', 'stacks.md#use-several-files')),
   restart: rule(
     differs(
-      'The default is `always`, and `unless-stopped` means the same. See [restart policy](health-checks.md#restart-policy)',
+      'The default is `always`, and `unless-stopped` means the same. See [restart policy](health-checks.md#restart-policy). A restart makes a new container, which keeps only its volumes',
     ),
   ),
   scale: same('replicas', { note: 'Same as `deploy.replicas`' }),
