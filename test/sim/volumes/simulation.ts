@@ -144,16 +144,24 @@ class Run {
         await world.pass(25_000);
         await operator.failOver(volume, nodeId);
       },
+      'a node rejects tasks for a while': () => {
+        engine.rejection = 'bind source path does not exist';
+        world.after(20_000, () => (engine.rejection = ''));
+      },
       'a home is drained': () => cluster.setNode(home, { availability: DRAIN }),
       'a node is activated': () => cluster.setNode(engine.id, { availability: ACTIVE }),
     };
     const all = { ...events, ...operations };
     const choices = Object.keys(this.#runners.size > 0 && random.chance(50) ? operations : events);
     const isBusy = cluster.records(volume)[0]?.operation !== undefined;
-    const interruptions = ['a volume is reset', 'a volume is copied and adopted'];
+    const interruptions = [
+      'a volume is reset',
+      'a volume is copied and adopted',
+      'an operation is canceled',
+    ];
     const event = random.chance(15)
       ? 'a service is deployed'
-      : random.pick(isBusy && random.chance(30) ? interruptions : choices);
+      : random.pick(isBusy && random.chance(45) ? interruptions : choices);
     this.#count(event);
     world.note(`${event} (${engine.id}, ${volume})`);
     await all[event]?.();
