@@ -41,6 +41,11 @@ services:
     deploy: { placement: { constraints: [node.labels.zone==a] } }
     x-skein:
       routes: [shop.localhost, acme.example.com, { host: own.example.com, tls: own }]
+  files:
+    image: busybox
+    command: [sleep, '9999']
+    stop_grace_period: 1s
+    volumes: ['${HOME}/vault:/bound', /anonymous]
   nightly:
     image: busybox
     command: ['true']
@@ -55,6 +60,17 @@ volumes:
       copies: { count: 1, every: 1h }
       backup: { to: vault, schedule: '0 0 29 2 *', keep: { last: 5 }, before: ['true'], exclude: ['*.tmp'] }
 `;
+
+/** A cluster that was restored stores that its earlier targets are read-only. */
+async function restoreItself(a: StoredHost): Promise<void> {
+  await a.until('skein node ls | grep ready');
+  const oldId = await a.sh('skein cluster backup first.backup >&2; skein node ls -q');
+  assert.equal((await a.daemon.stop()).code, 0);
+  await a.sh('rm -r a/state; skein cluster restore first.backup --state-dir a/state');
+  a.daemon.start();
+  await a.until(`skein node rm --force ${oldId}`);
+  await a.until('skein node ls | grep ready');
+}
 
 /** Everything but volumes and services. Resolves with the API token. */
 async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
@@ -109,7 +125,7 @@ async function write(folder: string, commit: string | undefined): Promise<void> 
   writeFileSync(join(HOME, 'compose.yaml'), STACK);
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
-  await a.until('skein node ls | grep ready');
+  await restoreItself(a);
   const joins = [
     `--join-addr=${a.namespace.address}:2377`,
     `--join-token=${await a.sh('skein cluster token -q worker')}`,
