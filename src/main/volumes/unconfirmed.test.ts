@@ -111,9 +111,10 @@ test('[VAPI20] a loose volume goes to the new node of its host, and a new mode d
   assert.deepEqual([record().home?.nodeId, record().unconfirmed], ['new', undefined]);
 });
 
+const why = (init: Init<VolumeRecord>, lastBackupMs: number) =>
+  whyNotBackedUp(VolumeRecord.create({ since: timestampOf(5000), ...init }), lastBackupMs);
+
 test('[BAK21] data that may be stale or an empty replacement is not backed up', () => {
-  const why = (init: Init<VolumeRecord>, lastBackupMs: number) =>
-    whyNotBackedUp(VolumeRecord.create({ since: timestampOf(5000), ...init }), lastBackupMs);
   assert.match(why({ unconfirmed: {} }, 9000) ?? '', /newer data/);
   assert.match(why({ leftBehind: true }, 1000) ?? '', /without the volume's data/);
   assert.equal(why({ leftBehind: true }, 9000), undefined);

@@ -14,7 +14,9 @@ export function tiedGroups<T>(items: readonly T[], areTied: (a: T, b: T) => bool
     const group = [first];
     rest.delete(first);
     for (const member of group) {
-      for (const other of rest) if (areTied(member, other) && rest.delete(other)) group.push(other);
+      const tied = [...rest].filter((other) => areTied(member, other));
+      for (const other of tied) rest.delete(other);
+      group.push(...tied);
     }
     groups.push(group);
   }
