@@ -33,6 +33,7 @@ services:
 
   redis:
     image: redis:7-alpine
+    volumes: [{ type: tmpfs, target: /data }]
     networks: [back]
     healthcheck:
       test: [CMD, redis-cli, ping]
