@@ -153,6 +153,8 @@ test('[BIND1] a task stays with its directory through crashes, updates, election
   );
   await deploy('db');
   assert.deepEqual(where(), [home]);
+  await deploy('db', { mounts: [bind('/srv/renamed')] });
+  assert.deepEqual(where(), [home]);
 });
 
 test('[BIND1] the replica with the directory stays when the service is scaled up and down', async () => {

@@ -74,7 +74,7 @@ export function tiesOf(view: View, claimant: Claimant): readonly Tie[] {
     const own = bind.own?.value;
     const record =
       own === undefined || own.readonly
-        ? (sharedRecordOf(view, bind) ?? siblingRecordOf(view, bind))
+        ? (sharedRecordOf(view, bind) ?? siblingRecordOf(view, bind) ?? earlierRecordOf(view, bind))
         : own;
     if (record?.home === undefined || record.isPortable) return [];
     return [{ path: record.path, home: record.home }];
@@ -126,6 +126,19 @@ function siblingRecordOf(view: View, bind: Bind): BindRecord | undefined {
     if (record) return record;
   }
   return undefined;
+}
+
+/** A service that gets another path stays on its node while it can, because the directory may just have been renamed. */
+function earlierRecordOf(view: View, { service, readonly }: Bind): BindRecord | undefined {
+  if (readonly) return undefined;
+  const [last] = bindRecords
+    .find(view, service.spec.annotations.name)
+    .map(({ value }) => value)
+    .filter(({ isUsed, isPortable }) => isUsed && !isPortable)
+    .toSorted((a, b) => millisOf(b.since) - millisOf(a.since));
+  const node = view.nodes.get(last?.home?.nodeId ?? '');
+  const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
+  return node !== undefined && isAvailable(node) && matches(node) ? last : undefined;
 }
 
 const isParentOf =
