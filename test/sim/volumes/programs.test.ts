@@ -46,7 +46,7 @@ test('[PRG2] a move to a node whose rsync is too old is refused with the fix', a
   await cluster.move(nodeId);
   await cluster.settle();
   assert.match(
-    cluster.errorOf(),
+    cluster.record().outcome?.error ?? '',
     /rsync 3\.1\.3 is too old, and Skein needs 3\.2\.3 or newer; upgrade/,
   );
 });
