@@ -8,7 +8,7 @@ import { constraints } from './constraints/constraints.ts';
 import type { Controller, Leading } from './controller.ts';
 import { History } from './history/history.ts';
 import { Keys } from './keys/keys.ts';
-import { BindMounts } from './node-data/bind-mounts.ts';
+import { BindMounts } from './volumes/bind-mounts.ts';
 import { type Reachability, Nodes } from './nodes/nodes.ts';
 import { Placement } from './placement/placement.ts';
 import { AutoRebalance } from './rebalance/auto.ts';

@@ -5,7 +5,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
-import { volumeHolderIn } from '../node-data/anonymous.ts';
+import { volumeHolderIn } from '../volumes/anonymous.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';
 import { isDead } from '../services/core/tasks.ts';

@@ -17,7 +17,7 @@ import { startOperation, whyImmovable } from '../../volumes/moves/begin.ts';
 import { groupOf, membersOf, type Volume } from '../../volumes/moves/groups.ts';
 import { directoryOf, isInPlace } from '../../volumes/moves/transitions.ts';
 import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
-import { whyTiedElsewhere } from '../../volumes/node-data/moves.ts';
+import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
 import { volumeRecords } from '../../volumes/records.ts';
 import type { Write } from '../controller.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';

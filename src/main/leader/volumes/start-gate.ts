@@ -19,7 +19,7 @@ import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../controller.ts';
 import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
 import { lastReportMs } from '../services/core/tasks.ts';
-import { dataPinOf } from '../node-data/pin.ts';
+import { dataPinOf } from './data-pin.ts';
 import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
 import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';

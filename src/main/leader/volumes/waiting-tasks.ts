@@ -7,8 +7,8 @@ import type { TaskRow } from '../../store/view.ts';
 import { claimantOf, nameOf } from '../../volumes/bindings.ts';
 import { bindRecords } from '../../volumes/node-data/records.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
-import { hasAnonymousVolumes } from '../node-data/anonymous.ts';
-import { taskPinOf } from '../node-data/pin.ts';
+import { hasAnonymousVolumes } from './anonymous.ts';
+import { taskPinOf } from './data-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 
 type Waiting = {

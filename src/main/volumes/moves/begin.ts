@@ -25,7 +25,7 @@ import type { MoveVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../machines.ts';
-import { whyTiedDown } from '../node-data/moves.ts';
+import { whyTiedDown } from './bind-ties.ts';
 import { placeOf, volumeRecords } from '../records.ts';
 import { groupOf, isBoundTo, membersOf, slotsOfAll, type Volume, writersOn } from './groups.ts';
 import { calledOff } from './transitions.ts';

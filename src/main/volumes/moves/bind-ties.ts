@@ -2,8 +2,8 @@
 import type { View } from '../../store/view.ts';
 import { claimantOfSlot } from '../bindings.ts';
 import { isSameMachine } from '../machines.ts';
-import { slotsOfAll, type Volume } from '../moves/groups.ts';
-import { hostnameOf, tiesOf } from './binds.ts';
+import { slotsOfAll, type Volume } from './groups.ts';
+import { hostnameOf, tiesOf } from '../node-data/binds.ts';
 
 const tiesOfVolumes = (view: View, volumes: readonly Volume[]) =>
   slotsOfAll(view, volumes).flatMap(({ service, slot }) =>

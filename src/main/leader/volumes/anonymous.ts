@@ -12,7 +12,7 @@ import { anonymousVolumesOf } from '../../volumes/node-data/records.ts';
 import { rowsOf } from '../rows.ts';
 import { configOf } from '../services/core/rules.ts';
 import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
-import { hasStarted } from '../volumes/evidence.ts';
+import { hasStarted } from './evidence.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 const ROLLED_BACK: ReadonlySet<UpdateStatusUpdateState | undefined> = new Set([

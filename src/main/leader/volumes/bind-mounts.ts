@@ -13,7 +13,7 @@ import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/recor
 import type { Controller, Enqueue, Leading, Reconciliation, Write } from '../controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
-import { hasStarted } from '../volumes/evidence.ts';
+import { hasStarted } from './evidence.ts';
 
 /** Precedes the ID of a service that may be gone. Any other key is the name of a service. */
 const REMOVED = 'removed ';

@@ -19,7 +19,7 @@ import {
   writeBindRecord,
 } from '../../volumes/node-data/binds.ts';
 import { staysWithBinds } from '../../volumes/node-data/records.ts';
-import { type Pin, pinOf } from '../volumes/pin.ts';
+import { type Pin, pinOf } from './pin.ts';
 import { preferredNodeOf } from './anonymous.ts';
 
 /** The pin of a task that waits for a node. */
