@@ -186,6 +186,21 @@ test('[ANON4] an anonymous volume inside a protected one is a gap, and one besid
   );
 });
 
+test("[BAK15] a volume's older settings hide those of its template", async () => {
+  const lab = await Lab.with({ maxPause: { seconds: 20 } });
+  await lab.track({ source: 'data{{.Task.Slot}}' });
+  const set = async (name: string, settings: Init<VolumeSettings>) => {
+    await lab.pass(1000);
+    await lab.write((tx) =>
+      updatePolicy(tx, name, { settings: VolumeSettings.create(settings) }, lab.env.newId),
+    );
+  };
+  await set('data{{.Task.Slot}}', BOTH);
+  assert.match(lab.problems, /^backup-missing: .*its own settings replace.*\ncopy-missing: /);
+  await set('data', {});
+  assert.equal(lab.problems, '');
+});
+
 test('[BAK15] a target that does not exist, and a node that cannot do the work', async () => {
   const typo = await Lab.with({ backup: { to: 'nosuch' } });
   assert.match(typo.notes, /backup target nosuch does not exist/);

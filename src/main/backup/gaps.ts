@@ -25,7 +25,12 @@ import { placedTasks, type ServiceMount, serviceMounts } from '../volumes/mounts
 import { homeNodesOf, isUp } from '../volumes/moves/wishes.ts';
 import { nestedVolumeCause } from '../volumes/node-data/listing.ts';
 import { placeOf } from '../volumes/records.ts';
-import { configuredMs, scatteredCause, untrackedCause } from '../volumes/untracked.ts';
+import {
+  configuredMs,
+  overriddenSettings,
+  scatteredCause,
+  untrackedCause,
+} from '../volumes/untracked.ts';
 import { isReadOnly, READ_ONLY_CAUSE } from './hold.ts';
 import { targetNamed } from './targets.ts';
 
@@ -103,6 +108,20 @@ function* ofTarget(view: View, to: string): Iterable<Gap> {
   }
 }
 
+function* ofTemplate(view: View, { name, record, settings }: NamedVolume): Iterable<Gap> {
+  const { backup, copies } = (record && overriddenSettings(view, record)) ?? {};
+  const cause = `its own settings replace the newer ones of ${record?.source}. Changing any of its own accepts that`;
+  const update = (...flags: string[]): string => skeinCommand('volume', 'update', ...flags, name);
+  if (backup !== undefined && settings?.backup === undefined) {
+    const command = update('--backup-to', backup.to, '--backup-schedule', backup.schedule);
+    yield { code: 'backup-missing', reason: `it gets no backups: ${cause}`, command };
+  }
+  if (copies?.count && !settings?.copies?.count) {
+    const command = update('--copies', String(copies.count));
+    yield { code: 'copy-missing', reason: `it gets no standby copies: ${cause}`, command };
+  }
+}
+
 function* ofAfterRestore(
   view: View,
   { id, name, record, usedBy }: Tracked,
@@ -161,6 +180,7 @@ export class Gaps {
       ...(backup === undefined ? [] : [{ kind: 'backup', noun: 'backups' } as const]),
       ...(copies?.count ? [{ kind: 'copy', noun: 'standby copies' } as const] : []),
     ];
+    yield* ofTemplate(view, volume);
     if (asked.length === 0) return;
     const mounts = this.#mounts.get(name) ?? [];
     if (record === undefined || record.state === VolumeRecordState.NEW) {

@@ -3,13 +3,17 @@ import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { isLocalVolume } from '../../shared/model/volumes.ts';
 import { MountType, TaskState } from '../../shared/wire/gen/types.ts';
-import { VolumeMode, type VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
+import {
+  VolumeMode,
+  type VolumeRecord,
+  type VolumeSettings,
+} from '../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { View } from '../store/view.ts';
 import { bindingsOf, claimantOfSlot } from './bindings.ts';
 import { isSameMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
-import { placeOf, volumePolicies, volumeRecords } from './records.ts';
+import { placeOf, settingsOf, volumePolicies, volumeRecords } from './records.ts';
 
 /** A deploy stores the settings of its volumes before its services. */
 const DEPLOY_MS = 10_000;
@@ -123,4 +127,14 @@ export function scatteredCause(
     `service ${task.shared().serviceAnnotations.name} writes to a separate volume of this name on node ` +
     `${placeOf(node).hostname}. Run its tasks on one node, or give each a volume with {{.Task.Slot}}`
   );
+}
+
+/** A volume's own settings replace those of its template. That is only known to be intended if they are the newer ones. */
+export function overriddenSettings(
+  view: View,
+  { name, source }: VolumeRecord,
+): VolumeSettings | undefined {
+  const isTemplateNewer =
+    configuredMs(view, { name: source, source }) > configuredMs(view, { name, source: name });
+  return isTemplateNewer ? settingsOf(view, { name: source, source }) : undefined;
 }

@@ -338,17 +338,17 @@ test('[BAK16] hooks stay in their service when another one mounts the volume', a
   assert.match(world.health.failure?.error ?? '', /older version .* in service db only/);
 });
 
+/** The failure of two backups of a volume with two writers, or else the services of their hooks. */
+const outcome = async (service: string, state: Partial<VolumeBackupState> = {}) => {
+  const world = await World.create({ before: ['dump'], service });
+  await world.setState(state);
+  for (const name of ['shop_db', 'shop_cron']) await world.addService(name);
+  await world.at(3 * HOUR);
+  await world.at(DAY + 3 * HOUR);
+  return world.health.failure?.error ?? world.backups.map(({ hookService }) => hookService).join();
+};
+
 test('[BAK16] ambiguous hooks are refused, unless they name a service or made backups before', async () => {
-  const outcome = async (service: string, state: Partial<VolumeBackupState> = {}) => {
-    const world = await World.create({ before: ['dump'], service });
-    await world.setState(state);
-    for (const name of ['shop_db', 'shop_cron']) await world.addService(name);
-    await world.at(3 * HOUR);
-    await world.at(DAY + 3 * HOUR);
-    return (
-      world.health.failure?.error ?? world.backups.map(({ hookService }) => hookService).join()
-    );
-  };
   assert.match(await outcome(''), /could run in any of the services shop_cron, shop_db/);
   assert.match(await outcome('web'), /service web, which does not mount it/);
   assert.equal(await outcome('db'), 'shop_db,shop_db');
@@ -367,6 +367,11 @@ test('[BAK16] [BAK17] no data, skipped hooks and a failed retention are reported
   world.answer = { results: [{ id: '0123abcd', bytes: 1 }] };
   assert.deepEqual((await world.create()).warnings, []);
   assert.deepEqual([world.state.wasEmpty, world.state.skippedHooks], [false, false]);
+  await world.create();
+  assert.deepEqual(
+    world.backups.map(({ volumes }) => volumes[0]?.keep.last),
+    [3, 999_999, 3],
+  );
 });
 
 test('[BAK15] the scheduler stores why a node cannot make backups', async () => {

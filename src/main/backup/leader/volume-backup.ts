@@ -105,7 +105,9 @@ async function askNode(term: Term, group: Group, signal: AbortSignal): Promise<N
     const home = readyRecord(tx, first);
     const volumes = group.map((member) => {
       const { name, epoch } = readyRecord(tx, member);
-      const { keep = DEFAULT_RETENTION, exclude } = member.backup;
+      const { keep: asked = DEFAULT_RETENTION, exclude } = member.backup;
+      // An older node counts empty backups in the retention.
+      const keep = backupStateOf(tx, member.id)?.wasEmpty ? { ...asked, last: 999_999 } : asked;
       const volume = { recordId: member.id, name };
       return { ...volume, epoch, repository: volumeAccess(target, volume), keep, exclude };
     });
