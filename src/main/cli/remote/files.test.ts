@@ -1,6 +1,5 @@
 /** Relative bind mounts, from a directory on disk to the control service over a store in memory. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -211,7 +210,7 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
   }
   write('latin/a', 'x');
   fs.writeFileSync(Buffer.concat([Buffer.from(pathOf('latin/')), Buffer.from([0xfc])]), 'x');
-  execFileSync('mkfifo', [pathOf('pipe')]);
+  fs.symlinkSync('/dev/null', pathOf('device'));
   const causes = {
     large: /limit of 511,999 bytes/,
     many: /limit of 250 sent files/,
@@ -220,7 +219,7 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
     loop: /forms a loop/,
     broken: /cannot read \.\/broken\/link/,
     latin: /not UTF-8/,
-    pipe: /a pipe/,
+    device: /a device/,
     absent: /does not exist/,
   };
   const web = [...Object.keys(causes), 'fine'].map((name) => `./${name}:/${name}:ro`);
