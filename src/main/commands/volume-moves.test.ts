@@ -24,6 +24,12 @@ const COPY = {
   capturedAt: timestampOf(Date.UTC(2026, 0, 2, 3, 4, 5)),
 };
 
+const says = async (
+  text: string,
+  command: Parameters<typeof run>[0],
+  ...args: string[]
+): Promise<boolean> => (await run(command, args)).stdout.includes(text);
+
 function addRecord(name: string, init: Init<VolumeRecord> = {}): Promise<void> {
   const defaults = {
     name,
@@ -184,11 +190,6 @@ describe('commands for moves and copies', () => {
     for (const verified of [true, false]) {
       const name = `made_${verified}`;
       await addRecord(name, { home: DOWN, standbys: [{ ...COPY, verified }] });
-      const says = async (
-        text: string,
-        command: Parameters<typeof run>[0],
-        ...args: string[]
-      ): Promise<boolean> => (await run(command, args)).stdout.includes(text);
       const warned = [
         await says('did not verify it', 'volume:failover', '--dry-run', name),
         await says('"unverified":true', 'volume:failover', '--dry-run', '--format=json', name),
