@@ -9,7 +9,7 @@ import { skeinCommand, TEST_BINARY } from './skein-command.ts';
 const ROOT = join(import.meta.dirname, '../..');
 
 /** What the volumes thread runs. */
-const PROGRAMS = 'sh nice cat cp du rm sync timeout head rsync restic fallocate'.split(' ');
+const PROGRAMS = 'sh nice cat cp du stat rm sync timeout head rsync restic fallocate'.split(' ');
 
 const Lock = v.object({
   packages: v.record(v.string(), v.object({ dev: v.optional(v.boolean()) })),

@@ -95,6 +95,7 @@ export function errorOf(exit: number | string, messages: readonly string[]): Res
   const first = messages[0];
   const text = isSummary && first !== fatal ? `${fatal}, such as: ${first}` : (fatal ?? first);
   const ending = typeof exit === 'number' ? `exited with code ${exit}` : `was killed by ${exit}`;
-  const cause = text === undefined ? `restic ${ending}` : `restic: ${text.replace('Fatal: ', '')}`;
+  const cause =
+    text === undefined ? `restic ${ending}` : `restic: ${text.replace(/^(?:Fatal: )+/, '')}`;
   return new ResticError('other', printable(cause));
 }
