@@ -1,6 +1,6 @@
 /** The Docker executor's checks on named volumes, on a real engine. */
 import assert from 'node:assert/strict';
-import { readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import {
@@ -131,7 +131,9 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
 
   test('[BIND2] [DOC4] a bind source is reported as what it is, and a missing one names the node', async () => {
     const type = MountType.BIND;
-    await runOnce('directory', { type, source: join(engine.directory, 'data/volumes') });
+    const source = join(engine.directory, 'bound');
+    await mkdir(source);
+    await runOnce('directory', { type, source });
     await until('the report', 30_000, () => facts.has('directory'));
     assert.deepEqual(facts.get('directory')?.localTargets, ['/data']);
     await assert.rejects(
