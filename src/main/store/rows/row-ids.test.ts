@@ -46,7 +46,10 @@ test('rows are found by id and by its beginning, as in a plain map', () => {
         assert.deepEqual(new Set(ids.beginnings()), beginnings);
       },
     ),
-    { numRuns: 300, examples: [[['\u0000', ''].map((name): [string, boolean] => [name, true]), []]] },
+    {
+      numRuns: 300,
+      examples: [[['\u0000', ''].map((name): [string, boolean] => [name, true]), []]],
+    },
   );
 });
 
