@@ -79,10 +79,8 @@ describe('commands for recovery', () => {
     const both = { data: OF_DB, wal: OF_DB, cache: OF_DB };
     assert.equal(await restored(both, 'data', 'wal'), 'data2+wal2');
     assert.equal(await restored(both, 'data', 'wal', '--id', 'wal1'), 'data1+wal1');
-    assert.match(
-      await restored(both, 'data'),
-      /^cannot restore only data: .*"skein backup restore data wal"/,
-    );
+    assert.equal(await restored(both, 'data'), 'data2+wal2');
+    assert.equal(await restored(both, 'wal', '--id', 'wal1'), 'wal1+data1');
     assert.equal(await restored(both, 'data', '--separately'), 'data2');
     assert.equal(await restored(both, 'data', '--as', 'drill'), 'data2');
     assert.match(

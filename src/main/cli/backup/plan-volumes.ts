@@ -53,41 +53,55 @@ async function historyOf(
 /** The volumes of one task that the user wants restored, and the task's others. */
 type Group = { readonly chosen: readonly Selected[]; readonly others: readonly NamedVolume[] };
 
+async function othersWithBackups(
+  cluster: Cluster,
+  { others }: Group,
+): Promise<readonly NamedVolume[]> {
+  const backedUp: NamedVolume[] = [];
+  // In any target: a backup elsewhere shows that the volume's data matters too.
+  for (const other of others)
+    if (hasData(await historyOf(cluster, selected(other, '')))) backedUp.push(other);
+  return backedUp;
+}
+
+/** `--lost` does not take a volume that is intact back in time. */
 async function refusePart(
   cluster: Cluster,
-  { chosen, others }: Group,
+  group: Group,
   all: readonly NamedVolume[],
 ): Promise<void> {
-  const backedUp: string[] = [];
-  for (const other of others) {
-    // In any target: a backup elsewhere shows that the volume's data matters too.
-    if (hasData(await historyOf(cluster, selected(other, ''))))
-      backedUp.push(referenceOf(other, all));
-  }
-  if (backedUp.length === 0) return;
-  const names = chosen.map(({ volume, selector }) =>
-    volume === undefined ? selector.name : referenceOf(volume, all),
-  );
+  const others = (await othersWithBackups(cluster, group)).map((each) => referenceOf(each, all));
+  if (others.length === 0) return;
+  const names = group.chosen.map(({ selector }) => selector.name).join(', ');
   throw new CommandError(
-    `cannot restore only ${names.join(', ')}: the same task also uses ${backedUp.join(', ')}, whose data would ` +
-      `be from another time. Run "skein backup restore ${[...names, ...backedUp].join(' ')}", or add --separately`,
+    `cannot restore only ${names}: the same task also uses ${others.join(', ')}, whose data would be from another ` +
+      `time. To restore all of them, run "skein backup restore ${others.join(' ')}"; or add --separately`,
   );
+}
+
+/** The named volumes, and the others of their task. */
+async function wholeTask(
+  cluster: Cluster,
+  group: Group,
+  choice: Choice,
+): Promise<readonly Selected[]> {
+  const others = choice.separately ? [] : await othersWithBackups(cluster, group);
+  for (const { name } of others)
+    choice.note(
+      `Note: volume ${name} is restored too, because the same task uses it. --separately leaves it as it is.`,
+    );
+  return [...group.chosen, ...others.map((each) => selected(each, choice.target))];
 }
 
 async function planGroup(
   cluster: Cluster,
-  group: Group,
-  all: readonly NamedVolume[],
+  chosen: readonly Selected[],
   { id, separately, note }: Choice,
 ): Promise<Plan> {
-  const { chosen } = group;
   const histories = new Map<Selected, History>();
-  if (!separately) {
-    await refusePart(cluster, group, all);
-    for (const each of chosen.length > 1 ? chosen : []) {
-      const history = await historyOf(cluster, each, note);
-      if (history.backups.length > 0) histories.set(each, history);
-    }
+  for (const each of chosen.length > 1 && !separately ? chosen : []) {
+    const history = await historyOf(cluster, each, note);
+    if (history.backups.length > 0) histories.set(each, history);
   }
   const together = histories.size > 1 ? [...histories.keys()] : [];
   const pause = together.length > 0 ? choosePause([...histories.values()], id) : undefined;
@@ -148,7 +162,10 @@ export async function planNamed(
     );
   }
   const plan: Plan = { planned: [], failures: [] };
-  for (const group of groups) await collect(plan, () => planGroup(cluster, group, all, choice));
+  for (const group of groups)
+    await collect(plan, async () =>
+      planGroup(cluster, await wholeTask(cluster, group, choice), choice),
+    );
   return plan.failures.length > 0 ? { ...plan, planned: [] } : plan;
 }
 
@@ -193,7 +210,11 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
     if (cause === undefined) wanted.push(selected(volume, choice.target));
     else plan.failures.push(new CommandError(`cannot restore volume ${volume.name}: ${cause}`));
   }
-  for (const group of groupsOf(wanted, all))
-    await collect(plan, () => planGroup(cluster, group, all, choice));
+  for (const group of groupsOf(wanted, all)) {
+    await collect(plan, async () => {
+      if (!choice.separately) await refusePart(cluster, group, all);
+      return planGroup(cluster, group.chosen, choice);
+    });
+  }
   return plan;
 }

@@ -37,12 +37,12 @@ export class BackupRestoreCommand extends ClientCommand {
   static override description =
     'The backup is downloaded while the tasks keep running. Then they are stopped, and start again on the ' +
     'restored data. The replaced data is set aside, not deleted. The restore continues if the command is interrupted. ' +
-    'Name all volumes of a task that have backups: they are restored together, from the same pause. A volume is a ' +
+    'The volumes of a task that have backups are restored together, from the same pause. A volume is a ' +
     'name, or NAME@NODE if several volumes have the name.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop_data --id 4f2a9c1e',
-    '<%= config.bin %> <%= command.id %> shop_data shop_wal',
+    '<%= config.bin %> <%= command.id %> shop_uploads --separately',
     '<%= config.bin %> <%= command.id %> shop_data --as shop_yesterday',
     '<%= config.bin %> <%= command.id %> --lost',
   ];
