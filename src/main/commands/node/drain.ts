@@ -12,9 +12,10 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { combined, CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
+import { drainRefusals } from '../../cli/volume/drain-refusals.ts';
 import { VolumeWatch } from '../../cli/volume/follow.ts';
 import { leftByDrain } from '../../cli/volume/node-data.ts';
-import { boundServices, drainNotes } from '../../cli/volume/notes.ts';
+import { drainNotes } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 
@@ -46,8 +47,15 @@ export class NodeDrainCommand extends ClientCommand {
     const leaveVolumes = flags['leave-volumes'];
     await withCluster(flags.socket, async (cluster) => {
       const { id: nodeId } = await findNode(cluster.control, args.node);
-      const listed = await unless(Code.UNIMPLEMENTED, cluster.volumes.ListNamedVolumes({}));
-      refuseLoose(listed?.volumes ?? [], nodeId, args.node);
+      const listed = await unless(
+        Code.UNIMPLEMENTED,
+        cluster.volumes.ListNamedVolumes({ withAbilities: true }),
+      );
+      const refusals = listed === undefined ? [] : drainRefusals(listed, nodeId, { leaveVolumes });
+      if (refusals.length > 0)
+        throw combined(
+          refusals.map((cause) => new CommandError(`cannot drain node ${args.node}: ${cause}`)),
+        );
       const left = await leftByDrain(cluster, nodeId);
       const drained = await unless(
         Code.UNIMPLEMENTED,
@@ -71,22 +79,6 @@ export class NodeDrainCommand extends ClientCommand {
       this.print(nodeId);
     });
   }
-}
-
-/** Volumes are loose by default after an upgrade or a takeover, so the user may not know that they are. */
-function refuseLoose(volumes: readonly NamedVolume[], nodeId: string, node: string): void {
-  const failures = volumes.flatMap((volume) => {
-    const { name, mode, writtenMode, nodeIds } = volume;
-    const [service] = boundServices(volume);
-    const isLoose = mode === VolumeMode.LOOSE && writtenMode !== VolumeMode.LOOSE;
-    const isOnlyHere = nodeIds.length === 1 && nodeIds[0] === nodeId;
-    if (!isLoose || !isOnlyHere || service === undefined) return [];
-    return new CommandError(
-      `cannot drain node ${node}: service ${service} would start on another node without the data of volume ` +
-        `${name}. Run "skein volume update --mode follow ${name}" first, or "--mode loose" to accept that`,
-    );
-  });
-  if (failures.length > 0) throw combined(failures);
 }
 
 const isLeaving = ({ nodeIds, mode, record }: NamedVolume, nodeId: string): boolean =>
