@@ -238,6 +238,7 @@ describe('access to a task behind NAT', { skip }, () => {
       'first\nold\n',
     );
     assert.match(shell('"$@" cp log shop_db:/tmp/odd/link'), /symbolic link to \/tmp\/odd\/real/);
+    assert.match(shell('echo a | "$@" cp /dev/stdin shop_db:/tmp/in'), /only the link/);
     assert.match(shell('"$@" cp shop_db:/tmp/odd .'), /not UTF-8/);
     assert.match(shell('"$@" cp shop_db:/tmp/odd - >/dev/full || echo failed'), /^failed/);
     assert.equal(

@@ -56,6 +56,14 @@ async function pour(to: 'out' | 'err', line: Buffer): Promise<void> {
 export const passThrough = (data: Uint8Array): Promise<void> =>
   new Promise((resolve) => void process.stdout.write(data, () => resolve()));
 
+/** Writes a file's content to standard output, like `pour`. Rejects if the write fails, as on a full disk. */
+export function writeData(data: Uint8Array): Promise<void> {
+  if (process.stdout.isTTY) return pour('out', Buffer.from(data));
+  return new Promise((resolve, reject) => {
+    process.stdout.write(data, (error) => (error ? reject(error) : resolve()));
+  });
+}
+
 /** Moves the cursor up by so many lines, and clears the screen from there. */
 export const erase = (lines: number): string => (lines === 0 ? '' : `\u001B[${lines}A\u001B[0J`);
 

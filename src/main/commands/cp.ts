@@ -1,11 +1,13 @@
 /** `skein cp`: files between this machine and a running task. */
 import { fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
+import { isatty } from 'node:tty';
 import { findRunningTask } from '../../shared/client/access.ts';
 import { argument } from '../cli/arguments.ts';
 import { ClientCommand } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
+import { writeData } from '../cli/terminal.ts';
 import { attempt, TARGET_HELP, textOrJson } from '../cli/task-target.ts';
 import {
   copyFromTask,
@@ -57,10 +59,14 @@ export class CpCommand extends ClientCommand {
     }
     const isArchive = localPath === '-';
     const isPrinted = from !== undefined && (isArchive || (await isStandardOutput(localPath)));
+    if (from === undefined && /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/\d+)$/.test(localPath)) {
+      const text = `cannot copy ${localPath}: only the link would be copied. Use "skein exec -i TARGET -- sh -c 'cat >FILE'"`;
+      throw new CommandError(text, ExitCode.USAGE);
+    }
     if (flags.format === 'json' && (isArchive || localPath === '/dev/stdout')) {
       throw new CommandError(`cannot use --format json with "${localPath}"`, ExitCode.USAGE);
     }
-    if (isArchive && (isPrinted ? process.stdout : process.stdin).isTTY) {
+    if (isArchive && isatty(isPrinted ? 1 : 0)) {
       const text =
         'cannot use a terminal for a tar archive; redirect it, or write "./-" for a file';
       throw new CommandError(text, ExitCode.USAGE);
@@ -70,10 +76,10 @@ export class CpCommand extends ClientCommand {
         const { id: taskId } = await findRunningTask(cluster.control, inTask.target);
         const source = { taskId, path: inTask.path };
         if (isPrinted && isArchive) {
-          for await (const chunk of readArchive(cluster, source)) await this.#output(chunk);
+          for await (const chunk of readArchive(cluster, source)) await writeData(chunk);
           return;
         }
-        if (isPrinted) return await readFileInTask(cluster, source, (chunk) => this.#output(chunk));
+        if (isPrinted) return await readFileInTask(cluster, source, writeData);
         if (isArchive) return await writeArchive(cluster, source, process.stdin);
         const copy = from === undefined ? copyToTask : copyFromTask;
         const copied = await copy(cluster, { ...source, localPath });
@@ -83,14 +89,5 @@ export class CpCommand extends ClientCommand {
         }
       }),
     );
-  }
-
-  /** Rejects if the write fails, as on a full disk. */
-  #output(chunk: Uint8Array): Promise<void> {
-    const { stdout } = process;
-    if (stdout.isTTY) return this.terminal.pour('out', Buffer.from(chunk));
-    return new Promise((resolve, reject) => {
-      stdout.write(chunk, (error) => (error ? reject(error) : resolve()));
-    });
   }
 }
