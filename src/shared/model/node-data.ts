@@ -46,11 +46,12 @@ export const anonymousTargetsOf = (spec: TaskSpec): readonly string[] =>
 export const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(`${directory}/`);
 
-/** Whether two specs ask for the same container, as the two sides of a restart do. */
+/** Whether two specs ask for the same container, as the two sides of a restart do. Its secrets and configs may differ. */
 export function isSameContainer({ runtime: a }: TaskSpec, { runtime: b }: TaskSpec): boolean {
   if (a?.case !== 'container' || b?.case !== 'container') return false;
   if (a.value === b.value) return true;
-  return deepEqual({ ...a.value, pullOptions: undefined }, { ...b.value, pullOptions: undefined });
+  const ignored = { pullOptions: undefined, secrets: [], configs: [] };
+  return deepEqual({ ...a.value, ...ignored }, { ...b.value, ...ignored });
 }
 
 /** The lines of a Compose file that give a service's anonymous volume a name. */
