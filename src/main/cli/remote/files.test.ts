@@ -271,7 +271,27 @@ test('[REM7] a writable directory with content is refused with both ways out', a
   write('data/deep/row', 'x');
   await assert.rejects(
     deploy(stackWith({ a: ['./data:/r:ro'], b: ['./data:/w'] })),
-    /has content, and service shop_b can write.*\n.*named volume: write "dir-data:\/w".*\n.*"\.\/data:\/w:ro"/,
+    /has content, and service shop_b can write.*\n.*"\.\/data:\/w:ro".*\n.*named volume: write "dir-data:\/w"/,
+  );
+});
+
+test('[REM7] the replicas of a service share a directory, and a global service is warned', async (t) => {
+  const { deploy } = await open(t);
+  const services = {
+    web: { image: 'a', volumes: ['./up:/up'], deploy: { replicas: 2 } },
+    agent: { image: 'a', volumes: ['./spool:/spool'], deploy: { mode: 'global' } },
+  };
+  const plan = await deploy(JSON.stringify({ services }));
+  assert.match(plan, /volume shop_dir-up\n +mode: default -> follow/);
+  assert.match(plan, /^Warning: each node has its own \.\/spool/);
+});
+
+test('[REM8] a bind mount in the place of a volume gets a warning', async (t) => {
+  const { deploy } = await open(t);
+  await deploy(stackWith({ db: ['./data:/d'] }));
+  assert.match(
+    await deploy(stackWith({ db: ['/home/me/data:/d'] })),
+    /^Warning: .*data stays in volume shop_dir-data/,
   );
 });
 

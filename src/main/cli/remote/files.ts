@@ -10,6 +10,7 @@ import { ofStack } from '../../../shared/stack/labels.ts';
 import type { RelativeBinds } from '../../../shared/stack/outside.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../shared/wire/gen/types.ts';
+import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { CommandError } from '../command-error.ts';
 import {
   type BindSource,
@@ -66,6 +67,11 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
     stack: {
       ...written,
       services: written.services.map((spec) => binds.replaceIn(spec)),
+      // A mode in the files wins.
+      volumes: [
+        ...written.volumes,
+        ...binds.shared.filter(({ name }) => written.volumes.every((each) => each.name !== name)),
+      ],
       secrets: [...written.secrets, ...binds.payloads.values()],
     },
     warnings: [...binds.warnings, ...binds.nestingWarnings(sources)],
@@ -90,6 +96,8 @@ class Binds {
   readonly warnings: string[] = [];
   /** By name. A file can be mounted by itself and with its directory. */
   readonly payloads = new Map<string, DesiredPayload>();
+  /** New volumes whose replicas must stay on one node, to share them as they would share the directory. */
+  readonly shared: DesiredStack['volumes'][number][] = [];
   readonly #stack: string;
   /** The stack's services in the cluster, by name. */
   readonly #stored: ReadonlyMap<string, ContainerSpec>;
@@ -139,9 +147,9 @@ class Binds {
       const { service, target } = writer;
       this.refusals.push(
         `cannot mount ${name} on a remote cluster: the directory has content, and service ${service} can write to it`,
+        `  For files that the service only reads, write "${name}:${target}:ro" to send them with each deploy`,
         `  For data, use a named volume: write "${volumeKeyOf(name)}:${target}" and declare it under "volumes". ` +
           'It starts empty; copy the content into it with "skein cp"',
-        `  For files that the service only reads, write "${name}:${target}:ro" to send them with each deploy`,
       );
     } else this.#useVolume(source, kind, `the directory is ${kind} on this machine`);
   }
@@ -178,6 +186,15 @@ class Binds {
       this.#replacements.set(mount, { mounts, secrets: [] });
     }
     this.#asVolume.add(source);
+    const modes = uses.filter(isWriter).map(({ spec }) => spec.mode);
+    const hasReplicas = modes.some(
+      (mode) => mode?.case === 'replicated' && mode.value.replicas > 1n,
+    );
+    const isGlobal = modes.some((mode) => mode?.case === 'global' || mode?.case === 'globalJob');
+    if (isGlobal)
+      this.warnings.push(`each node has its own ${name}, because a global service writes to it`);
+    else if (hasReplicas && !this.#existingVolumes.has(volume))
+      this.shared.push({ name: volume, mode: VolumeMode.FOLLOW });
     const details = [
       `use volume ${volume}: ${reason}`,
       ...uses.map((use) => `${isWriter(use) ? 'writable' : 'read-only'} at ${placeOf(use)}`),

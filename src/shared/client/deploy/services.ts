@@ -19,6 +19,7 @@ import { type PlannedObjects, resolverOf } from './resolving.ts';
 import { checkServices } from './service-refusals.ts';
 import { encodeSpec, type PlannedService } from './steps.ts';
 import { keepStoredForm } from './stored-form.ts';
+import { replacedVolumes } from './volumes.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
 import { releasingRoutes } from './routes.ts';
 
@@ -34,6 +35,8 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
   const transitions = transitionsOf(draft, objects);
   checkServices(draft, transitions, objects.networks);
   if (draft.refusals.length > 0) return { planned: [], remaining: [] };
+  for (const { before, after } of transitions)
+    draft.warnings.push(...(before === undefined ? [] : replacedVolumes(before.spec, after.spec)));
   const writer = new ServiceSteps(draft, objects);
   for (const move of orderOf(transitions)) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);

@@ -2,7 +2,10 @@
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { hasHooks, hookCandidates, severalWritersText } from '../../model/backup-hooks.ts';
 import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../model/volumes.ts';
+import { containerOf } from '../../spec/edit.ts';
 import { settingsTexts } from '../../spec/volume-settings.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { MountType } from '../../wire/gen/types.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
 import { checkVolumeOwners } from './volume-owners.ts';
@@ -96,4 +99,16 @@ export function planVolumes(draft: Draft): void {
     if (details.length === 0) draft.record('unchanged', { kind: 'volume', name });
     else draft.record('updated', { kind: 'volume', name }, details);
   }
+}
+
+/** Warnings for the volumes that bind mounts replace, as when `./data` has become `$PWD/data`. */
+export function replacedVolumes(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const volumes = containerOf(before).mounts.filter(
+    ({ type, source, readonly }) => type === MountType.VOLUME && source !== '' && !readonly,
+  );
+  return containerOf(after).mounts.flatMap(({ type, source, target }) => {
+    const volume = volumes.find((each) => each.target === target);
+    if (type !== MountType.BIND || volume === undefined) return [];
+    return `service ${after.annotations.name} gets ${source} of its node at ${target}. Its data stays in volume ${volume.source}, and is not copied`;
+  });
 }
