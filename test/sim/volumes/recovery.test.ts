@@ -232,6 +232,21 @@ test('[VMOV12] a move whose task is rejected goes back with all its volumes, and
   }
 });
 
+test('[VMOV12] a move that goes back does not wait for another that leaves the same node', async () => {
+  const { cluster, home, target } = await threeNodes();
+  await cluster.deploy('other', { volume: 'big' });
+  await cluster.pass(10);
+  await cluster.move(target.engine.id, 'big');
+  await cluster.pass(60);
+  target.engine.rejection = 'network lan not found';
+  await cluster.move(target.engine.id);
+  const slow = cluster.others().find((each) => each !== target) ?? assert.fail();
+  slow.jobTicks = 100_000;
+  await cluster.move(slow.engine.id, 'big');
+  await cluster.until('db is back', () => cluster.record().epoch === 3 && home.isWriting('data'));
+  assert.equal(cluster.record('big').operation?.target?.nodeId, slow.engine.id);
+});
+
 test('[VMOV12] what a failing task has written on the new node goes back too', async () => {
   const { cluster, home, target } = await threeNodes();
   await cluster.move(target.engine.id);

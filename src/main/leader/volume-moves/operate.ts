@@ -201,7 +201,9 @@ export function operate(context: Context, id: string, operation: VolumeOperation
   if (decision.do === 'wait')
     return { againMs: decision.untilMs ?? context.env.nowMs() + CHECK_MS };
   if (decision.do !== 'choose') return carryOut(context, members, decision);
-  if (operation.kind === MOVE && isSending(context.view, first)) return after(context, POLL_MS);
+  // The service of a move that goes back is down, so it does not wait for its turn.
+  const takesTurns = operation.kind === MOVE && operation.undoes === undefined;
+  if (takesTurns && isSending(context.view, first)) return after(context, POLL_MS);
   const route = routeOf(context, members, operation);
   if (!('problem' in route))
     return { write: (tx) => beginCopying(tx, context, operation.id, route) };
