@@ -99,7 +99,7 @@ export function untrackedCause(
     bindingsOf(view, claimantOfSlot(service, 1)).some((each) => each.mount.source === mount.source),
   );
   if (bound === undefined) {
-    const cause = `service ${serviceName(first)} runs several tasks, so each node has a volume of its own. Mode follow keeps them on one node with one volume`;
+    const cause = `service ${serviceName(first)} runs several tasks, so each node has a volume of its own. Mode follow keeps them on one node with one volume. If they run on several nodes now, scale to 1 first; the data on the other nodes is not merged`;
     return { cause, command: update('--mode', 'follow') };
   }
   const fromMs = Math.max(changedMs, millisOf(bound.service.meta.createdAt)) + FIRST_TASK_MS;

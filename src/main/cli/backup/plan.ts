@@ -84,3 +84,22 @@ export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: n
       : '';
   return `Volume ${name} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;
 }
+
+/** What `after_restore` writes to a volume that is not restored, such as a database beside its dump, replaces data for which no copy is kept. */
+export function hookWarnings(
+  planned: readonly PlannedRestore[],
+  all: readonly NamedVolume[],
+): string[] {
+  return planned.flatMap(({ volume }) => {
+    if (!volume?.settings?.backup?.afterRestore.length) return [];
+    const others = all
+      .filter(({ usedBy }) => usedBy.some((service) => volume.usedBy.includes(service)))
+      .filter(({ id }) => planned.every((each) => each.volume?.id !== id))
+      .map(({ name }) => name);
+    if (others.length === 0) return [];
+    return (
+      `Warning: the after_restore command of volume ${volume.name} will run. What it changes in ` +
+      `${others.join(', ')} is not set aside, and "skein volume revert" does not undo it`
+    );
+  });
+}

@@ -5,7 +5,12 @@ import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { selectBackups, targetFlag } from '../../cli/backup/lookup.ts';
 import { type Choice, type Plan, planLost, planNamed } from '../../cli/backup/plan-volumes.ts';
-import { chooseBackup, consequenceOf, type PlannedRestore } from '../../cli/backup/plan.ts';
+import {
+  chooseBackup,
+  consequenceOf,
+  hookWarnings,
+  type PlannedRestore,
+} from '../../cli/backup/plan.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { asCommandError, combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
@@ -121,6 +126,8 @@ export class BackupRestoreCommand extends ClientCommand {
       .filter(({ volume }) => volume !== undefined)
       .map((restore) => consequenceOf(restore, cluster.clock.nowMs()));
     if (consequences.length > 0) {
+      for (const line of hookWarnings(planned, await listVolumes(cluster)))
+        this.terminal.err(`${line}\n`);
       const text = [...consequences, 'The tasks will not see any later changes.'].join(' ');
       await confirm({ yes }, text);
     }
