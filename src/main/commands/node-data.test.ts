@@ -7,6 +7,7 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
+import { leftAnonymousVolumes } from '../problems/anonymous-volumes.ts';
 import {
   bindRecords,
   serviceMountsRecords,
@@ -35,8 +36,57 @@ async function deployOnW1(): Promise<void> {
   await socket.store.update((tx) => bindRecords.create(tx, 'bind1', record));
 }
 
+/** Deploys `s_db` with an anonymous volume, and a task that has started on each of these nodes, the newest last. */
+async function ranOn(...nodeIds: readonly string[]): Promise<void> {
+  await deploy('image: redis, volumes: [/data]');
+  await socket.store.update((tx) => {
+    const { id: serviceId, spec } = tx.services.byName('s_db') ?? assert.fail();
+    const status = { state: TaskState.RUNNING };
+    for (const nodeId of nodeIds) {
+      const id = `${nodeId}-${serviceId}`;
+      tx.tasks.create(Task.create({ id, serviceId, slot: 1, nodeId, spec: spec.task, status }));
+    }
+  });
+}
+
 describe('data outside named volumes', () => {
   useCluster();
+
+  test('[ANON4] each way to remove a service warns about its anonymous volume', async () => {
+    const other = new FakeTerminal({ input: 'services: { web: { image: nginx } }' });
+    for (const remove of [
+      () => run('service:rm', ['s_db']),
+      () => run('stack:rm', ['s']),
+      () => run('stack:deploy', '-d --prune --resolve-image never -c - s'.split(' '), other),
+    ]) {
+      await ranOn('node1');
+      // No leader stops the tasks of a removed service here.
+      const unwatch = socket.store.watch(({ changes }) => {
+        if (!changes.some(({ kind, action }) => kind === 'service' && action === 'remove')) return;
+        queueMicrotask(
+          () =>
+            void socket.store.update((tx) => {
+              for (const id of [...tx.tasks.all()].map((task) => task.id)) tx.tasks.remove(id);
+            }),
+        );
+      });
+      assert.match((await remove()).stderr, /Removing the service deletes that data/);
+      unwatch();
+    }
+  });
+
+  test('[ANON5] a restart on another node is a problem for an hour', async () => {
+    const reasons = async (laterMs = 0): Promise<string> => {
+      const env = { ...realEnv, nowMs: () => Date.now() + laterMs };
+      const { found } = await leftAnonymousVolumes({ store: socket.store, env }).read();
+      return found.map(({ reason }) => reason).join();
+    };
+    await ranOn('node2');
+    assert.equal(await reasons(), '');
+    await ranOn('node1');
+    assert.match(await reasons(), /started on node m1 without the data in \/data, .* on node w1/);
+    assert.equal(await reasons(3_600_000), '');
+  });
 
   test('[BIND7] a drain fails for a service that waits, unless that is asked for', async () => {
     await deployOnW1();

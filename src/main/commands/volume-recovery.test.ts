@@ -124,7 +124,7 @@ describe('commands for recovery', () => {
 
   test('[VAPI19] [VAPI21] ls says why a volume is in doubt, and confirm ends that', async () => {
     await addRecords(socket, {
-      data: { unconfirmed: { awaited: [DOWN] } },
+      data: { unconfirmed: { awaited: [DOWN], holders: [UP] } },
       left: { leftBehind: true, formerHomes: [DOWN] },
     });
     const { stdout, stderr } = await run('volume:ls', []);

@@ -1,5 +1,6 @@
 /** The sources of problems. A new one also needs its code in `shared/model/problems.ts` and docs/problems.md. */
 import { failingAlerts } from './alerts.ts';
+import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { Certificates } from './certificates.ts';
 import type { ProblemsContext } from './context.ts';
 import { lowDisks } from './disks.ts';
@@ -27,6 +28,7 @@ const sourcesOf = (context: ProblemsContext): readonly ProblemSource[] => [
   failingNftables(context),
   unusablePrograms(context),
   new VolumeProblems(context),
+  leftAnonymousVolumes(context),
   new Ports(context),
   closedListeners(context),
   unreachableRoutes(context),

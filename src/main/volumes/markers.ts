@@ -53,6 +53,8 @@ export function believeMarkers(
       ...rehomed(record, placeOf(node), nowMs),
       epoch,
       state: VolumeRecordState.BOUND,
+      // The operation that a restored cluster has called off had succeeded.
+      outcome: isNewer ? undefined : record.outcome,
       superseded: isSplit ? home : record.superseded,
     });
   }

@@ -3,6 +3,7 @@ import type { Env } from '../../shared/kit/env.ts';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { millisOf, timestampOf } from '../../shared/model/time.ts';
+import { isAbsentAtHome } from '../../shared/model/volume-place.ts';
 import { isSticky } from '../../shared/model/volumes.ts';
 import { failedPrecondition } from '../../shared/rpc/refusals.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
@@ -130,6 +131,12 @@ export function confirmPlace(tx: Transaction, id: string): void {
     throw failedPrecondition(
       `cannot confirm volume ${name}: its data on node ${home.hostname} is missing or unreachable, so its task ` +
         `would start without it. Run "skein backup restore ${name}", "skein volume adopt ${name} NODE" or "skein volume reset ${name}"`,
+    );
+  }
+  if (isAbsentAtHome(record) && !isLost(tx, record)) {
+    throw failedPrecondition(
+      `cannot confirm volume ${name}: node ${home?.hostname ?? ''} does not have it. Start the nodes that ` +
+        `have not reported, or run "skein backup restore ${name}"`,
     );
   }
   const next = { ...record, unconfirmed: undefined, superseded: undefined, leftBehind: false };

@@ -36,6 +36,7 @@ export const PROBLEM_CODES = [
   'move-stuck',
   'volume-unconfirmed',
   'volume-diverged',
+  'data-left-behind',
   'node-down',
   'disk-low',
   'nftables',

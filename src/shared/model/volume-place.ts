@@ -1,5 +1,9 @@
 /** Why a volume's home may not have the data that its tasks should use, and what a user can do about it. */
-import type { VolumePlace, VolumeRecord } from '../wire/gen/volume_records.ts';
+import {
+  type VolumePlace,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../wire/gen/volume_records.ts';
 import { millisOf } from './time.ts';
 
 const NAMES_SHOWN = 5;
@@ -20,6 +24,15 @@ export type PlaceDoubt = {
 
 export const doubtText = ({ cause, purpose, command }: PlaceDoubt): string =>
   `${cause}. ${purpose}: skein ${command.join(' ')}`;
+
+/** Whether the home of an unconfirmed volume has reported, and does not have it. */
+export function isAbsentAtHome({ home, state, unconfirmed }: VolumeRecord): boolean {
+  if (home === undefined || unconfirmed === undefined || state !== VolumeRecordState.BOUND)
+    return false;
+  return [...unconfirmed.awaited, ...unconfirmed.holders].every(
+    ({ nodeId, hostname }) => nodeId !== home.nodeId && hostname !== home.hostname,
+  );
+}
 
 /** Undefined for a volume whose place is certain. `isLost`: its home is down or removed, or lacks the data. */
 export function unconfirmedDoubt(record: VolumeRecord, isLost: boolean): PlaceDoubt | undefined {
@@ -42,8 +55,14 @@ export function unconfirmedDoubt(record: VolumeRecord, isLost: boolean): PlaceDo
       `"skein volume reset ${name}", or restore it`;
     return { cause, purpose, command: ['backup', 'restore', '--lost'] };
   }
-  const purpose =
-    home === undefined ? 'To start without it' : `To use the data on node ${home.hostname} now`;
+  if (isAbsentAtHome(record)) {
+    const purpose =
+      `Node ${home?.hostname ?? ''} does not have it, so start the others. If they are lost, run ` +
+      `"skein backup restore ${name}". To see their state`;
+    return { cause, purpose, command: ['node', 'ls'] };
+  }
+  const now = home === undefined ? 'start without it' : `use the data on node ${home.hostname} now`;
+  const purpose = `Wait for that, or to ${now}`;
   return { cause, purpose, command: ['volume', 'confirm', name] };
 }
 

@@ -7,7 +7,9 @@ import { revert } from '../../../src/main/volumes/moves/revert.ts';
 import { NodeVolumes } from '../../../src/main/volumes/node-volumes.ts';
 import { adopt, reset, setMode } from '../../../src/main/volumes/operations.ts';
 import { confirmPlace, markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
+import { unconfirmedDoubt } from '../../../src/shared/model/volume-place.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import {
   SetAsideDataReason,
   VolumeMode,
@@ -245,6 +247,28 @@ test('[VMOV12] a move that goes back does not wait for another that leaves the s
   await cluster.move(slow.engine.id, 'big');
   await cluster.until('db is back', () => cluster.record().epoch === 3 && home.isWriting('data'));
   assert.equal(cluster.record('big').operation?.target?.nodeId, slow.engine.id);
+});
+
+test('[VMOV12] a move goes back also if the task was waiting for its health check before it', async () => {
+  const { cluster, home, target } = await threeNodes();
+  const { id, status } = cluster.wanted('db')[0] ?? assert.fail();
+  await cluster.write((tx) =>
+    tx.tasks.patch(id, { status: { ...status, state: TaskState.STARTING } }),
+  );
+  target.engine.rejection = 'network lan not found';
+  await cluster.move(target.engine.id);
+  await cluster.until('db is back', () => cluster.record().epoch === 3 && home.isWriting('data'));
+});
+
+test('[VAPI19] a volume whose node has reported that it lacks it cannot be confirmed', async () => {
+  const { cluster, id, home, report, restoreCluster } = await threeNodes();
+  await restoreCluster();
+  await report(home);
+  assert.deepEqual(unconfirmedDoubt(cluster.record(), false)?.command, ['node', 'ls']);
+  await assert.rejects(
+    cluster.write((tx) => confirmPlace(tx, id)),
+    /does not have it/,
+  );
 });
 
 test('[VMOV12] what a failing task has written on the new node goes back too', async () => {

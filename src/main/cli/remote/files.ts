@@ -232,10 +232,13 @@ class Binds {
       ...uses.map(
         (use) => `read-only at ${placeOf(use)}${isWriter(use) ? ', although it has no ":ro"' : ''}`,
       ),
-      ...(entries.some(isPrivate)
-        ? ['files that are private here can be read only by root, or by a numeric "user"']
-        : []),
     ];
+    const hidden = entries.find(isPrivate);
+    if (hidden !== undefined) {
+      details.push(
+        `private files, such as ${hidden.path || name}, can be read only by root or a numeric "user"; for others, run "chmod o+r"`,
+      );
+    }
     const holdsState = files.some(
       ({ data }) => data.length === 0 || SQLITE.equals(data.subarray(0, SQLITE.length)),
     );

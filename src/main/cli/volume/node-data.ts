@@ -112,7 +112,7 @@ export const deployedDataNotes = (
       ...directoryNotes(data, spec),
       ...anonymousNotes(
         data,
-        'That data is not backed up, and is lost when the service is updated or stopped, or moves to another node',
+        'That data is not backed up, and is lost when the service is updated, stopped or removed, or starts on another node, as during a reboot',
       ),
     ],
     untrackedNotes,
@@ -129,6 +129,15 @@ export const scaledDataNotes = (clients: Clients, specs: readonly ServiceSpec[])
     specs.filter((spec) => hasNoReplicas(spec) || dataBindsOf(spec.task).length > 0),
     (data, spec) =>
       hasNoReplicas(spec) ? anonymousNotes(data, DISCARDED) : directoryNotes(data, spec),
+  );
+
+/** Before the services are removed. */
+export const removedDataNotes = (
+  clients: Clients,
+  specs: readonly ServiceSpec[],
+): Promise<string> =>
+  notesOn(clients, specs, (data) =>
+    data.nodeIds.length === 0 ? [] : anonymousNotes(data, 'Removing the service deletes that data'),
   );
 
 /** Beside a list of tasks. */
@@ -166,13 +175,14 @@ export async function plannedDiscardNotes(cluster: Cluster, { steps }: Plan): Pr
   const specs = steps.flatMap((step) =>
     step.op === 'update' ? [decodeSpec(ServiceSpec, step.spec)] : [],
   );
-  if (specs.length === 0) return '';
-  const { services } = await cluster.control.ListServices({});
-  return discardNotes(
-    cluster,
-    services.map(({ spec }) => spec),
-    specs,
+  const removedIds = steps.flatMap((step) =>
+    step.op === 'remove' && step.kind === 'service' ? step.id : [],
   );
+  if (specs.length + removedIds.length === 0) return '';
+  const { services } = await cluster.control.ListServices({});
+  const stored = services.map(({ spec }) => spec);
+  const removed = services.filter(({ id }) => removedIds.includes(id)).map(({ spec }) => spec);
+  return (await discardNotes(cluster, stored, specs)) + (await removedDataNotes(cluster, removed));
 }
 
 async function fateNotes(

@@ -1,5 +1,6 @@
 /** `skein service rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
+import { removedDataNotes } from '../../cli/volume/node-data.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 
@@ -9,8 +10,9 @@ export class ServiceRmCommand extends RemovalCommand {
   static override examples = ['<%= config.bin %> <%= command.id %> web'];
   protected override readonly kind = 'service';
 
-  protected override async remove({ control }: Cluster, reference: string): Promise<void> {
-    const { id } = await findService(control, reference);
-    await control.RemoveService({ serviceId: id });
+  protected override async remove(cluster: Cluster, reference: string): Promise<void> {
+    const { id, spec } = await findService(cluster.control, reference);
+    this.terminal.err(await removedDataNotes(cluster, [spec]));
+    await cluster.control.RemoveService({ serviceId: id });
   }
 }

@@ -1,16 +1,22 @@
 /** `skein stack rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
+import { removedDataNotes } from '../../cli/volume/node-data.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
+import { ofStack } from '../../../shared/stack/labels.ts';
 
 export class StackRmCommand extends RemovalCommand {
   static override summary = 'Remove stacks with their services, networks, secrets and configs';
-  static override description = 'Volumes and their data stay on the nodes.';
+  static override description =
+    'Named volumes and their data stay on the nodes. Anonymous volumes are deleted.';
   static override usage = 'stack rm [FLAGS] STACK...';
   static override examples = ['<%= config.bin %> <%= command.id %> shop'];
   protected override readonly kind = 'stack';
 
-  protected override remove(cluster: Cluster, reference: string): Promise<void> {
-    return removeStack(cluster, reference);
+  protected override async remove(cluster: Cluster, reference: string): Promise<void> {
+    const { services } = await cluster.control.ListServices({});
+    const specs = ofStack(reference, services).map(({ spec }) => spec);
+    this.terminal.err(await removedDataNotes(cluster, specs));
+    await removeStack(cluster, reference);
   }
 }

@@ -42,8 +42,13 @@ export function servicesOnTrial(view: View, operation: VolumeOperation): readonl
   const members = membersOf(view, id);
   // The last attempt may have stopped the tasks a moment ago.
   const isRetry = members.some(({ value }) => (value.outcome?.failedNodeIds.length ?? 0) > 0);
-  const runs = (row: TaskRow): boolean =>
-    isWanted(row) && (isRetry || row.state === TaskState.RUNNING);
+  // A task that waits for its health check counts, unless its slot keeps failing on that node.
+  const runs = (row: TaskRow, _at: number, rows: readonly TaskRow[]): boolean =>
+    isWanted(row) &&
+    (isRetry ||
+      row.state === TaskState.RUNNING ||
+      (row.state === TaskState.STARTING &&
+        !rows.some(({ nodeId, state }) => nodeId === row.nodeId && state === TaskState.FAILED)));
   const services = slotsOfAll(view, members)
     .filter(({ service }) => service.spec.mode?.case === 'replicated')
     .filter(({ service, slot }) => view.tasks.bySlot(service.id, slot).some(runs))

@@ -64,7 +64,8 @@ export type Decision =
   /** Ends it without counting a failed attempt. */
   | { readonly do: 'call off'; readonly error: string };
 
-type Operation = Pick<VolumeOperation, 'kind' | 'step' | 'error'>;
+type Operation = Pick<VolumeOperation, 'kind' | 'step' | 'error'> &
+  Partial<Pick<VolumeOperation, 'isRevert'>>;
 
 const WAIT: Decision = { do: 'wait' };
 
@@ -118,12 +119,15 @@ function inMove({ step, error }: Operation, facts: Facts): Decision {
 }
 
 /** A failover or a restore. */
-function inRecovery({ step }: Operation, facts: Facts): Decision {
+function inRecovery({ step, isRevert }: Operation, facts: Facts): Decision {
   const { source, target, deletedCopies } = facts;
   if (step === STOPPING) return facts.haveTasksStopped() ? { do: 'commit' } : WAIT;
   if (deletedCopies.length > 0) {
     const error = `the copy of ${deletedCopies.join(', ')} on node ${target.hostname} was deleted`;
-    return { do: 'fail', error: `${error}. Run the command again to try an older copy` };
+    const advice = isRevert
+      ? "Repeating the revert would leave the task's volumes with data from different times"
+      : 'Run the command again to try an older copy';
+    return { do: 'fail', error: `${error}. ${advice}` };
   }
   if (target.job?.state === DONE) return { do: 'advance', step: STOPPING };
   const error = (source && absenceOf(source)) ?? failureOf(target, source);

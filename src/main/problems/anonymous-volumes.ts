@@ -1,0 +1,57 @@
+/** A single replica that has restarted on another node, and so without its anonymous volumes (ANON5). */
+import { skeinCommand } from '../../shared/client/diagnosis.ts';
+import { isSameContainer, protectionText } from '../../shared/model/node-data.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
+import type { Service } from '../../shared/wire/gen/objects.ts';
+import { isDrained, newestFirst } from '../leader/services/core/tasks.ts';
+import { hasStarted } from '../leader/volumes/evidence.ts';
+import type { View } from '../store/view.ts';
+import { isSameMachine } from '../volumes/machines.ts';
+import { anonymousVolumesOf } from '../volumes/node-data/records.ts';
+import type { ProblemsContext } from './context.ts';
+import type { Found, ProblemSource } from './source.ts';
+
+/** Nothing can be repaired in the running service, so the problem ends by itself. */
+const LISTED_MS = 3_600_000;
+
+function ofService(view: View, service: Service, nowMs: number): Found[] {
+  const { mode, annotations } = service.spec;
+  if (mode?.case !== 'replicated' || mode.value.replicas !== 1n) return [];
+  const [path] = anonymousVolumesOf(view, service, { ofAnyImage: false });
+  if (path === undefined) return [];
+  const rows = newestFirst(view.tasks.byService(service.id)).filter(hasStarted);
+  const at = rows.findIndex(({ nodeId }) => !isSameMachine(view, rows[0]?.nodeId ?? '', nodeId));
+  const [first, left] = [rows[at - 1], rows[at]];
+  if (first === undefined || left?.slot !== first.slot || nowMs - first.createdAtMs >= LISTED_MS)
+    return [];
+  // An update or a drain has warned of the loss.
+  if (
+    !isSameContainer(first.shared().spec, left.shared().spec) ||
+    isDrained(view.nodes.get(left.nodeId))
+  )
+    return [];
+  const [here, there] = [first, left].map(
+    ({ nodeId }) => view.nodes.get(nodeId)?.description?.hostname ?? nodeId,
+  );
+  const { name } = annotations;
+  const reason =
+    `its task started on node ${here} without the data in ${path}, which is in an anonymous volume of task ` +
+    `${left.id} on node ${there} until that task leaves the history. ${protectionText(name, path)}`;
+  const command = skeinCommand('service', 'ps', name);
+  const object = { kind: 'service', objectId: service.id, name, stack: stackOf(service) } as const;
+  return [{ code: 'data-left-behind', ...object, sinceMs: first.createdAtMs, reason, command }];
+}
+
+export const leftAnonymousVolumes = ({
+  store,
+  env,
+}: Pick<ProblemsContext, 'store' | 'env'>): ProblemSource => ({
+  subject: 'anonymous volumes',
+  hasStacks: true,
+  pollMs: 5000,
+  read: () => ({
+    found: store.view((view) =>
+      [...view.services.all()].flatMap((service) => ofService(view, service, env.nowMs())),
+    ),
+  }),
+});
