@@ -77,8 +77,8 @@ describe('data outside named volumes', () => {
 
   test('[ANON5] a restart on another node is a problem for an hour', async () => {
     const reasons = async (laterMs = 0): Promise<string> => {
-      const env = { ...realEnv, nowMs: () => Date.now() + laterMs };
-      const { found } = await leftAnonymousVolumes({ store: socket.store, env }).read();
+      const nowMs = (): number => Date.now() + laterMs;
+      const { found } = await leftAnonymousVolumes({ store: socket.store, nowMs }).read();
       return found.map(({ reason }) => reason).join();
     };
     await ranOn('node2');

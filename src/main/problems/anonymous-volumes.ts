@@ -44,14 +44,14 @@ function ofService(view: View, service: Service, nowMs: number): Found[] {
 
 export const leftAnonymousVolumes = ({
   store,
-  env,
-}: Pick<ProblemsContext, 'store' | 'env'>): ProblemSource => ({
+  nowMs,
+}: Pick<ProblemsContext, 'store' | 'nowMs'>): ProblemSource => ({
   subject: 'anonymous volumes',
   hasStacks: true,
   pollMs: 5000,
   read: () => ({
     found: store.view((view) =>
-      [...view.services.all()].flatMap((service) => ofService(view, service, env.nowMs())),
+      [...view.services.all()].flatMap((service) => ofService(view, service, nowMs())),
     ),
   }),
 });
