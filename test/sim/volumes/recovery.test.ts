@@ -271,6 +271,19 @@ test('[VAPI19] a volume whose node has reported that it lacks it cannot be confi
   );
 });
 
+test('[VMOV11] a standby gets the restored data without waiting for its schedule', async () => {
+  const { cluster, id } = await threeNodes();
+  await cluster.setCopies(1, 'data', 3_600_000);
+  await cluster.pass(60);
+  const capturedAt = () => cluster.record().standbys[0]?.capturedAt?.seconds ?? assert.fail();
+  const before = capturedAt();
+  const snapshot = VolumeSnapshot.create({ id: 'restored' });
+  cluster.accept('data', (data) => data === 'restored');
+  const restore = { recordId: id, snapshot, dataAt: undefined, nodeId: '' };
+  await cluster.write((tx) => void beginRestore(tx, cluster.env, restore));
+  await cluster.until('there is a new copy', () => capturedAt() > before);
+});
+
 test('[VMOV12] what a failing task has written on the new node goes back too', async () => {
   const { cluster, home, target } = await threeNodes();
   await cluster.move(target.engine.id);

@@ -172,9 +172,12 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       operation: { ...operation, ...step, epoch, bytes },
       unswapped: undefined,
       unconfirmed: undefined,
-      standbys: record.standbys.map((each) =>
-        isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each,
-      ),
+      standbys: record.standbys
+        .map((each) => (isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each))
+        // Their copies have the data that was replaced, so the next ones are due at once.
+        .map((each) =>
+          kind === RESTORE || operation.isRevert ? { ...each, triedAt: undefined } : each,
+        ),
       setAside: [
         ...record.setAside.filter((each) => !isUsed(each)),
         ...(leavesData ? [former] : []),
