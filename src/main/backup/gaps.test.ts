@@ -282,3 +282,15 @@ test('[BAK19] read-only targets are one problem, which names the command', async
   await lab.write((tx) => void resumeBackups(tx));
   assert.deepEqual([lab.notes, lab.problems], ['', '']);
 });
+
+test('[BAK17] a hook that needs a shell is a problem', async () => {
+  for (const [before, isListed] of [
+    [['pg_dump', '>', '/dump/d.sql'], true],
+    [['psql', '</dump/d.sql'], true],
+    [['sh', '-c', 'pg_dump >/dump/d.sql && sync'], false],
+  ] as const) {
+    const lab = await Lab.with({ backup: { ...DAILY, before } });
+    await lab.track();
+    assert.equal(/backup-hook: .*without a shell/.test(lab.problems), isListed, before.join(' '));
+  }
+});

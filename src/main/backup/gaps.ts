@@ -1,6 +1,6 @@
 /** Where the backups and copies of a volume fall short of its settings (BAK15). Commands warn of these, and they are problems. */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
-import { hasHooks } from '../../shared/model/backup-hooks.ts';
+import { hasHooks, shellWordOf } from '../../shared/model/backup-hooks.ts';
 import { EMPTY_BACKUP, SKIPPED_HOOKS } from '../../shared/model/backups.ts';
 import { equipHint } from '../../shared/model/companion.ts';
 import { isEngineNode } from '../../shared/model/engines.ts';
@@ -252,6 +252,15 @@ export class Gaps {
       yield { code: 'backup-hook', reason: problem, command: fix };
     }
     const fromMs = millisOf(state.lastAt);
+    const word = shellWordOf(backup);
+    if (word !== undefined) {
+      const reason = `a hook contains ${word}, but hooks run without a shell. Write it as [sh, -c, 'COMMAND']`;
+      yield {
+        code: 'backup-hook',
+        reason,
+        command: skeinCommand('volume', 'inspect', record.name),
+      };
+    }
     if (state.skippedHooks && hasHooks(backup))
       yield { code: 'backup-hook', reason: `its last backup ${SKIPPED_HOOKS}`, command, fromMs };
     if (state.wasEmpty)

@@ -108,8 +108,9 @@ export function choosePause(volumes: readonly History[], id: string | undefined)
     );
   }
   const skipped = ahead.map(
-    ({ name }) =>
-      `Note: volume ${name} has a newer backup, which is not used because the others have none from its pause.`,
+    ({ name, backups: newer }) =>
+      `Note: volume ${name} has a newer backup, which is not used because the others have none, or only empty ones, ` +
+      `from its pause. To use it, add --id ${newer.at(-1)?.id ?? ''}`,
   );
   return { backups, notes: [...skipped, ...assumed(backups)] };
 }
