@@ -49,6 +49,12 @@ async function ranOn(...nodeIds: readonly string[]): Promise<void> {
   });
 }
 
+const reasons = async (laterMs = 0): Promise<string> => {
+  const nowMs = (): number => Date.now() + laterMs;
+  const { found } = await leftAnonymousVolumes({ store: socket.store, nowMs }).read();
+  return found.map(({ reason }) => reason).join();
+};
+
 describe('data outside named volumes', () => {
   useCluster();
 
@@ -76,11 +82,6 @@ describe('data outside named volumes', () => {
   });
 
   test('[ANON5] a restart on another node is a problem for an hour', async () => {
-    const reasons = async (laterMs = 0): Promise<string> => {
-      const nowMs = (): number => Date.now() + laterMs;
-      const { found } = await leftAnonymousVolumes({ store: socket.store, nowMs }).read();
-      return found.map(({ reason }) => reason).join();
-    };
     await ranOn('node2');
     assert.equal(await reasons(), '');
     await ranOn('node1');
