@@ -58,6 +58,7 @@ const VOLATILE = new Set([
   'attachments',
   'sizeBytes',
   'pending',
+  'copyError',
 ]);
 
 /** For `JSON.parse`. */
