@@ -169,7 +169,7 @@ test('[VAPI19] [VAPI21] a volume whose node may not have the newest data is a pr
       .join();
   };
   assert.match(
-    await listed({ unconfirmed: { awaited: [other] } }),
+    await listed({ unconfirmed: { awaited: [other], holders: [{ nodeId: 'a', hostname: 'a' }] } }),
     /^volume-unconfirmed \(skein volume confirm shop_db\) .*node b may have newer data/,
   );
   assert.match(
