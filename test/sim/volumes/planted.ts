@@ -13,7 +13,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   },
   'volume-guard-missing': {
     what: 'a deleted volume is created again, empty',
-    seed: 2,
+    seed: 28,
     file: 'src/main/volumes/guard.ts',
     changes: [{ right: 'record.state === VolumeRecordState.NEW', wrong: 'true' }],
   },
@@ -25,13 +25,13 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   },
   'volume-writer-forgotten': {
     what: 'the task of a removed service is deleted while its node is cut off',
-    seed: 6,
+    seed: 62,
     file: 'src/main/leader/history/history.ts',
     changes: [{ right: '!writesLocalVolume(row.shared().spec)', wrong: 'true' }],
   },
   'volume-operation-not-void': {
     what: 'an operation continues after an adopt or a reset',
-    seed: 55,
+    seed: 62,
     file: `${MOVES}/operate.ts`,
     changes: [{ right: 'epoch !== operation.epoch || isMoved', wrong: 'false' }],
   },
@@ -43,7 +43,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   },
   'volume-failover-overstates': {
     what: 'a failover states a later time than its copy has',
-    seed: 7,
+    seed: 11,
     file: 'src/main/volumes/moves/failover.ts',
     changes: [{ right: '.map(({ atMs }) => atMs)', wrong: '.map(({ atMs }) => atMs + 20_000)' }],
   },
