@@ -70,7 +70,7 @@ function localRuns({ changes, to }: Pass): readonly Run[] {
 /**
  * A transfer of differences never combines `--sparse` with `--inplace`: rsync 3.2.7 then keeps the old bytes where a
  * file now ends in zeros, and 3.2.3 fails. Files without holes are updated in place, so that a small change to a
- * large file writes little. The others are written anew, as are the small files of a whole tree.
+ * large file writes little. The others are rewritten, as are the small files of a whole tree.
  */
 function remoteRuns({ changes, survey, to }: Pass): readonly Run[] {
   const small = ['--sparse', '-r', `--max-size=${LARGE_BYTES - 1}`];
