@@ -5,7 +5,7 @@ import { RootRotations } from './certificates/root-rotations.ts';
 import { ShorterLives } from './certificates/shorter-lives.ts';
 import { Allocation } from './allocation/allocation.ts';
 import { constraints } from './constraints/constraints.ts';
-import type { Controller, Leading } from './controller.ts';
+import type { Controller, Leading } from '../store/controller.ts';
 import { History } from './history/history.ts';
 import { Keys } from './keys/keys.ts';
 import { BindMounts } from './volumes/bind-mounts.ts';

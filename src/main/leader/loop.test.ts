@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
-import type { Controller, Reconciliation } from './controller.ts';
+import type { Controller, Reconciliation } from '../store/controller.ts';
 import { LeaderLab } from './testing/lab.ts';
 
 const service = (id: string): Service =>

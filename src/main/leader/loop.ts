@@ -8,7 +8,7 @@ import type { Log } from '../log.ts';
 import type { TermStore } from '../store/term-store.ts';
 import type { Change } from '../store/transaction.ts';
 import type { LeaderClock } from './clock.ts';
-import type { Controller, Write } from './controller.ts';
+import type { Controller, Write } from '../store/controller.ts';
 import { replayStored } from './initial-sync.ts';
 import { type LoopContext, WorkQueue } from './work-queue.ts';
 

@@ -1,7 +1,7 @@
 /** Reads the tasks of services: of one slot, or all of them in short turns. */
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../store/view.ts';
-import type { Leading, Write } from './controller.ts';
+import type { Leading, Write } from '../store/controller.ts';
 import type { SlotKey } from './services/core/ledger.ts';
 
 /** Tasks that are read before others have their turn. */

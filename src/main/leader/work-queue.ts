@@ -2,7 +2,7 @@
 import type { Agenda, Appointment } from '../../shared/kit/agenda.ts';
 import type { Log } from '../log.ts';
 import type { Change } from '../store/transaction.ts';
-import type { Controller, Reconciliation, Write } from './controller.ts';
+import type { Controller, Reconciliation, Write } from '../store/controller.ts';
 
 /** Maximum concurrent reconciles per controller, including those that wait for a promise. */
 const OPEN_MAX = 16;

@@ -7,7 +7,7 @@ import { Dispatcher } from '../../../src/main/dispatcher/dispatcher.ts';
 import { Calls } from '../../../src/main/dispatcher/testing/calls.ts';
 import { Allocation, type Usage } from '../../../src/main/leader/allocation/allocation.ts';
 import type { LeaderClock } from '../../../src/main/leader/clock.ts';
-import type { Leading } from '../../../src/main/leader/controller.ts';
+import type { Leading } from '../../../src/main/store/controller.ts';
 import { controllersOf } from '../../../src/main/leader/leader.ts';
 import { LeaderLoop } from '../../../src/main/leader/loop.ts';
 import { Nodes } from '../../../src/main/leader/nodes/nodes.ts';

@@ -3,7 +3,7 @@
  * matter in which order they come.
  */
 import assert from 'node:assert/strict';
-import type { Controller, Reconciliation } from '../../../src/main/leader/controller.ts';
+import type { Controller, Reconciliation } from '../../../src/main/store/controller.ts';
 import type {
   Store,
   TaskPatch,

@@ -10,7 +10,7 @@ import { type Change, StoreError } from '../../store/transaction.ts';
 import type { OpenThreads, Outlet, Threads } from '../../threads/thread-options.ts';
 import { ThreadPool } from '../../threads/thread-pool.ts';
 import { workerEntry } from '../../threads/entry.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { AllocationMirror } from './mirror.ts';
 import { AllocationWriter, type Write } from './writer.ts';
 

@@ -10,7 +10,7 @@ import { type Signing, signingOf } from '../../ca/rotation.ts';
 import { roleOf } from '../../ca/security-context.ts';
 import { checkForNode, requestForNode, urlsFor } from '../../ca/signing-request.ts';
 import type { Change } from '../../store/transaction.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
 /** While there is nobody who can sign. */
 const TRY_AGAIN_MS = 10_000;

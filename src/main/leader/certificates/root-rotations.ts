@@ -13,7 +13,7 @@ import {
 import { askedToRenew } from '../../ca/core/issuance.ts';
 import { type Issuer, isOf, isRecordOf, issuerOf, rotated } from '../../ca/rotation.ts';
 import type { Change } from '../../store/transaction.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
 const ROTATION = {
   /** Nodes that renew at a time, so that a big cluster does not do it all at once. */

@@ -9,7 +9,7 @@ import { parseCertificates, validity } from '../../x509/chains.ts';
 import { renewing } from '../../ca/core/issuance.ts';
 import { RootCa } from '../../ca/root.ts';
 import { NO_AUTHORITIES } from '../../ca/testing/no-authorities.ts';
-import type { Controller, Leading } from '../controller.ts';
+import type { Controller, Leading } from '../../store/controller.ts';
 import { LeaderLab } from '../testing/lab.ts';
 import { Certificates } from './certificates.ts';
 import { ShorterLives } from './shorter-lives.ts';

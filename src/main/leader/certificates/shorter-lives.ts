@@ -8,7 +8,7 @@ import { askedToRenew } from '../../ca/core/issuance.ts';
 import { nodeLifeMs } from '../../ca/root.ts';
 import { urlsFor } from '../../ca/signing-request.ts';
 import type { Change } from '../../store/transaction.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
 /** All nodes; every other key is one node's. */
 const ALL = 'all';

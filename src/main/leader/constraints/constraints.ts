@@ -8,7 +8,7 @@ import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
-import type { Controller, Leading } from '../controller.ts';
+import type { Controller, Leading } from '../../store/controller.ts';
 import { violators } from './core/violators.ts';
 
 /** Rejected in one write. */

@@ -4,7 +4,7 @@ import type { Cluster, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { slotOf } from '../services/core/survey.ts';

@@ -7,7 +7,7 @@ import { ROTATE_NETWORK_KEYS, withLabel } from '../../../shared/model/cluster-la
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { EncryptionKeyAlgorithm, type EncryptionKey } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
 export const NETWORK_KEYS = {
   subsystems: ['networking:gossip', 'networking:ipsec'],

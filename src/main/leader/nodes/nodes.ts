@@ -21,7 +21,13 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import type { Turns } from '../../kit/turns.ts';
 import type { Change, Transaction } from '../../store/transaction.ts';
-import type { Controller, Leading, Reconciliation, Enqueue, Write } from '../controller.ts';
+import type {
+  Controller,
+  Leading,
+  Reconciliation,
+  Enqueue,
+  Write,
+} from '../../store/controller.ts';
 import { canRunTasks } from '../placement/facts.ts';
 import { hasEnded, isWanted } from '../services/core/tasks.ts';
 import { isDownForEngine } from './core/engine-status.ts';

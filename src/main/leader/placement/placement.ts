@@ -20,7 +20,7 @@ import type { OpenThreads, Outlet, ThreadStats, Threads } from '../../threads/th
 import { ThreadPool } from '../../threads/thread-pool.ts';
 import { workerEntry } from '../../threads/entry.ts';
 import { NO_INVENTORY, type VolumeInventory } from '../../volumes/inventory.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { claimDirectories, hasDirectories } from '../volumes/data-pin.ts';
 import { VolumeClaims } from '../volumes/claim.ts';
 import type { Pin } from '../volumes/pin.ts';

@@ -5,7 +5,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { TaskMove } from '../../../shared/wire/gen/operator.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
-import type { Controller, Enqueue, Leading, Reconciliation } from '../controller.ts';
+import type { Controller, Enqueue, Leading, Reconciliation } from '../../store/controller.ts';
 import { hasEnded, isDead, isWanted } from '../services/core/tasks.ts';
 import { beginMove, checkMove } from './begin.ts';
 import { planRebalance } from './planning.ts';

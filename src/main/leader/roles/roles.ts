@@ -1,7 +1,7 @@
 /** Gives nodes the roles that they should have, and takes managers that should be none out of the raft group. */
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { type Group, type Member, plan, roleDue, type Step } from './core/plan.ts';
 
 /** How long a removal for which too few are reached waits until it is judged again. */

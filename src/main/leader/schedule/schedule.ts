@@ -4,7 +4,7 @@ import { dirtyTest } from '../../../shared/model/dirty.ts';
 import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ScheduleError, type Times, timesOf } from '../../../shared/spec/cron.ts';
-import type { Controller, Leading, Reconciliation } from '../controller.ts';
+import type { Controller, Leading, Reconciliation } from '../../store/controller.ts';
 import { findsNoNode, hasEnded, isWanted } from '../services/core/tasks.ts';
 import { readProgress } from '../services/progress.ts';
 import { eachTask, type Part } from '../rows.ts';

@@ -4,7 +4,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { NewTask, Transaction } from '../../store/transaction.ts';
-import type { Leading, Write } from '../controller.ts';
+import type { Leading, Write } from '../../store/controller.ts';
 import type { SlotKey } from './core/ledger.ts';
 import type { Step } from './core/plan-slot.ts';
 import { taskTemplate } from './core/task-template.ts';

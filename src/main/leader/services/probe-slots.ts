@@ -5,7 +5,7 @@
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import type { Enqueue } from '../controller.ts';
+import type { Enqueue } from '../../store/controller.ts';
 import { RESTART } from './core/restart.ts';
 import type { Rules } from './core/rules.ts';
 import { couldNotPrepare, newestFirst } from './core/tasks.ts';

@@ -1,7 +1,7 @@
 /** Reads how far the tasks of a service have come, in short turns. */
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow } from '../../store/view.ts';
-import type { Leading } from '../controller.ts';
+import type { Leading } from '../../store/controller.ts';
 import { failureOf, type Outcome, Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
 import { eachTask, type Part, rowsOf } from '../rows.ts';

@@ -6,7 +6,7 @@ import { stallOf } from '../../../shared/model/update-stall.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ReplicatedJob } from '../../../shared/wire/gen/specs.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
-import type { Enqueue, Write } from '../controller.ts';
+import type { Enqueue, Write } from '../../store/controller.ts';
 import { reportedAtMs } from './core/monitor-period.ts';
 import { planRollout, type RolloutStatus } from './core/rollout.ts';
 import { isLost, isWanted } from './core/tasks.ts';

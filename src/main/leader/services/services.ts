@@ -12,7 +12,7 @@ import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { slotsOf } from '../../volumes/moves/groups.ts';
 import { volumeRecords } from '../../volumes/records.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { tasksPerWrite } from './batch.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { isGlobal } from './core/rules.ts';

@@ -4,7 +4,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow } from '../../store/view.ts';
-import type { Leading, Enqueue } from '../controller.ts';
+import type { Leading, Enqueue } from '../../store/controller.ts';
 import { StartGate } from '../volumes/start-gate.ts';
 import { Batch } from './batch.ts';
 import { ProbeSlots } from './probe-slots.ts';

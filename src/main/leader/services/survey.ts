@@ -3,7 +3,7 @@ import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { holderSlotsOf } from '../../volumes/bindings.ts';
 import { bindHolderSlotsOf } from '../../volumes/node-data/binds.ts';
-import type { Enqueue } from '../controller.ts';
+import type { Enqueue } from '../../store/controller.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { Standings } from './core/surplus.ts';
 import { Survey } from './core/survey.ts';

@@ -8,7 +8,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
-import type { Leading, Enqueue } from '../controller.ts';
+import type { Leading, Enqueue } from '../../store/controller.ts';
 import { obstacleOf, type DependencyState, waitText } from './core/obstacle.ts';
 import { type Progress, runsToEnd } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';

@@ -7,7 +7,7 @@ import type { ReplicatedStore } from '../../store/store.ts';
 import { TermStore } from '../../store/term-store.ts';
 import { type MemoryLog, openMemoryStore } from '../../store/testing/memory-log.ts';
 import { LeaderClock } from '../clock.ts';
-import type { Controller, Leading, Write } from '../controller.ts';
+import type { Controller, Leading, Write } from '../../store/controller.ts';
 import { LeaderLoop } from '../loop.ts';
 import { VirtualTime } from './virtual-time.ts';
 

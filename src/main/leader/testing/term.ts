@@ -5,7 +5,7 @@ import { type Log, silentLog } from '../../log.ts';
 import { TermStore } from '../../store/term-store.ts';
 import type { Store } from '../../store/transaction.ts';
 import { LeaderClock } from '../clock.ts';
-import type { Controller, Leading } from '../controller.ts';
+import type { Controller, Leading } from '../../store/controller.ts';
 import { LeaderLoop } from '../loop.ts';
 
 export type TermParts = {

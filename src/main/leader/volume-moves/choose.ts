@@ -19,7 +19,7 @@ import { directoryOf, isInPlace } from '../../volumes/moves/transitions.ts';
 import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
 import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
 import { volumeRecords } from '../../volumes/records.ts';
-import type { Write } from '../controller.ts';
+import type { Write } from '../../store/controller.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import {
   bytesOf,

@@ -5,7 +5,7 @@ import type { Log } from '../../log.ts';
 import type { View } from '../../store/view.ts';
 import type { JobReports } from '../../volumes/moves/job-board.ts';
 import { isUp } from '../../volumes/moves/wishes.ts';
-import type { Write } from '../controller.ts';
+import type { Write } from '../../store/controller.ts';
 import type { Party } from './core/next-step.ts';
 
 /** What a leader knows about volumes beside its store. */

@@ -10,7 +10,13 @@ import { claimantOf, isSerialJob } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from '../../volumes/node-data/binds.ts';
 import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/records.ts';
-import type { Controller, Enqueue, Leading, Reconciliation, Write } from '../controller.ts';
+import type {
+  Controller,
+  Enqueue,
+  Leading,
+  Reconciliation,
+  Write,
+} from '../../store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';

@@ -16,7 +16,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf, claimantOfSlot, writtenNamesOf } from '../../volumes/bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import { outlastsDrain } from '../../volumes/moves/wishes.ts';
-import type { Enqueue } from '../controller.ts';
+import type { Enqueue } from '../../store/controller.ts';
 import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
 import { lastReportMs } from '../services/core/tasks.ts';
 import { dataPinOf } from './data-pin.ts';

@@ -14,7 +14,7 @@ import {
 } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
-import type { Controller, Leading, Reconciliation, Enqueue } from '../controller.ts';
+import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { hasEnded, isWanted, lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';

@@ -1,10 +1,10 @@
 /**
  * The interface of the leader's controllers. A controller enqueues the keys that commits may affect, and
- * reconciles each enqueued key. `SPEC.md` lists the guarantees of the loop that runs it.
+ * reconciles each enqueued key. `src/main/leader/SPEC.md` lists the guarantees of the loop that runs it.
  */
 import type { Env } from '../../shared/kit/env.ts';
 import type { Log } from '../log.ts';
-import type { Change, Store, Transaction } from '../store/transaction.ts';
+import type { Change, Store, Transaction } from './transaction.ts';
 
 /** One transaction. It runs immediately, on the same head that the reconcile has just read. */
 export type Write = (tx: Transaction) => void;
