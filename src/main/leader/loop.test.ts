@@ -1,7 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
-import type { Controller, Reconciliation } from '../store/controller.ts';
+import {
+  type Controller,
+  type Job,
+  type JobTerm,
+  type Reconciliation,
+  resultOf,
+} from '../store/controller.ts';
 import { LeaderLab } from './testing/lab.ts';
 
 const service = (id: string): Service =>
@@ -362,4 +368,41 @@ test('[LEAD11] threads start side by side; one that does not start ends the othe
   lab.lead(() => [broken, threaded('other', () => undefined)]);
   await assert.rejects(lab.open(), /does not start/);
   assert.deepEqual(log, ['+other', '-other']);
+});
+
+test('[LEAD13] a job that fails or hangs affects no controller, and is aborted and drained', async () => {
+  const lab = new LeaderLab();
+  const reconciled: string[] = [];
+  const seen: unknown[] = [];
+  const work = Promise.withResolvers<void>();
+  const job = ({ signal }: JobTerm): Job => ({
+    name: 'job',
+    start: (enqueue) => enqueue('key'),
+    onChanges: () => assert.fail('broken'),
+    *reconcile() {
+      seen.push(yield* resultOf(Promise.resolve('value')));
+      try {
+        yield* resultOf(Promise.reject(new Error('refused')));
+      } catch (error) {
+        seen.push(String(error));
+      }
+      yield work.promise;
+      return undefined;
+    },
+    drain: () => work.promise.then(() => void seen.push(`aborted: ${signal.aborted}`)),
+  });
+  lab.lead(
+    () => [noting(reconciled)],
+    (term) => [job(term)],
+  );
+  await lab.open();
+  await addService(lab, 'a');
+  await lab.pass(100);
+  assert.deepEqual(reconciled, ['a']);
+  assert.equal(lab.warnings[0]?.['controller'], 'job');
+  const closed = lab.close().then(() => seen.push('closed'));
+  await lab.pass(100);
+  work.resolve();
+  await closed;
+  assert.deepEqual(seen, ['value', 'Error: refused', 'aborted: true', 'closed']);
 });

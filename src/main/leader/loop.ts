@@ -8,7 +8,7 @@ import type { Log } from '../log.ts';
 import type { TermStore } from '../store/term-store.ts';
 import type { Change } from '../store/transaction.ts';
 import type { LeaderClock } from './clock.ts';
-import type { Controller, Write } from '../store/controller.ts';
+import type { Controller, Job, Write } from '../store/controller.ts';
 import { replayStored } from './initial-sync.ts';
 import { type LoopContext, WorkQueue } from './work-queue.ts';
 
@@ -26,6 +26,30 @@ export type LoopOptions = {
   readonly log: Log;
 };
 
+/** A job as a controller that logs its errors. The work queue handles those of `reconcile`. */
+function isolated(job: Job, log: Log): Controller {
+  const { name } = job;
+  const report = (error: unknown): void =>
+    log.error({ error, controller: name }, 'controller failed');
+  const guard = (run: () => void): void => {
+    try {
+      run();
+    } catch (error) {
+      report(error);
+    }
+  };
+  return {
+    name,
+    onChanges: (changes, enqueue) => guard(() => job.onChanges(changes, enqueue)),
+    reconcile: (key, enqueue, more) => job.reconcile(key, enqueue, more),
+    canBatch: (key, other) => job.canBatch?.(key, other) === true,
+    open: (enqueue) => {
+      guard(() => job.start?.(enqueue));
+      return Promise.resolve({ [Symbol.asyncDispose]: async () => job.drain?.().catch(report) });
+    },
+  };
+}
+
 export class LeaderLoop {
   readonly #options: LoopOptions;
   readonly #agenda = new Agenda(() => this.#setTimer());
@@ -37,11 +61,16 @@ export class LeaderLoop {
   #turn: Cancel | undefined;
   #timer: Cancel | undefined;
   readonly #stop = new AbortController();
-  /** The controllers' threads. */
+  /** The controllers' threads, and the jobs' outside work. */
   #opened: AsyncDisposable | undefined;
 
   constructor(options: LoopOptions) {
     this.#options = options;
+  }
+
+  /** Aborts when the term ends or the loop is stopped. */
+  get signal(): AbortSignal {
+    return this.#stop.signal;
   }
 
   /** Starts the threads of all controllers. If one fails to start, the others are stopped. */
@@ -53,17 +82,17 @@ export class LeaderLoop {
     this.#opened = opened.move();
   }
 
-  /** Stops reconciling; resolves when all threads have exited. */
+  /** Stops reconciling; resolves when all threads have exited and all jobs have drained. */
   async close(): Promise<void> {
     this.stop();
     await this.#opened?.[Symbol.asyncDispose]();
   }
 
   /** Runs the controllers until the term ends or `stop` is called. */
-  start(controllers: readonly Controller[]): void {
+  start(controllers: readonly Controller[], jobs: readonly Job[] = []): void {
     const { store, clock, log } = this.#options;
     const { signal } = store;
-    if (signal.aborted) return;
+    if (signal.aborted) return this.stop();
     const context: LoopContext = {
       agenda: this.#agenda,
       log,
@@ -71,7 +100,9 @@ export class LeaderLoop {
       wake: () => this.#wake(),
       write: (write) => this.#write(write),
     };
-    for (const controller of controllers) this.#queues.push(new WorkQueue(controller, context));
+    for (const controller of [...controllers, ...jobs.map((job) => isolated(job, log))]) {
+      this.#queues.push(new WorkQueue(controller, context));
+    }
     signal.addEventListener('abort', () => this.stop());
     const unwatch = store.watch(({ changes }) => this.#onChanges(changes));
     this.#stop.signal.addEventListener('abort', unwatch);

@@ -48,6 +48,7 @@ import { Routes } from '../routes/routes.ts';
 import type { Listener } from '../rpc/listener.ts';
 import type { LocalCall } from '../rpc/local-calls.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
+import type { Job, JobTerm } from '../store/controller.ts';
 import type { ReplicatedStore } from '../store/store.ts';
 import type { TermStore } from '../store/term-store.ts';
 import { tokensService } from '../tokens/service.ts';
@@ -277,8 +278,9 @@ export class ManagerComponents {
       {
         name: 'controllers',
         // A new leader serves no node until its threads run.
-        start: async ({ loop, controllers }) => {
-          loop.start(controllers.all);
+        start: async ({ store: term, loop, controllers }) => {
+          const { signal } = loop;
+          loop.start(controllers.all, this.#jobs({ store: term, env: clusterEnv, log, signal }));
           await loop.open();
           this.#threads = controllers;
         },
@@ -317,6 +319,11 @@ export class ManagerComponents {
         stop: () => this.alerts.lead(undefined),
       },
     ];
+  }
+
+  /** The controllers of the features, for one term. */
+  #jobs(_term: JobTerm): readonly Job[] {
+    return [];
   }
 
   #registries(store: RegistriesContext['store']): RegistriesContext {

@@ -46,3 +46,26 @@ export type Controller = {
 
 /** The dependencies of a controller. Controllers are created again for each term. */
 export type Leading = { readonly store: Store; readonly env: Env; readonly log: Log };
+
+/**
+ * The controller of a feature that calls the outside world, such as certificates or backups. Its errors are
+ * logged and never reach the other controllers.
+ */
+export type Job = Omit<Controller, 'open'> & {
+  /** Called when the term begins, to enqueue keys that no stored object causes. */
+  readonly start?: (enqueue: Enqueue) => void;
+  /** Called after the term's signal has aborted. The term is over when it resolves. */
+  readonly drain?: () => Promise<void>;
+};
+
+/** The dependencies of a job. `signal` aborts when leadership is lost or the manager stops. */
+export type JobTerm = Leading & { readonly signal: AbortSignal };
+
+/** `await` for a reconcile: `yield* resultOf(promise)` returns the promise's value or throws its error. */
+export function* resultOf<T>(promise: Promise<T>): Generator<Promise<unknown>, T, void> {
+  const settled: PromiseSettledResult<T>[] = [];
+  yield Promise.allSettled([promise]).then((results) => settled.push(...results));
+  const [result] = settled;
+  if (result?.status !== 'fulfilled') throw result?.reason;
+  return result.value;
+}

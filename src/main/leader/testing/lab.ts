@@ -7,7 +7,7 @@ import type { ReplicatedStore } from '../../store/store.ts';
 import { TermStore } from '../../store/term-store.ts';
 import { type MemoryLog, openMemoryStore } from '../../store/testing/memory-log.ts';
 import { LeaderClock } from '../clock.ts';
-import type { Controller, Leading, Write } from '../../store/controller.ts';
+import type { Controller, Job, JobTerm, Leading, Write } from '../../store/controller.ts';
 import { LeaderLoop } from '../loop.ts';
 import { VirtualTime } from './virtual-time.ts';
 
@@ -48,7 +48,10 @@ export class LeaderLab {
   }
 
   /** A manager begins to lead; one that leads does no more. */
-  lead(controllers: (leading: Leading) => readonly Controller[]): void {
+  lead(
+    controllers: (leading: Leading) => readonly Controller[],
+    jobs: (term: JobTerm) => readonly Job[] = () => [],
+  ): void {
     this.depose();
     this.raft.gainLeadership();
     this.#clock = this.#newClock();
@@ -56,7 +59,8 @@ export class LeaderLab {
     const { log } = this;
     const { turns } = this.time;
     const loop = (this.#loop = new LeaderLoop({ store, clock: this.#clock, turns, log }));
-    loop.start(controllers({ store, env: this.env, log }));
+    const leading = { store, env: this.env, log };
+    loop.start(controllers(leading), jobs({ ...leading, signal: loop.signal }));
   }
 
   /** Leadership is lost, and with it what is not committed. */
