@@ -1,18 +1,18 @@
 /**
- * The leader's clock, with which the store stamps what is written: it never goes back, and never stands
- * behind what an earlier leader has written. So "newest" and "over" mean the same to every leader.
+ * The clock for the leader's timestamps. It is monotonic and never behind an earlier leader's
+ * timestamps, so all leaders agree on what is newest and what has expired.
  */
 export class LeaderClock {
   readonly #wallMs: () => number;
   #nowMs = 0;
   #readAtMs = 0;
 
-  /** @param wallMs the machine's own clock, which may be set */
+  /** @param wallMs the host's wall clock, which may jump */
   constructor(wallMs: () => number) {
     this.#wallMs = wallMs;
   }
 
-  /** Milliseconds since 1970. While the machine's clock is behind, this one runs at half its speed. */
+  /** Unix time in ms. Runs at half speed while the host's clock is behind. */
   readonly nowMs = (): number => {
     const wallMs = this.#wallMs();
     const passedMs = Math.max(0, wallMs - this.#readAtMs);
@@ -21,7 +21,7 @@ export class LeaderClock {
     return Math.floor(this.#nowMs);
   };
 
-  /** Something was written at this time: it is past. Returns how far the clock was behind it. */
+  /** Advances the clock to a stored timestamp. Returns how far it was behind. */
   observe(atMs: number): number {
     const behindMs = atMs - this.nowMs();
     if (behindMs > 0) this.#nowMs = atMs;

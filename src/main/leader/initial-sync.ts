@@ -1,14 +1,14 @@
-/** What a new leader's controllers hear first: all that is stored, as if it had just been made. */
+/** Replays the store to a new leader's controllers, as if every object had just been created. */
 import { millisOf } from '../../shared/model/time.ts';
 import type { Change, ObjectChange, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 
-/** Objects, or places of tasks, in a piece. */
+/** Objects or task places per step. */
 const PIECE = 256;
 
 /**
- * Tells of everything, a piece at each step: objects first, then tasks in the order in which they lie in
- * memory. Yields the newest time at which a leader wrote any of the piece.
+ * Replays one piece per step: objects first, then tasks in memory order. Yields the piece's newest
+ * leader timestamp.
  */
 export function* replayStored(
   store: Store,
@@ -40,7 +40,7 @@ function replayTasks(
   return newestMs;
 }
 
-/** All that is stored but tasks. */
+/** All stored objects except tasks. */
 function storedObjects(view: View): readonly ObjectChange[] {
   const action = 'create';
   const changes: ObjectChange[] = [];

@@ -1,4 +1,4 @@
-/** What the leader runs: its controllers, in no particular order. */
+/** The leader's controllers, in no particular order. */
 import type { VolumeInventory } from '../volumes/inventory.ts';
 import { Certificates, type Signer } from './certificates/certificates.ts';
 import { RootRotations } from './certificates/root-rotations.ts';
@@ -19,7 +19,7 @@ import type { VolumeWork } from './volume-moves/context.ts';
 import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
 import { Volumes } from './volumes/volumes.ts';
 
-/** Those that can run with nothing but the store. */
+/** The controllers that need only the store. */
 export const controllersOf = (
   leading: Leading,
   work: VolumeWork = NO_VOLUME_WORK,
@@ -34,7 +34,7 @@ export const controllersOf = (
   new AutoRebalance(leading),
 ];
 
-/** What a manager has beside the store. */
+/** The controllers' dependencies besides the store. */
 export type Outside = {
   readonly group: RoleGroup;
   readonly signer: Signer;
@@ -43,16 +43,16 @@ export type Outside = {
   readonly volumeWork: VolumeWork;
 };
 
-/** Those of one term, and by name those that others speak to. */
+/** One term's controllers, with names for those that other components call. */
 export type ManagerControllers = {
   readonly all: readonly Controller[];
   readonly allocation: Allocation;
   readonly placement: Placement;
-  /** The dispatcher tells it what it hears of nodes. */
+  /** The dispatcher reports sessions and heartbeats to it. */
   readonly nodes: Nodes;
 };
 
-/** Those that a manager runs while it leads. */
+/** All controllers that a leader runs. */
 export function managerControllers(leading: Leading, outside: Outside): ManagerControllers {
   const allocation = new Allocation(leading);
   const placement = new Placement(leading, undefined, outside.inventory);

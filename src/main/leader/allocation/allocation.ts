@@ -1,9 +1,9 @@
 /**
- * Allocation: tells its thread what is committed, and writes which addresses and ports it gives.
+ * The allocation controller. It sends committed changes to the allocator thread, and writes the
+ * addresses and ports that the thread allocates.
  *
- * A thread that dies is replaced by one that is told what the store holds, after all that its
- * predecessor had answered is committed: the store is where allocations live, the thread only keeps
- * count of them.
+ * The store is the source of truth. If the thread dies, its replacement is initialized from the
+ * store once all earlier results are committed.
  */
 import type { FromAllocator, ToAllocator } from '../../../shared/lanes/allocation.ts';
 import { type Change, StoreError } from '../../store/transaction.ts';
@@ -14,18 +14,18 @@ import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/c
 import { AllocationMirror } from './mirror.ts';
 import { AllocationWriter, type Write } from './writer.ts';
 
-/** How full a network is: of the addresses it gives by itself, those in use. */
+/** A network's dynamically allocated addresses. */
 export type Usage = { readonly used: number; readonly total: number };
 
-/** All that is looked at. */
+/** The controller's only key. */
 const THREAD = 'thread';
-/** Objects and tasks that are looked at, before others have their turn. */
+/** Objects and tasks synced before yielding. */
 const RECONCILE_BATCH = 500;
 
-/** What the thread gets to finish when nothing that it answers is wanted any more. */
+/** Time for the thread to exit; its results are no longer needed. */
 const STOP_DEADLINE_MS = 250;
 
-/** How much the thread knows: of the store not all yet, when it is asked nothing. */
+/** How much of the store the thread has received. It allocates only after 'all'. */
 type Knows = 'nothing' | 'some' | 'all';
 
 export class Allocation implements Controller {
@@ -34,15 +34,15 @@ export class Allocation implements Controller {
   readonly #threads: Threads<ToAllocator>;
   readonly #mirror: AllocationMirror;
   readonly #writer: AllocationWriter;
-  /** To the thread, while what it says counts. */
+  /** The lane to the thread. While it is unset, the thread's results are ignored. */
   #lane: Outlet<ToAllocator> | undefined;
   #knows: Knows = 'nothing';
   #isStopped = false;
   #enqueue: () => void = () => undefined;
-  /** Those who asked how full the networks are. */
+  /** Pending `usage` calls. */
   #measuring: ((usage: ReadonlyMap<string, Usage>) => void)[] = [];
 
-  /** @param open the real threads unless given: for a simulation */
+  /** @param open replaced in simulations */
   constructor(
     leading: Leading,
     open: OpenThreads<ToAllocator, FromAllocator> = (options) => new ThreadPool(options),
@@ -82,7 +82,7 @@ export class Allocation implements Controller {
     return { [Symbol.asyncDispose]: () => this.#stop() };
   }
 
-  /** Ends the thread; what it had answered is written if this manager still may. */
+  /** Stops the thread. Results already received are written if this manager still leads. */
   async #stop(): Promise<void> {
     this.#isStopped = true;
     this.#lane = undefined;
@@ -91,7 +91,7 @@ export class Allocation implements Controller {
     await this.#writer.idle();
   }
 
-  /** Terminates the thread as it stands, as a crash would: for tests. */
+  /** For tests: terminates the thread, as a crash would. */
   async kill(): Promise<void> {
     await this.#threads.kill(0);
   }
@@ -101,7 +101,7 @@ export class Allocation implements Controller {
     return this.#threads.stats();
   }
 
-  /** How full each network is, by id; without the networks that have nothing to give yet. */
+  /** Address usage by network ID. Omits networks that have no addresses yet. */
   usage(): Promise<ReadonlyMap<string, Usage>> {
     const { promise, resolve } = Promise.withResolvers<ReadonlyMap<string, Usage>>();
     this.#measuring.push(resolve);
@@ -119,8 +119,8 @@ export class Allocation implements Controller {
     const { store } = this.#leading;
     const isOver = (): boolean => lane !== this.#lane || lane?.dropped !== false;
     if (this.#knows === 'nothing') {
-      yield this.#writer.idle(); // what the thread before it answered
-      if (isOver()) return undefined; // the next one marks this again
+      yield this.#writer.idle(); // the previous thread's results
+      if (isOver()) return undefined; // the next thread enqueues this again
       store.view((view) => this.#mirror.begin(view));
       this.#knows = 'some';
     }
@@ -143,7 +143,6 @@ export class Allocation implements Controller {
     for (const resolve of this.#measuring.splice(0)) resolve(usage);
   }
 
-  /** What the thread says. */
   #take(message: FromAllocator): void {
     const { networks, services, nodes } = this.#mirror;
     const networkId = (number: number): string => networks.at(number)?.id ?? '';
@@ -214,7 +213,7 @@ export class Allocation implements Controller {
     if (this.#isStopped) return;
     const { log } = this.#leading;
     log.warn({ error }, 'cannot commit allocations');
-    // Whoever leads next starts from what is committed.
+    // The next leader starts from the committed state.
     if (error instanceof StoreError && isLeadershipError(error)) return;
     log.warn({}, 'restarting the allocator');
     this.#lane = undefined;
@@ -226,7 +225,7 @@ function isLeadershipError(error: StoreError): boolean {
   return error.code === 'NOT_LEADER' || error.code === 'LEADERSHIP_LOST';
 }
 
-/** One write for each task of an answer; a task that is over by now needs none. */
+/** One write for each task in the message, except tasks that have ended since. */
 function taskWrites(
   message: Extract<FromAllocator, { t: 'tasks' }>,
   { networks, tasks }: AllocationMirror,

@@ -1,7 +1,7 @@
 /**
- * Between the store's objects and the allocator's vocabulary, both ways. Only fields that the
- * allocator owns are ever made here: a network's driver state and IPAM, a service's endpoint, and the
- * attachments of nodes and tasks.
+ * Converts between stored objects and the allocator's types. It builds only fields that the
+ * allocator owns: a network's driver state and IPAM, a service's endpoint, and the attachments of
+ * nodes and tasks.
  */
 import { parseSubnet } from '../../../shared/model/addresses.ts';
 import { chooseMtu, CHOSEN_MTU_OPTION } from '../../../shared/model/network-mtu.ts';
@@ -21,7 +21,7 @@ import {
   PortConfigPublishMode,
 } from '../../../shared/wire/gen/types.ts';
 
-/** What the user asks of an overlay network. */
+/** The subnets and VXLAN IDs that the network's spec requests. */
 export function askedOf(network: Network): NetworkGrant {
   const { spec } = network;
   return {
@@ -30,7 +30,7 @@ export function askedOf(network: Network): NetworkGrant {
   };
 }
 
-/** What the network has been given; undefined when it waits. */
+/** The network's allocation; undefined while it is pending. */
 export function grantedOf(network: Network): NetworkGrant | undefined {
   if (network.driverState === undefined) return undefined;
   return {
@@ -44,7 +44,7 @@ function subnetConfig(config: IPAMConfig): SubnetConfig {
   return { subnet, range, gateway, reserved: Object.values(reserved) };
 }
 
-/** The network with what it was given. A new overlay network also gets an MTU that fits these nodes. */
+/** Applies an allocation. A new overlay network also gets an MTU that fits these nodes. */
 export function withGrant(network: Network, grant: NetworkGrant, nodes: Iterable<Node>): Network {
   const { spec } = network;
   const name = networkDriver(spec);
@@ -80,7 +80,9 @@ function familyOf(subnet: string): IPAMConfigAddressFamily {
   return family === 6 ? IPAMConfigAddressFamily.IPV6 : IPAMConfigAddressFamily.IPV4;
 }
 
-/** A network of the node's own: it has a driver, and an IPAM without a driver, but no addresses. */
+/**
+ * Marks a node-local network as allocated: it gets a driver and an empty IPAM, but no addresses.
+ */
 export function asNodeLocal(network: Network): Network {
   const { spec } = network;
   return {
@@ -90,17 +92,17 @@ export function asNodeLocal(network: Network): Network {
   };
 }
 
-/** Whether the network's addresses are the allocator's. */
+/** Whether the allocator manages the network's addresses. */
 export function isOurs(network: Network): boolean {
   return !isNodeLocal(network.spec);
 }
 
-/** Whether the service has virtual addresses; it has unless it asks for DNS round robin. */
+/** Whether the service needs virtual IPs: always, unless it uses DNS round robin. */
 export function wantsVips(spec: ServiceSpec): boolean {
   return spec.endpoint?.mode !== EndpointSpecResolutionMode.DNSRR;
 }
 
-/** The ports of a service in the allocator's words. */
+/** Converts a service's ports to the allocator's type. */
 export function portsOf(ports: readonly PortConfig[]): PublishedPort[] {
   return ports.map((port) => ({
     name: port.name,
@@ -111,7 +113,7 @@ export function portsOf(ports: readonly PortConfig[]): PublishedPort[] {
   }));
 }
 
-/** An attachment to the network, with what the task's spec says of it. */
+/** A network attachment with the aliases and driver options from the task's spec. */
 export function attachmentTo(
   network: Network,
   addresses: readonly string[],

@@ -1,10 +1,10 @@
 /**
- * What the allocator's thread should know, and what it was told. Commits only note what to look at; looking
- * compares an object as it is committed now with what the thread has been told of it. So nothing depends on
- * hearing every change, and a new thread is told everything by noting everything.
+ * Tracks what the allocator thread needs to know and what it has been sent. A commit only marks
+ * objects as dirty; `sync` compares their committed state with what was sent. Intermediate changes
+ * can therefore be skipped, and a new thread is initialized by marking everything.
  *
- * Networks are looked at before services, these before nodes, and tasks last, so that whatever a
- * message speaks of has been told before.
+ * The sync order is networks, services, nodes, tasks, so a message refers only to objects that have
+ * already been sent.
  */
 import {
   networkRefs,
@@ -28,19 +28,19 @@ import { TaskGroups } from './task-groups.ts';
 import type { Write } from './writer.ts';
 
 type KnownService = Mirrored & {
-  /** Counts the specs that the thread was told of. */
+  /** Incremented for each spec sent to the thread. */
   revision: number;
-  /** The one it was told last. */
+  /** The last spec sent. */
   spec: ServiceSpec;
 };
 
 export type MirrorOutlets = {
   readonly send: (message: ToAllocator) => void;
-  /** What needs no thread is written without one. */
+  /** Writes a result that does not need the thread. */
   readonly write: (write: Write) => void;
 };
 
-/** The lowest number: 0 stands for none. */
+/** The lowest number; 0 means none. */
 const FIRST = 1;
 
 /** How the tasks of one service version are attached. */
@@ -48,7 +48,7 @@ type TaskPlan = { readonly networks: readonly number[]; readonly wanted: readonl
 
 const isIngress = (network: Network): boolean => isIngressNetwork(network.spec);
 
-/** In order of creation; the store promises none. */
+/** Sorts by creation time; the store guarantees no order. */
 function byAge<T extends Pick<Network | Node | Service, 'id' | 'meta'>>(objects: Iterable<T>): T[] {
   return [...objects].toSorted(
     (a, b) =>
@@ -67,13 +67,13 @@ export class AllocationMirror {
   readonly networks = new MirroredObjects<Mirrored>(FIRST);
   readonly services = new MirroredObjects<KnownService>(FIRST);
   readonly nodes = new MirroredObjects<Mirrored>(FIRST);
-  /** Only those that have, or want, something of the allocator. */
+  /** Only tasks that have or need an allocation. */
   readonly tasks = new MirroredTasks(FIRST);
-  /** By number of task: 1 where the thread knows its node. */
+  /** By task number: 1 if the thread knows the task's node. */
   #isPlaced = new Uint8Array(0);
   readonly #outlets: MirrorOutlets;
   readonly #groups = new TaskGroups();
-  /** What has to be looked at. */
+  /** IDs of the dirty objects. */
   readonly #noted = {
     network: new Set<string>(),
     service: new Set<string>(),
@@ -81,24 +81,24 @@ export class AllocationMirror {
     task: new Set<string>(),
   };
   #turn = 0;
-  /** Whether anything has been said since `sync` was called. */
+  /** Whether the current `sync` has sent anything. */
   #hasResults = false;
   /** Whether the hosts' subnets were sent since `sync` was called. */
   #hasSentHosts = false;
-  /** By service and spec version, for as long as `sync` runs. */
+  /** By service and spec version; valid for one `sync`. */
   readonly #plans = new Map<string, TaskPlan>();
 
   constructor(outlets: MirrorOutlets) {
     this.#outlets = outlets;
   }
 
-  /** Whether there is something to look at. */
+  /** Whether `sync` has work to do. */
   get hasNews(): boolean {
     const { network, service, node, task } = this.#noted;
     return task.size + service.size + node.size + network.size > 0 || this.#groups.hasGone;
   }
 
-  /** Begins for a new thread, which knows nothing: tells the address pools, and notes all that is known. */
+  /** Initializes a new thread: sends the address pools and marks everything as dirty. */
   begin(view: View): void {
     for (const number of this.tasks.all()) {
       this.#noted.task.add(this.tasks.idOf(number));
@@ -108,7 +108,7 @@ export class AllocationMirror {
       for (const object of known.all()) known.delete(object, this.#turn);
     }
     this.#groups.take();
-    // Nobody is left who could still say an old number.
+    // The old thread is gone, so its numbers can be reused.
     this.turned(this.#turn + 1);
     const [cluster] = view.clusters.all();
     this.#send({
@@ -116,8 +116,8 @@ export class AllocationMirror {
       pools: cluster?.defaultAddressPool ?? [],
       subnetSize: cluster?.subnetSize ?? 0,
     });
-    // The ingress network comes first, and then the older before the younger: who waits longest is
-    // served first, and a new cluster always gets the same subnets.
+    // The ingress network goes first, then the oldest. Pending objects are thus served in order,
+    // and a new cluster always gets the same subnets.
     const networks = byAge(view.networks.all());
     const first = networks.toSorted((a, b) => Number(isIngress(b)) - Number(isIngress(a)));
     const { network, service, node } = this.#noted;
@@ -126,19 +126,19 @@ export class AllocationMirror {
     inOrder(node, byAge(view.nodes.all()));
   }
 
-  /** Ends a batch: the thread decides now. */
+  /** Ends a batch, which makes the thread allocate. */
   endTurn(measures: boolean): void {
     this.#turn += 1;
     if (measures) this.#send({ t: 'measure' });
     this.#send({ t: 'turn', turn: this.#turn });
   }
 
-  /** The thread has gone past a turn. */
+  /** Called when the thread has acknowledged a turn. */
   turned(turn: number): void {
     for (const known of [this.networks, this.services, this.nodes, this.tasks]) known.passed(turn);
   }
 
-  /** Notes what a change is about, if it can concern the allocator. */
+  /** Marks the changed object as dirty if it can affect allocation. */
   note(change: Change): void {
     const { kind, action } = change;
     if (kind === 'task') {
@@ -151,7 +151,7 @@ export class AllocationMirror {
     }
   }
 
-  /** Most changes of a status make no difference. */
+  /** Most status changes do not affect allocation. */
   #noteTask({ action, object: row }: TaskChange): void {
     const known = this.tasks.numberOf(row);
     const isNew = action === 'create' && row.attached && row.state <= TaskState.RUNNING;
@@ -167,9 +167,9 @@ export class AllocationMirror {
   }
 
   /**
-   * Looks at so many of those that are noted, and tells what is new about them.
+   * Sends the changes of up to `limit` dirty objects.
    *
-   * @returns whether anything was said
+   * @returns whether anything was sent
    */
   sync(view: View, limit: number): boolean {
     this.#plans.clear();
@@ -252,7 +252,7 @@ export class AllocationMirror {
     }
   }
 
-  /** Whether the service, or a task of it, wants something of the allocator or has it already. */
+  /** Whether the service or its tasks have or need an allocation. */
   #needsUs(service: Service): boolean {
     if (publishesIngress(service.spec) || this.#networksOf(service).length > 0) return true;
     const { ports = [], virtualIps = [] } = service.endpoint ?? {};
@@ -260,7 +260,7 @@ export class AllocationMirror {
     return onOurs || portsOf(ports).some((port) => !port.host);
   }
 
-  /** The numbers of the service's networks that are the allocator's. */
+  /** The numbers of the service's networks that the allocator manages. */
   #networksOf(service: Service): number[] {
     const refs = networkRefs(service.spec.task, service);
     return refs.flatMap(({ target }) => this.networks.get(target)?.number ?? []);
@@ -284,7 +284,7 @@ export class AllocationMirror {
     });
   }
 
-  /** Gives a service that needs no addresses the endpoint that follows from its spec. */
+  /** Writes the endpoint of a service that needs no allocation. */
   #settleService(service: Service): void {
     const { id, spec } = service;
     if (plainEndpointOf(spec) === undefined && service.endpoint === undefined) return;
@@ -308,7 +308,7 @@ export class AllocationMirror {
       t: 'node',
       node: this.nodes.add(node.id, (known) => known).number,
       attachments: node.attachments.map(({ network, addresses }) => ({
-        // A network that is no more has number 0: the thread answers with what is left.
+        // A removed network gets number 0; the thread replies with the remaining ones.
         network: this.networks.get(network?.id ?? '')?.number ?? 0,
         address: addresses[0] ?? '',
       })),
@@ -317,7 +317,7 @@ export class AllocationMirror {
 
   #task(view: View, id: string): void {
     const row = view.tasks.get(id);
-    if (row === undefined) return; // it was told when it was removed
+    if (row === undefined) return; // the removal has been handled
     const known = this.tasks.numberOf(row);
     if (isOver(row)) {
       if (known !== NOBODY) this.#taskGone(known);
@@ -340,7 +340,7 @@ export class AllocationMirror {
 
   #newTask(view: View, row: TaskRow): void {
     const service = view.services.get(row.serviceId);
-    // A task whose service is gone is for the services' controller to end.
+    // The services controller stops a task whose service was removed.
     if (row.serviceId !== '' && service === undefined) return;
     const plan = this.#planOf(row, service);
     const knownService = this.services.get(row.serviceId);
@@ -352,7 +352,7 @@ export class AllocationMirror {
     this.#groups.request(shape, this.#addTask(row), this.#nodeOf(row));
   }
 
-  /** A task that another leader or an earlier thread has given what it holds. */
+  /** Restores a task that an earlier leader or thread allocated. */
   #oldTask(row: TaskRow): void {
     if (!row.attached) return;
     const networks: number[] = [];
@@ -395,7 +395,7 @@ export class AllocationMirror {
   }
 }
 
-/** Whether the task holds nothing any more, or will never be given anything. */
+/** Whether the task has released its allocation or will never get one. */
 function isOver(row: TaskRow): boolean {
   if (row.state > TaskState.RUNNING) return true;
   return row.state === TaskState.NEW && row.desiredState >= TaskState.SHUTDOWN;

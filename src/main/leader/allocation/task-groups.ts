@@ -1,4 +1,4 @@
-/** Collects what there is to say about tasks, one message for all that are attached alike. */
+/** Batches task updates into one message per group of tasks with the same networks. */
 import type { ToAllocator } from '../../../shared/lanes/allocation.ts';
 
 type Shape = {
@@ -18,7 +18,7 @@ export class TaskGroups {
   >();
   readonly #requests = new Map<string, Columns & { readonly shape: Shape }>();
 
-  /** Whether there are tasks to say of that they are gone. */
+  /** Whether any removals are waiting to be sent. */
   get hasGone(): boolean {
     return this.#gone.length > 0;
   }
@@ -58,7 +58,7 @@ export class TaskGroups {
     group.nodes.push(node);
   }
 
-  /** What has been collected, in an order in which it can be said; starts afresh. */
+  /** Returns the collected messages in a valid sending order, and resets. */
   take(): ToAllocator[] {
     const messages: ToAllocator[] = [];
     for (const { networks, addresses, ...columns } of this.#holds.values()) {

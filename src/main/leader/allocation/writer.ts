@@ -1,10 +1,10 @@
 /**
- * Writes what the allocator gave into the store, in the order in which it was given.
+ * Writes the allocator's results to the store in allocation order.
  *
- * The order matters: an address that one object gives up may be the next one's in the same turn. So
- * there is one batch at a time, and what comes meanwhile goes with the next. Each write reads the
- * object as it is at that moment and changes only what the allocator owns; one that no longer applies
- * (the object is gone, the task has moved on) is dropped, since its own change was or will be heard of.
+ * An address that one object releases may go to another in the same turn, so only one batch is in
+ * flight at a time. Each write reads the current object and changes only the allocator's fields. A
+ * stale write (the object was removed, or the task has advanced) is dropped, because the change
+ * that made it stale reaches the allocator separately.
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../shared/kit/env.ts';
@@ -23,27 +23,27 @@ import type { Store, Transaction } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { asNodeLocal, attachmentTo, withGrant } from './facts.ts';
 
-/** The next ones are made when these are committed; a batch spreads over as many turns as it takes. */
+/** The next batch starts when this one commits. A batch may span many event-loop iterations. */
 const WRITES_PER_BATCH = 2000;
 
 type AddressIn = { readonly networkId: string; readonly addresses: readonly string[] };
 
 export type Write =
   | { readonly op: 'network'; readonly id: string; readonly grant: NetworkGrant }
-  /** A network of each node's own. */
+  /** A node-local network. */
   | { readonly op: 'localNetwork'; readonly id: string }
   | {
       readonly op: 'service';
       readonly id: string;
-      /** The spec that this answers. */
+      /** The spec that was allocated. */
       readonly spec: ServiceSpec;
       readonly vips: readonly Vip[];
       readonly published: readonly number[];
     }
   | { readonly op: 'node'; readonly id: string; readonly attachments: readonly AddressIn[] }
-  /** The task has all it wants: these addresses, or none. */
+  /** The task is fully allocated; the list may be empty. */
   | { readonly op: 'task'; readonly id: string; readonly addresses: readonly AddressIn[] }
-  /** The task waits, and why. */
+  /** The task cannot be allocated yet; `text` is the reason. */
   | { readonly op: 'waits'; readonly id: string; readonly text: string }
   /** The task was never placed and is no longer wanted. */
   | { readonly op: 'unwanted'; readonly id: string };
@@ -51,9 +51,9 @@ export type Write =
 export type AllocationWriterOptions = {
   readonly store: Store;
   readonly env: Env;
-  /** A write could not be made; the others go on. */
+  /** Called when one write fails; the others continue. */
   readonly onRefused: (write: Write, error: unknown) => void;
-  /** A batch was not committed: what the allocator gave is not what the store holds. */
+  /** Called when a batch fails to commit, so that the allocator and the store now differ. */
   readonly onLost: (error: unknown) => void;
 };
 
@@ -71,19 +71,19 @@ export class AllocationWriter {
     this.#running ??= this.#run();
   }
 
-  /** Forgets what has not been begun. */
+  /** Drops the queued writes. */
   clear(): void {
     this.#queue = [];
   }
 
-  /** Resolves when everything added so far is committed, or lost. */
+  /** Resolves when all writes added so far have committed or failed. */
   async idle(): Promise<void> {
     while (this.#running !== undefined) await this.#running;
   }
 
   async #run(): Promise<void> {
     const { store, onRefused, onLost } = this.#options;
-    // What is added in one turn goes together.
+    // Batch the writes of this turn.
     await Promise.resolve();
     while (this.#queue.length > 0) {
       const writes = this.#queue.splice(0, WRITES_PER_BATCH);
@@ -157,14 +157,14 @@ export class AllocationWriter {
     const endpoint = service?.endpoint;
     tx.tasks.patch(write.id, {
       status,
-      // Most tasks have no networks: what says nothing new is not written.
+      // Most tasks have no networks; omit unchanged fields.
       ...(networks.length > 0 || row.attached ? { networks } : {}),
       ...(endpoint === undefined ? {} : { endpoint }),
     });
   }
 }
 
-/** The attachments of a task that was given these addresses and whose spec, or service, names these networks. */
+/** Builds a task's attachments from its allocated addresses and the networks in its spec. */
 function attachmentsOf(
   tx: Transaction,
   addresses: readonly AddressIn[],
@@ -172,7 +172,7 @@ function attachmentsOf(
 ): readonly NetworkAttachment[] {
   if (addresses.length === 0 && refs.length === 0) return [];
   const given = new Map(addresses.map((one) => [one.networkId, one.addresses]));
-  // What is not in its spec is the ingress network, and comes first.
+  // A network that is not in the spec is the ingress network, which goes first.
   const extra = [...given.keys()].filter((id) => !refs.some((ref) => ref.target === id));
   const networks: NetworkAttachment[] = [];
   for (const networkId of new Set([...extra, ...refs.map((ref) => ref.target)])) {
@@ -184,7 +184,7 @@ function attachmentsOf(
   return networks;
 }
 
-/** The task, if it is still for the allocator to move. */
+/** The task, if it still awaits allocation. */
 function newTask(tx: Transaction, id: string): TaskRow | undefined {
   const row = tx.tasks.get(id);
   return row?.state === TaskState.NEW ? row : undefined;
@@ -197,7 +197,7 @@ function attachmentsTo(tx: Transaction, list: readonly AddressIn[]): NetworkAtta
   });
 }
 
-/** Whether both say the same, the networks' own contents aside. */
+/** Whether both lists have the same network IDs and addresses. */
 function sameAddresses(a: readonly NetworkAttachment[], b: readonly NetworkAttachment[]): boolean {
   return deepEqual(a.map(plainly), b.map(plainly));
 }

@@ -1,4 +1,7 @@
-/** Signs the certificate requests that wait in the store, for joining nodes and for renewals, or has them signed. */
+/**
+ * Signs the pending certificate requests of joining and renewing nodes, locally or through an
+ * external CA.
+ */
 import { createHash } from 'node:crypto';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { durationMs } from '../../../shared/model/time.ts';
@@ -12,27 +15,27 @@ import { checkForNode, requestForNode, urlsFor } from '../../ca/signing-request.
 import type { Change } from '../../store/transaction.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
-/** While there is nobody who can sign. */
+/** Retry delay while no CA can sign. */
 const TRY_AGAIN_MS = 10_000;
 
-/** What a manager has beside the store. */
+/** What signing needs besides the store. */
 export type Signer = {
-  /** The machine's own clock, by which those judge who are shown a certificate. */
+  /** The host's clock, because peers validate certificates against theirs. */
   readonly wallMs: () => number;
-  /** The certificates that this manager shows. */
+  /** The certificate chain that this manager presents. */
   readonly shown: () => string;
-  /** Those outside that may sign for the cluster. */
+  /** The client for external CAs. */
   readonly authorities: Authorities;
 };
 
-/** A node that waits for its certificate. */
+/** A pending certificate request. */
 type Request = { readonly node: Node; readonly cluster: Cluster };
 
 export class Certificates implements Controller {
   readonly name = 'certificates';
   readonly #leading: Leading;
   readonly #outside: Signer;
-  /** Nodes that wait for the key of the root, or an authority that answers. */
+  /** Nodes waiting for the root CA's key or a reachable external CA. */
   readonly #unsigned = new Set<string>();
   #signing: { readonly digest: string; readonly signing: Signing } | undefined;
 
@@ -74,7 +77,7 @@ export class Certificates implements Controller {
       );
     }
     const node = this.#request(nodeId)?.node;
-    // Whoever has asked for something else meanwhile is looked at again.
+    // If the request changed meanwhile, the node is reconciled again.
     if (node === undefined || isNews(request.node, node)) return undefined;
     const answered = this.#answer(node, how.sign);
     if (answered !== node) yield (tx) => tx.nodes.update(answered);
@@ -83,7 +86,7 @@ export class Certificates implements Controller {
     return this.#leading.env.nowMs() + TRY_AGAIN_MS;
   }
 
-  /** What the node waits for, if it does. */
+  /** The node's pending request, if any. */
   #request(nodeId: string): Request | undefined {
     const { node, cluster } = this.#leading.store.head((view) => ({
       node: view.nodes.get(nodeId),
@@ -93,10 +96,10 @@ export class Certificates implements Controller {
     return isWaiting ? { node, cluster } : undefined;
   }
 
-  /** The node with its certificate, or with why it gets none, or none yet. */
+  /** The node with its certificate, or with the reason why it is refused or delayed. */
   #answer(node: Node, sign: () => string): Node {
     try {
-      // Bytes of their own: they stay as long as the node, and would hold a shared page of 64 KiB.
+      // Not a pooled Buffer, which would pin a 64 KiB page for as long as the node exists.
       return issued(node, new TextEncoder().encode(sign()));
     } catch (error) {
       const { log } = this.#leading;
@@ -115,18 +118,18 @@ export class Certificates implements Controller {
   #issue(request: Request): string {
     const { csr, name } = desiredOf(request);
     const { cluster } = request;
-    // Read anew for every certificate, so that a change of the cluster's setting counts at once.
+    // Read for every certificate, so that a changed setting applies immediately.
     const expiryMs = durationMs(cluster.spec.caConfig.nodeCertExpiry);
     const { root, chain } = this.#signingOf(cluster);
     return root.issue(csr, name, { nowMs: this.#outside.wallMs(), expiryMs }) + chain;
   }
 
-  /** Has an authority outside sign. */
+  /** Requests the certificate from an external CA. */
   async #ask(request: Request, urls: readonly string[]): Promise<string> {
     const { csr, name } = desiredOf(request);
     const { authorities, wallMs } = this.#outside;
     const { root, chain } = this.#signingOf(request.cluster);
-    // While a root is replaced, it may show a certificate of either.
+    // During a root rotation, the CA may present a certificate from either root.
     const rootPem = `${root.certificatePem}\n${textOf(request.cluster.rootCa.caCert)}`;
     const pem = await authorities.sign(requestForNode(csr, name), { urls, rootPem });
     checkForNode(pem, csr, name, { root, nowMs: wallMs() });
@@ -158,7 +161,7 @@ const desiredOf = ({
   name: { nodeId: node.id, organization: cluster.id, role: roleOf(node.certificate.role) },
 });
 
-/** Whether the node asks for something else than before. */
+/** Whether the node's request has changed. */
 const isNews = (old: Node, { certificate, spec }: Node): boolean =>
   old.certificate.status.state !== certificate.status.state ||
   old.spec.membership !== spec.membership ||

@@ -1,8 +1,8 @@
 /**
- * Brings every node to a certificate of the cluster's newest root, and ends a rotation when all have one.
+ * Moves every node to a certificate from the newest root CA, then completes the rotation.
  *
- * A worker that is away does not hold a rotation up: it is asked for a new certificate when it is back. A
- * manager does, since the others could not tell it from a stranger.
+ * A worker that is down does not block the rotation; it renews when it returns. A manager does,
+ * because the other managers could no longer authenticate it.
  */
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import {
@@ -16,26 +16,26 @@ import type { Change } from '../../store/transaction.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
 const ROTATION = {
-  /** Nodes that renew at a time, so that a big cluster does not do it all at once. */
+  /** Maximum concurrent renewals. */
   atATime: 30,
-  /** What a node gets for it, and to tell, before others have its turn. */
+  /** Time for a node to renew and report before its place goes to another. */
   waitLimitMs: 15_000,
   everyMs: 3000,
 } as const;
 
-/** All nodes; every other key is one node's. */
+/** The key for all nodes; every other key is a node ID. */
 const ALL = 'all';
 
 const isAway = ({ status, role }: Node): boolean =>
   status.state === NodeStatusState.DOWN && role === NodeRole.WORKER;
 
-/** Whether the node has its certificate, and has not been asked for another yet. */
+/** Whether the node has a certificate and no pending renewal. */
 const isSettled = ({ certificate }: Node): boolean => certificate.status.state === State.ISSUED;
 
 export class RootRotations implements Controller {
   readonly name = 'root rotations';
   readonly #leading: Leading;
-  /** When nodes were asked last for a certificate of the root that is to come. */
+  /** By node ID: when it was last asked to renew under the new root CA. */
   readonly #askedMs = new Map<string, number>();
 
   constructor(leading: Leading) {
@@ -61,7 +61,7 @@ export class RootRotations implements Controller {
     return this.#leading.store.head((view) => [...view.clusters.all()].at(0));
   }
 
-  /** While a rotation is under way nodes are asked some at a time; otherwise whoever comes back at once. */
+  /** During a rotation nodes renew in batches; otherwise a returning node renews immediately. */
   *#reconcileNode(nodeId: string, enqueue: Enqueue): Reconciliation {
     const cluster = this.#cluster();
     if (cluster === undefined) return undefined;
@@ -73,7 +73,7 @@ export class RootRotations implements Controller {
     if (node === undefined || !isSettled(node) || isOf(node, issuerOf(cluster.rootCa))) {
       return undefined;
     }
-    // One that has it, and has not told yet, is not asked again.
+    // Skip a node that has been issued the certificate but has not reported it yet.
     if (!isRecordOf(node, cluster.rootCa)) yield (tx) => tx.nodes.update(askedToRenew(node));
     return undefined;
   }
@@ -99,7 +99,7 @@ export class RootRotations implements Controller {
     return this.#leading.env.nowMs() + ROTATION.everyMs;
   }
 
-  /** Those to ask now: whoever was not asked yet, or longest ago, comes first. */
+  /** The nodes to ask now, least recently asked first. */
   #next(behind: readonly Node[]): readonly Node[] {
     const nowMs = this.#leading.env.nowMs();
     const askedMs = ({ id }: Node): number => this.#askedMs.get(id) ?? -Infinity;
@@ -112,13 +112,13 @@ export class RootRotations implements Controller {
     return next;
   }
 
-  /** Nodes without a certificate of the root that all are to have. */
+  /** Nodes without a certificate from this issuer. */
   #behind(issuer: Issuer): readonly Node[] {
     const { store } = this.#leading;
     return store.head((view) => [...view.nodes.all()].filter((node) => !isOf(node, issuer)));
   }
 }
 
-/** Whether a change of a node matters here: most are heartbeats of other kinds. */
+/** Whether a node update affects the rotation; most do not. */
 const isNews = (old: Node, { description, status }: Node): boolean =>
   old.description?.tlsInfo !== description?.tlsInfo || old.status.state !== status.state;

@@ -1,4 +1,4 @@
-/** Has nodes renew certificates that live longer than the cluster's setting allows by now. */
+/** Makes nodes renew certificates whose lifetime exceeds the cluster's current setting. */
 import { X509Certificate } from 'node:crypto';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { IssuanceStatusState as State } from '../../../shared/wire/gen/types.ts';
@@ -10,12 +10,12 @@ import { urlsFor } from '../../ca/signing-request.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 
-/** All nodes; every other key is one node's. */
+/** The key for all nodes; every other key is a node ID. */
 const ALL = 'all';
 
-/** Between two nodes that are asked, so that a big cluster does not renew all at once. */
+/** Delay between nodes, so that a large cluster does not renew all at once. */
 const PACE_MS = 100;
-/** Certificates begin and end at whole minutes or seconds. */
+/** Validity periods are rounded to whole minutes or seconds. */
 const ROUNDING_MS = 60_000;
 
 const hasCertificate = ({ certificate }: Node): boolean =>
@@ -24,7 +24,7 @@ const hasCertificate = ({ certificate }: Node): boolean =>
 export class ShorterLives implements Controller {
   readonly name = 'shorter lives';
   readonly #leading: Leading;
-  /** When those who have to renew are asked. */
+  /** By node ID: the scheduled time of its renewal. */
   readonly #turns = new Map<string, number>();
   #lastTurnMs = 0;
 
@@ -81,7 +81,7 @@ function isNews({ spec: { caConfig: old } }: Cluster, { spec: { caConfig } }: Cl
 
 function livesTooLong(node: Node, cluster: Cluster): boolean {
   const { caConfig } = cluster.spec;
-  // An external authority sets the lives of what it signs by itself.
+  // An external CA chooses certificate lifetimes itself.
   const isOutside = urlsFor(cluster.rootCa.caCert, cluster, caConfig.externalCas).length > 0;
   if (isOutside || !hasCertificate(node)) return false;
   const { notBeforeMs, notAfterMs } = validity(new X509Certificate(node.certificate.certificate));

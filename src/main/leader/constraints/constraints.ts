@@ -1,4 +1,4 @@
-/** Rejects tasks that their node may no longer run, after it or its labels changed. */
+/** Rejects tasks that no longer fit their node after the node or its labels changed. */
 import { isSticky } from '../../../shared/model/volumes.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
@@ -11,7 +11,7 @@ import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import type { Controller, Leading } from '../../store/controller.ts';
 import { violators } from './core/violators.ts';
 
-/** Rejected in one write. */
+/** Tasks rejected per write. */
 const AT_ONCE = 100;
 
 export const constraints = ({ store, env }: Leading): Controller => ({
@@ -41,7 +41,7 @@ export const constraints = ({ store, env }: Leading): Controller => ({
   },
 });
 
-/** Tasks that the node is to run and may not. */
+/** IDs of the node's tasks that no longer fit it. */
 function unfit(view: View, nodeId: string): readonly string[] {
   const node = view.nodes.get(nodeId);
   if (node?.spec.availability !== NodeSpecAvailability.ACTIVE) return [];

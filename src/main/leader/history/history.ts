@@ -1,4 +1,4 @@
-/** Deletes tasks that count no more: those that were to be removed, once they have ended, and old ones. */
+/** Deletes removed tasks once they have ended, and task history beyond the retention limit. */
 import { writesLocalVolume } from '../../../shared/model/volumes.ts';
 import type { Cluster, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -12,33 +12,35 @@ import { isDead } from '../services/core/tasks.ts';
 import { type Part, eachTask, rowsOf } from '../rows.ts';
 import { isHistory, isRemovable, isUnprepared, retention, surplus } from './core/retention.ts';
 
-/** How long work is gathered: so whoever watches a task sees how it ended. */
+/** Batching delay, which also lets watchers see how a task ended. */
 const GATHER_MS = 250;
-/** So much of it is done at once. */
+/** A larger backlog is processed without the delay. */
 const GATHERED_MAX = 1000;
 /** Deletions in one write. */
 const DELETED_AT_ONCE = 100;
-/** Slots that are read before others have their turn. */
+/** Slots read before yielding. */
 const SLOTS_AT_ONCE = 200;
-/** Tasks of a slot that are kept where the cluster says nothing. */
+/** Default number of tasks kept per slot. */
 const LIMIT = 5;
 
-/** What has been gathered, and every slot there is. Any other key is the id of a service. */
+/** Keys for the pending batch and for all slots. Any other key is a service ID. */
 const GATHERED = 'gathered';
 const ALL = 'all';
 
-/** Where a task stands in its service. */
 type SlotOfTask = Pick<TaskRow, 'serviceId' | 'slot' | 'nodeId'>;
 
 export class History implements Controller {
   readonly name = 'history';
   readonly #leading: Leading;
-  /** Tasks that may have to go. */
+  /** IDs of tasks that may be deletable. */
   readonly #tasks = new Set<string>();
-  /** Slots that may have too many. */
+  /** Slots that may exceed the limit. */
   readonly #slots = new Map<string, SlotOfTask>();
   #sinceMs = 0;
-  /** Whether the limit is so low that a try is kept beyond it: only then it matters that a task is prepared. */
+  /**
+   * Whether the limit is so low that an attempt is kept beyond it. Only then does a task becoming
+   * prepared free history.
+   */
   #isShort = false;
 
   constructor(leading: Leading) {
@@ -72,7 +74,7 @@ export class History implements Controller {
       row.desiredState === TaskState.REMOVE ||
       (row.state === TaskState.ORPHANED && row.serviceId === '');
     if (mayGo) {
-      // One that still runs is heard of again: when it ends, or when its node is lost.
+      // A running task is checked again when it ends or its node is lost.
       if (this.#leading.store.view((view) => mayDelete(view, row))) this.#tasks.add(row.id);
     } else if (isNew ? this.#hasOthers(row) : this.#freesHistory(row, change.old)) {
       this.#noteSlot(row);
@@ -80,15 +82,16 @@ export class History implements Controller {
   }
 
   /**
-   * Whether a new task may be one too many: most slots have no history. What is only proposed is heard of when it
-   * commits, and to ask the head would have all of that indexed.
+   * Whether a new task may put its slot over the limit; most slots have no history. Reads the
+   * committed view, because reading the head would index all proposed tasks. Those are handled when
+   * they commit.
    */
   #hasOthers({ serviceId, slot }: TaskRow): boolean {
     if (slot === 0) return serviceId !== '';
     return this.#leading.store.view((view) => view.tasks.bySlot(serviceId, slot).length > 1);
   }
 
-  /** Whether the task has become history, or has no more need of one that was kept for its sake. */
+  /** Whether the task has become history, or no longer needs a predecessor to be kept. */
   #freesHistory(row: TaskRow, old: TaskRow): boolean {
     if (isHistory(row) && !isHistory(old)) return true;
     if (old.desiredState === TaskState.READY && row.desiredState > TaskState.READY) return true;
@@ -101,7 +104,7 @@ export class History implements Controller {
     this.#slots.set(`${serviceId}.${slot === 0 ? nodeId : slot}`, { serviceId, slot, nodeId });
   }
 
-  /** Nobody tells any more how the tasks of a node end. */
+  /** A lost node will not report how its tasks end. */
   #onLost(nodeId: string): void {
     this.#leading.store.head((view) => {
       for (const row of view.tasks.byNode(nodeId)) {
@@ -159,7 +162,7 @@ export class History implements Controller {
     const { store } = this.#leading;
     while (this.#slots.size > 0) {
       const slots = [...Iterator.from(this.#slots).take(SLOTS_AT_ONCE)];
-      // The first slot of a job may be here twice: without its node, and with it.
+      // A job's first slot may appear twice: with and without its node.
       const doomed = new Set<string>();
       let done = 0;
       store.head((view) => {
@@ -188,7 +191,7 @@ const attemptsOf = (service: Service): number => service.spec.task.restart?.maxA
 function mayDelete(view: View, row: TaskRow | undefined): boolean {
   if (row === undefined) return false;
   const node = view.nodes.get(row.nodeId);
-  // The next writer of its volume waits for its end, which a node that is down may still report.
+  // The volume's next writer waits for this task to end, which a down node may still report.
   const isBeyondReach =
     node === undefined || (isDead(node) && !writesLocalVolume(row.shared().spec));
   return isRemovable(row, isBeyondReach);
@@ -196,7 +199,7 @@ function mayDelete(view: View, row: TaskRow | undefined): boolean {
 
 function surplusOf(view: View, place: SlotOfTask, clusterLimit: number): readonly string[] {
   const service = view.services.get(place.serviceId);
-  // The tasks of a service that is gone are to be removed.
+  // The tasks of a removed service are deleted anyway.
   if (service === undefined) return [];
   const slot = slotOf(place, { isGlobal: isGlobal(service) });
   const limit = retention(clusterLimit, attemptsOf(service));

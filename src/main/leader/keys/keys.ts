@@ -1,6 +1,6 @@
 /**
- * The keys with which engines seal their gossip and overlay traffic: three for each of two uses, told
- * apart by their Lamport times; one of each is replaced every twelve hours, or on request.
+ * The keys that encrypt Docker Engines' gossip and overlay traffic. Each subsystem has three,
+ * ordered by Lamport time; one is replaced every twelve hours, or on request.
  */
 import { randomBytes } from 'node:crypto';
 import { ROTATE_NETWORK_KEYS, withLabel } from '../../../shared/model/cluster-labels.ts';
@@ -11,7 +11,7 @@ import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/c
 
 export const NETWORK_KEYS = {
   subsystems: ['networking:gossip', 'networking:ipsec'],
-  /** Engines silently do without a network agent when there are more or fewer. */
+  /** With any other number, Docker Engine silently starts no network agent. */
   perSubsystem: 3,
   bytes: 16,
   rotationMs: 12 * 3600 * 1000,
@@ -26,7 +26,7 @@ const newKey = (subsystem: string, lamportTime: number): EncryptionKey => ({
   lamportTime,
 });
 
-/** A first set of keys; the clock begins anywhere in 16 bits. */
+/** The initial keys. The Lamport clock starts at a random 16-bit value. */
 export function newNetworkKeys(randBelow: (limit: number) => number): KeySet {
   let clock = randBelow(0xffff);
   const networkBootstrapKeys = NETWORK_KEYS.subsystems.flatMap((subsystem) =>
@@ -38,7 +38,7 @@ export function newNetworkKeys(randBelow: (limit: number) => number): KeySet {
   return { networkBootstrapKeys, encryptionKeyLamportClock: clock };
 }
 
-/** Of each subsystem the oldest key goes and a new one comes; no Lamport time is used twice. */
+/** Replaces each subsystem's oldest key. Lamport times are never reused. */
 export function rotatedKeys(keys: KeySet): KeySet {
   let clock = keys.encryptionKeyLamportClock;
   const networkBootstrapKeys = NETWORK_KEYS.subsystems.flatMap((subsystem) => {
@@ -51,11 +51,11 @@ export function rotatedKeys(keys: KeySet): KeySet {
   return { networkBootstrapKeys, encryptionKeyLamportClock: clock };
 }
 
-/** Replaces keys once they have served their time under this leader: nobody has stored since when they do. */
+/** Rotates the keys. Their age is not stored, so each new leader restarts the period. */
 export class Keys implements Controller {
   readonly name = 'keys';
   readonly #leading: Leading;
-  /** Of the newest keys that are committed. */
+  /** The Lamport clock of the newest committed keys. */
   #clock = -1;
   #sinceMs = 0;
   #isAsked = false;
@@ -80,11 +80,11 @@ export class Keys implements Controller {
     if (!this.#isAsked && this.#leading.env.nowMs() < dueMs) return dueMs;
     yield (tx) => {
       const cluster = tx.clusters.get(clusterId);
-      // Engines follow one step at a time: none is made on top of one that is not heard of yet.
+      // Engines follow one rotation at a time, so wait until the previous one has committed.
       if (cluster?.encryptionKeyLamportClock !== this.#clock) return;
       const spec = withLabel(cluster.spec, ROTATE_NETWORK_KEYS, undefined);
       tx.clusters.update({ ...cluster, spec, ...rotatedKeys(cluster) });
     };
-    return undefined; // the new ones are heard of
+    return undefined; // the commit enqueues this again
   }
 }

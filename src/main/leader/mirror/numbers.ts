@@ -1,7 +1,7 @@
 /**
- * Small numbers for a thread, handed out densely. A number given back may name something else only
- * after the thread has gone past the turn in which it learned of that; until then it may still say
- * the number and mean the old thing.
+ * Allocates small, dense integers that identify objects to a thread. A released number is reused
+ * only after the thread has acknowledged the turn in which it learned of the release, because until
+ * then its messages may refer to the old object.
  */
 export class Numbers {
   #next: number;
@@ -14,7 +14,7 @@ export class Numbers {
     this.#next = first;
   }
 
-  /** Above every number ever handed out. */
+  /** An exclusive upper bound on all numbers allocated so far. */
   get size(): number {
     return this.#next;
   }
@@ -23,12 +23,12 @@ export class Numbers {
     return this.#free.pop() ?? this.#next++;
   }
 
-  /** Gives a number back; the thread learns of it in the given turn or before. */
+  /** Releases a number. The thread learns of this no later than `turn`. */
   release(number: number, turn: number): void {
     this.#resting.push({ number, turn });
   }
 
-  /** The thread has gone past a turn. */
+  /** Frees the numbers released up to a turn that the thread has acknowledged. */
   passed(turn: number): void {
     for (; this.#restingFrom < this.#resting.length; this.#restingFrom++) {
       const first = this.#resting[this.#restingFrom];

@@ -1,4 +1,4 @@
-/** The objects of one kind that a thread knows or is to know, by id and by number. */
+/** The objects of one kind that are mirrored to a thread, by ID and by number. */
 import { Numbers } from './numbers.ts';
 
 export type Mirrored = { readonly id: string; readonly number: number };
@@ -21,7 +21,7 @@ export class MirroredObjects<O extends Mirrored> {
     return this.#byId.get(id);
   }
 
-  /** Undefined when nobody has the number. */
+  /** Undefined if the number is unused. */
   at(number: number): O | undefined {
     return this.#byNumber[number];
   }
@@ -34,14 +34,14 @@ export class MirroredObjects<O extends Mirrored> {
     return object;
   }
 
-  /** The thread is to know the object no more; it learns of that in the given turn or before. */
+  /** Removes the object. The thread learns of this no later than `turn`. */
   delete({ id, number }: Mirrored, turn: number): void {
     this.#byId.delete(id);
     this.#byNumber[number] = undefined;
     this.#numbers.release(number, turn);
   }
 
-  /** The thread has gone past a turn. */
+  /** Called when the thread has acknowledged a turn. */
   passed(turn: number): void {
     this.#numbers.passed(turn);
   }

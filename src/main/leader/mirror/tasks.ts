@@ -1,20 +1,20 @@
 /**
- * The tasks that a thread knows or is to know, by number. There may be millions, so they are columns; what
- * else is known of each stands in columns of the mirror that has them.
+ * The tasks that are mirrored to a thread, by number. There may be millions, so they are stored in
+ * columns. Each mirror keeps its other per-task data in its own columns.
  */
 import { grownInt32 } from '../../../shared/kit/columns.ts';
 import { IdColumn } from '../../kit/id-column.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { Numbers } from './numbers.ts';
 
-/** The number of a task that is not known. */
+/** The number of an unknown task. */
 export const NOBODY = -1;
 
 export class MirroredTasks {
   readonly #numbers: Numbers;
   readonly #ids = new IdColumn();
   #places = new Int32Array(0);
-  /** By place in the store: the number of the task that stands there, one too high; or of one that did. */
+  /** By place in the store: the number plus one of its task, or of an earlier task there. */
   #numberAt = new Int32Array(0);
   #size = 0;
 
@@ -33,17 +33,17 @@ export class MirroredTasks {
     return number !== NOBODY && this.#ids.is(number, id) ? number : NOBODY;
   }
 
-  /** '' when nobody has the number. */
+  /** '' if the number is unused. */
   idOf(number: number): string {
     return number === NOBODY ? '' : this.#ids.get(number);
   }
 
-  /** Where the task stands in the store. */
+  /** The task's place in the store. */
   placeOf(number: number): number {
     return this.#places[number] ?? 0;
   }
 
-  /** @returns the task's number from now on */
+  /** @returns the task's new number */
   enter({ id, place }: Pick<TaskRow, 'id' | 'place'>): number {
     const number = this.#numbers.take();
     this.#ids.set(number, id);
@@ -55,14 +55,14 @@ export class MirroredTasks {
     return number;
   }
 
-  /** The thread is to know the task no more; it learns of that in the given turn or before. */
+  /** Removes the task. The thread learns of this no later than `turn`. */
   leave(number: number, turn: number): void {
     this.#ids.delete(number);
     this.#size--;
     this.#numbers.release(number, turn);
   }
 
-  /** The thread has gone past a turn. */
+  /** Called when the thread has acknowledged a turn. */
   passed(turn: number): void {
     this.#numbers.passed(turn);
   }

@@ -1,6 +1,6 @@
 /**
- * The nodes and their sessions: who is here, who has been silent for too long, and what the store says of
- * it. The dispatcher tells what it hears of them; that costs no write unless a node comes or goes.
+ * The nodes controller. It tracks sessions and heartbeats, which the dispatcher reports, and writes
+ * node statuses. Heartbeats cause no writes unless a node connects or is lost.
  */
 import {
   isGivenUp,
@@ -37,23 +37,23 @@ import { NODES, Registry } from './core/registry.ts';
 import { Registrations } from './registrations.ts';
 import { Returns } from './returns.ts';
 
-/** Not a node: the time that passes for all of them. */
+/** The key of the periodic tick. */
 const TIME = '';
-/** Not a node either: those that wait for others to return. */
+/** The key for nodes that wait for others to return. */
 const RETURNS = '*';
 const TICK_MS = 250;
-/** Tasks given up in one write. */
+/** Tasks orphaned per write. */
 const AT_ONCE = 100;
 
 const { UNKNOWN, DOWN, DISCONNECTED } = NodeStatusState;
 
-/** How this manager hears its nodes. */
+/** Inputs that show whether this manager can receive heartbeats. */
 export type Reachability = {
   /** This manager's own node. */
   readonly nodeId: string;
-  /** Whether somebody calls, or called lately, whom this manager has not begun to answer. */
+  /** Whether any caller is queued, or was recently. */
   readonly callersWait: () => boolean;
-  /** Of these the clock too: that of `Env` leaps when a machine wakes up or is set. */
+  /** Also the monotonic clock; `Env`'s jumps when the host resumes or its time is set. */
   readonly turns: Turns;
 };
 
@@ -107,7 +107,7 @@ export class Nodes implements Controller {
     return undefined;
   }
 
-  /** Marks whatever is due, and returns the time of the next tick. */
+  /** Enqueues the keys that are due, and returns the time of the next tick. */
   #tick(enqueue: Enqueue): number {
     const { callersWait, turns, nodeId: ownId } = this.#reachability;
     const tickMs = turns.nowMs();
@@ -123,7 +123,7 @@ export class Nodes implements Controller {
     return this.#leading.env.nowMs() + TICK_MS;
   }
 
-  /** Now, as it counts against nodes. */
+  /** The current time on the clock for heartbeat deadlines. */
   #responsiveMs(): number {
     return this.#responsive.at(this.#reachability.turns.nowMs());
   }
@@ -196,7 +196,7 @@ export class Nodes implements Controller {
   /** The message of the hold that a silent node gets, if any. */
   #holdFor(tx: Transaction, node: Node): string | undefined {
     const { id } = node;
-    // Its tasks are known to be in trouble, whatever the network does.
+    // Its tasks are known to be affected, whatever the state of the network.
     if (isGivenUp(node) || engineOutageOf(node.description) !== undefined) return undefined;
     if (this.#holds.covers(id)) return NODE_MESSAGE.heldWithMost;
     if (this.#hasUsableNode(id)) return undefined;
@@ -212,7 +212,7 @@ export class Nodes implements Controller {
     else if (this.#hasUsableNode()) yield (tx) => setStatus(tx, id, DOWN, NODE_MESSAGE.lost);
   }
 
-  /** Gives up the tasks of a node: nobody will ever tell what became of them. */
+  /** Marks a node's tasks ORPHANED, because it will never report their final states. */
   *#orphan(nodeId: string): Generator<Write, void, void> {
     for (;;) {
       const left = this.#leading.store.head((view) =>
@@ -229,14 +229,14 @@ export class Nodes implements Controller {
     }
   }
 
-  /** Whether the node may register once more now; counts the attempt. */
+  /** Counts a registration attempt; false if the node is rate-limited. */
   admit(nodeId: string): boolean {
     return this.#registry.admit(nodeId, this.#reachability.turns.nowMs()).ok;
   }
 
   /**
-   * Opens a session; a former one of the node ends. Resolves when the node's READY is committed. The session
-   * counts from before that write on, so that nothing written after it takes the node for absent.
+   * Opens a session, replacing the node's previous one. Resolves when READY is committed. The
+   * session is valid before that write, so no later write treats the node as absent.
    */
   register(
     nodeId: string,
@@ -254,12 +254,12 @@ export class Nodes implements Controller {
     return this.#registrations.add(nodeId, { addr, description, message });
   }
 
-  /** A node with a session described itself anew. */
+  /** Stores a connected node's new description. */
   describe(nodeId: string, description: NodeDescription): Promise<void> {
     return this.#registrations.describe(nodeId, description);
   }
 
-  /** Whether the node has a session, and this one. */
+  /** Checks that this is the node's current session. */
   check(nodeId: string, sessionId: string): ReturnType<Registry['check']> {
     return this.#registry.check(nodeId, sessionId);
   }
@@ -268,7 +268,7 @@ export class Nodes implements Controller {
     return this.#registry.isRegistered(nodeId);
   }
 
-  /** Counts a heartbeat of a node with a session; gives the milliseconds until its next one. */
+  /** Records a connected node's heartbeat; returns the milliseconds until its next one. */
   beat(nodeId: string): number {
     const stretch = this.#responsive.isBehind ? NODES.stretchBehind : 1;
     const nowMs = this.#responsiveMs();
@@ -276,14 +276,15 @@ export class Nodes implements Controller {
     return this.#registry.beat(nodeId, nowMs, this.#leading.env.randBelow, stretch);
   }
 
-  /** The node's end of the session is closed; it may open it again. */
+  /** Called when the node closes its session stream; it may reconnect. */
   left(nodeId: string, sessionId: string): void {
     this.#registry.left(nodeId, sessionId);
   }
 
   /**
-   * The node has ended its tasks and leaves: nobody has to miss its heartbeats. Its session is over at once; its
-   * last reports are written before anything else, since how a task ended says more than that its node has gone.
+   * Handles a node that has stopped its tasks and is leaving, without waiting for missed
+   * heartbeats. The session ends immediately. Its last reports are written first, because a task's
+   * final status is more informative than ORPHANED.
    */
   async depart(nodeId: string, reported: Promise<void>): Promise<void> {
     const { store } = this.#leading;
@@ -292,7 +293,7 @@ export class Nodes implements Controller {
     if (this.isHere(nodeId)) return;
     await store.update((tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.departed));
     for (const write of this.#orphan(nodeId)) {
-      // Started again meanwhile, it may have new tasks, and tells of the old ones itself.
+      // A node that has restarted may have new tasks, and reports the old ones itself.
       if (this.isHere(nodeId)) return;
       await store.update(write);
     }
@@ -309,19 +310,19 @@ export class Nodes implements Controller {
     else this.#registry.down(nodeId, nowMs);
     this.flush();
     await this.#leading.store.update((tx) => {
-      // A restart does not take back that a node was given up.
+      // A restart does not undo DOWN.
       if (tx.nodes.get(nodeId)?.status.state === DOWN) return;
       if (reason === 'restart') setStatus(tx, nodeId, DISCONNECTED, NODE_MESSAGE.restarting);
       else setStatus(tx, nodeId, DOWN, NODE_MESSAGE.hostShutdown);
     });
   }
 
-  /** What nodes have said until now is written before anything that follows. */
+  /** Writes pending registrations, so that they precede later writes. */
   flush(): void {
     this.#registrations.flush();
   }
 
-  /** This manager stops to lead: its nodes look for another. */
+  /** Marks connected nodes DISCONNECTED when this manager steps down. */
   disconnect(): Promise<void> {
     return this.#leading.store.batch(this.#registry.registered(), (tx, nodeId) => {
       const node = tx.nodes.get(nodeId);

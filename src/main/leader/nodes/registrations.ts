@@ -1,16 +1,15 @@
-/** What nodes say of themselves, on its way into the store: that they are here, and what they are. */
+/** Writes node registrations and descriptions to the store. */
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
 import { NodeDescription } from '../../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../../kit/turns.ts';
 import type { Store, Transaction } from '../../store/transaction.ts';
 import { describedNode } from './core/engine-status.ts';
 
-/** How long registrations gather at least, from one write to the next. */
+/** Minimum interval between writes of registrations. */
 const PERIOD_MS = 50;
 
 const same = (a: Uint8Array, b: Uint8Array): boolean => Buffer.compare(a, b) === 0;
 
-/** Whether two descriptions say the same. */
 function sameDescription(a: NodeDescription | undefined, b: NodeDescription | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
   return same(NodeDescription.encode(a), NodeDescription.encode(b));
@@ -28,7 +27,7 @@ type Registration = NodeInfo & {
   readonly committed: PromiseWithResolvers<void>;
 };
 
-/** The node is READY at its address, unless its engine is down, with the description that it gave. */
+/** Stores the node's address and description, and marks it READY unless its engine is down. */
 function writeReady(
   tx: Transaction,
   { nodeId, addr, message, description: given }: Registration,
@@ -58,8 +57,8 @@ export class Registrations {
   }
 
   /**
-   * A node registered. Resolves when that is committed: a lone registration is written at once, and of
-   * thousands that come back many together, since all who watch the store hear of each commit.
+   * Resolves when the registration is committed. A single one is written immediately. A burst is
+   * batched, because every commit notifies all of the store's listeners.
    */
   add(nodeId: string, info: NodeInfo): Promise<void> {
     const committed = Promise.withResolvers<void>();
@@ -72,7 +71,7 @@ export class Registrations {
     return committed.promise;
   }
 
-  /** Writes what has gathered at once: what is written after this shall come after it. */
+  /** Writes pending registrations now, so that they precede later writes. */
   flush(): void {
     if (this.#gathered.length > 0) this.#write();
   }
@@ -82,7 +81,7 @@ export class Registrations {
     this.#timer = undefined;
     const gathered = this.#gathered.splice(0);
     const written = this.#store.batch(gathered, writeReady, refuse);
-    // What one that is large took does not shorten the time in which the next ones gather.
+    // Taken after the batch, so that a slow one does not shorten the next interval.
     this.#writtenMs = this.#turns.nowMs();
     written.then(
       () => gathered.forEach(({ committed }) => committed.resolve()),
@@ -90,7 +89,7 @@ export class Registrations {
     );
   }
 
-  /** A node with a session described itself anew. */
+  /** Stores a connected node's new description. */
   describe(nodeId: string, description: NodeDescription): Promise<void> {
     return this.#store.update((tx) => {
       const node = tx.nodes.get(nodeId);

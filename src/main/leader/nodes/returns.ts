@@ -29,7 +29,7 @@ export class Returns {
   /**
    * Whether a node that registers now has to wait for others.
    *
-   * @param heard how many nodes the leader hears
+   * @param responsive how many nodes are sending heartbeats
    */
   mustWait(nodeId: string, responsive: number, nowMs: number): boolean {
     if (nowMs < this.#untilMs) return this.#absent.has(nodeId) || this.#waiting.has(nodeId);

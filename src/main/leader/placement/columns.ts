@@ -1,14 +1,17 @@
-/** What the placement thread is told of tasks at once: gathered in columns, sent in the order that the thread needs. */
+/**
+ * One batch of task updates for the placement thread: collected in columns, and sent in the order
+ * that the thread requires.
+ */
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { TaskClaims, ToPlacement } from '../../../shared/lanes/placement.ts';
 import type { PlacementShapes } from './shapes.ts';
 
 export class PlacementColumns {
-  /** What ends or changes of tasks that the thread knows. */
+  /** Updates to tasks that the thread knows. */
   readonly refused = new Int32List();
   readonly inactive = new Int32List();
   readonly gone = new Int32List();
-  /** Tasks that are new to it. */
+  /** Tasks that are new to the thread. */
   readonly #held = [new Int32List(), new Int32List(), new Int32List(), new Int32List()] as const;
   readonly #claims: TaskClaims[] = [];
   readonly #confirm = [new Int32List(), new Int32List(), new Int32List()] as const;
@@ -22,7 +25,7 @@ export class PlacementColumns {
     active.push(isActive ? 1 : 0);
   }
 
-  /** What a task that is held has of generic resources. */
+  /** Adds the generic resources of a held task. */
   claims(held: TaskClaims): void {
     this.#claims.push(held);
   }
@@ -40,7 +43,7 @@ export class PlacementColumns {
     shapes.push(shape);
   }
 
-  /** `shapes` tells of those that the new tasks have. */
+  /** Sends the batch. `shapes` sends the new tasks' shapes before the tasks. */
   send(shapes: PlacementShapes, send: (message: ToPlacement) => void): void {
     const { refused, inactive, gone } = this;
     if (refused.length > 0) send({ t: 'refused', tasks: refused.copy() });

@@ -1,4 +1,4 @@
-/** What placement needs to know of a node and of a task, picked from the stored objects. */
+/** Extracts placement's inputs from stored nodes and tasks. */
 import {
   hostPort,
   type GenericClaim,
@@ -49,7 +49,7 @@ function offers(resources: readonly GenericResource[]): GenericOffer[] {
   return claimsOf(resources);
 }
 
-/** Generic resources of the wire gathered by kind, in the order in which the kinds come. */
+/** Groups generic resources by kind, in order of first appearance. */
 export function claimsOf(resources: readonly GenericResource[]): GenericClaim[] {
   const names = new Map<string, string[]>();
   const counts = new Map<string, number>();
@@ -69,7 +69,7 @@ export function claimsOf(resources: readonly GenericResource[]): GenericClaim[] 
   ];
 }
 
-/** Claims as the task carries them: one entry for each name, or one with the number. */
+/** Converts claims to the task's format: one entry per name, or one with the count. */
 export function genericResources(claims: readonly GenericClaim[]): GenericResource[] {
   return claims.flatMap(({ kind, names, count }): GenericResource[] => {
     if (names.length === 0) {
@@ -81,7 +81,7 @@ export function genericResources(claims: readonly GenericClaim[]): GenericResour
   });
 }
 
-/** Whether a node offers what is claimed of it, whoever else may hold that. */
+/** Whether a node offers the claimed resources, ignoring whether they are in use. */
 export function isOffered(node: Node | undefined, claims: readonly GenericClaim[]): boolean {
   const offered = offers(node?.description?.resources?.generic ?? []);
   return claims.every(({ kind, names, count }) => {
@@ -112,7 +112,7 @@ export function profileOf(task: Task): Profile {
   };
 }
 
-/** Tasks ask for numbers of a kind; what asks for a name asks for one of its kind. */
+/** Tasks request a count of each kind; a named resource counts as one. */
 export function requestsOf(resources: readonly GenericResource[]): GenericRequest[] {
   return claimsOf(resources).map(({ kind, names, count }) => ({
     kind,
@@ -120,7 +120,7 @@ export function requestsOf(resources: readonly GenericResource[]): GenericReques
   }));
 }
 
-/** The ports of its node that a task with this endpoint has for itself. */
+/** The host ports that a task with this endpoint occupies. */
 export const hostPortsOf = (endpoint: Task['endpoint']): Profile['hostPorts'] =>
   (endpoint?.ports ?? [])
     .filter((port) => port.publishMode === PortConfigPublishMode.HOST && port.publishedPort > 0)

@@ -1,9 +1,9 @@
-/** What a stored task is to placement. */
+/** A stored task's state from placement's point of view. */
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../store/view.ts';
 
 export const AS = {
-  /** Nothing: not yet, or no longer. */
+  /** Not yet or no longer relevant. */
   none: 0,
   waiting: 1,
   confirming: 2,
@@ -12,7 +12,7 @@ export const AS = {
   inactive: 4,
 } as const;
 
-/** One of the above. */
+/** A value of `AS`. */
 export type As = number;
 
 export function meaning(row: TaskRow): As {
@@ -26,7 +26,7 @@ export function meaning(row: TaskRow): As {
   return isWanted ? AS.held : AS.inactive;
 }
 
-/** Whether a stored task waits for a node and is to wait no more. */
+/** Whether a task is PENDING but no longer meant to run. */
 export function isObsolete(row: TaskRow): boolean {
   return row.state === TaskState.PENDING && row.desiredState > TaskState.COMPLETE;
 }

@@ -1,10 +1,9 @@
 /**
- * What the placement thread should know, and what it was told: the difference is what it is told next. A
- * fresh thread was told nothing, so what tells it of a change also brings up a thread after the death of
- * its predecessor.
+ * Tracks what the placement thread needs to know and what it has been sent; `sync` sends the
+ * difference. A new thread has been sent nothing, so the same code initializes it after a crash.
  *
- * A task is *proposed* from the thread's decision until the store has said yes, by an event, or no.
- * Meanwhile it counts as being on its node, whatever older events still say.
+ * A task is *proposed* from the thread's decision until the store commits or refuses it. Meanwhile
+ * it counts as being on its node, regardless of older events.
  */
 import { grownInt32, grownUint8, Int32List } from '../../../shared/kit/columns.ts';
 import { Int32Queue } from '../../../shared/kit/int32-queue.ts';
@@ -20,21 +19,21 @@ import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { PlacementShapes } from './shapes.ts';
 import { type NetworkRules, NO_RULES } from './task-networks.ts';
 
-/** The thread decided it, so a refusal makes it wait again by itself. */
+/** The thread placed the task, so after a refusal it requeues the task itself. */
 const DECIDED = 1;
-/** The decision is with the store. */
+/** The decision is proposed but not committed. */
 const PROPOSED = 2;
 const DIRTY = 4;
-/** Its pin or its network rules have changed, so the thread must forget it and get it again with another shape. */
+/** The task's pin or network rules changed, so it must be removed and resent with a new shape. */
 const STALE = 8;
 
 const NOWHERE = -1;
 
-/** A decision that the store is to be asked about. */
+/** A decision to propose to the store. */
 export type Proposal = {
   readonly number: number;
   readonly taskId: string;
-  /** Where the task stands in the store. */
+  /** The task's place in the store. */
   readonly place: number;
   /** The node's number, and its id. */
   readonly node: number;
@@ -49,26 +48,26 @@ export class PlacementMirror {
   readonly nodes = new PlacementNodes();
   readonly shapes = new PlacementShapes();
   readonly #tasks = new MirroredTasks();
-  // Wide columns begin with different lengths, so that no two double in one turn.
+  // Wide columns start at different lengths, so that no two double in the same turn.
   #shape = new Int32Array(80);
   #want = new Uint8Array(0);
   #wantNode = new Int32Array(96);
   #sent = new Uint8Array(0);
   #sentNode = new Int32Array(112);
   #flags = new Uint8Array(0);
-  /** Tasks of which the thread may have to hear, each once. */
+  /** Tasks that may need syncing, without duplicates. */
   readonly #dirty = new Int32Queue();
   readonly #failed = new Int32List();
   #turn = 0;
-  /** Whether the thread heard something since it last was to decide. */
+  /** Whether anything was sent since the last `turn` message. */
   #owesTurn = false;
   #proposed = 0;
   readonly #pinOf: (row: TaskRow) => Pin;
   readonly #rulesOf: (row: TaskRow) => NetworkRules;
 
   /**
-   * @param pinOf where the volumes of a task that waits let it run
-   * @param rulesOf where its networks do
+   * @param pinOf the nodes that a waiting task's volumes allow
+   * @param rulesOf the nodes that its networks allow
    */
   constructor(
     pinOf: (row: TaskRow) => Pin = () => NO_PIN,
@@ -78,22 +77,22 @@ export class PlacementMirror {
     this.#pinOf = pinOf;
   }
 
-  /** Tasks that placement has to do with. */
+  /** The number of mirrored tasks. */
   get size(): number {
     return this.#tasks.size;
   }
 
-  /** How many tasks or nodes, whichever are more, wait to be told. */
+  /** The number of unsynced tasks or nodes, whichever is larger. */
   get pending(): number {
     return Math.max(this.#dirty.length, this.nodes.pending);
   }
 
-  /** Whether there is anything to tell. */
+  /** Whether `sync` has anything to send. */
   get hasNews(): boolean {
     return this.pending > 0 || this.#failed.length > 0 || this.shapes.hasIdle || this.#owesTurn;
   }
 
-  /** Takes in a stored task. */
+  /** Records a created or updated task. */
   task(row: TaskRow): void {
     const as = meaning(row);
     const known = this.#tasks.numberOf(row);
@@ -109,7 +108,7 @@ export class PlacementMirror {
     this.#setWant(known, as, node);
   }
 
-  /** A stored task was removed. */
+  /** Records a removed task. */
   taskGone(row: TaskRow): void {
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) return;
@@ -117,7 +116,7 @@ export class PlacementMirror {
     this.#setWant(known, AS.none, '');
   }
 
-  /** The pin or the network rules of a task that waits have changed. */
+  /** Called when a waiting task's pin or network rules have changed. */
   repin(row: TaskRow): void {
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) return;
@@ -130,7 +129,7 @@ export class PlacementMirror {
     return (this.#flag(number) & STALE) !== 0;
   }
 
-  /** Takes a decision of the thread; undefined when it is about a task that waits no more. */
+  /** Records a decision of the thread; undefined if the task is no longer waiting. */
   decided(number: number, node: number, claims: readonly GenericClaim[]): Proposal | undefined {
     const sent = this.#sent[number];
     const nodeId = this.nodes.idOf(node);
@@ -143,7 +142,7 @@ export class PlacementMirror {
     return { number, taskId, place: this.#tasks.placeOf(number), node, nodeId, claims };
   }
 
-  /** The store refused a decision; with `isOver` the task is not to be placed at all. */
+  /** Records that the store refused a decision. With `isOver`, the task is not placed again. */
   refused({ number, taskId }: Proposal, isOver: boolean): void {
     const isOpen = this.#tasks.idOf(number) === taskId && (this.#flag(number) & PROPOSED) !== 0;
     if (!isOpen) return;
@@ -155,13 +154,13 @@ export class PlacementMirror {
     this.#markDirty(number);
   }
 
-  /** The id of a task that the thread has waiting. */
+  /** The task's ID, if it is waiting in the thread. */
   waitingId(number: number): string | undefined {
     const sent = this.#sent[number];
     return sent === AS.waiting || sent === AS.confirming ? this.#tasks.idOf(number) : undefined;
   }
 
-  /** A new thread knows nothing; it has to be told everything. */
+  /** Marks everything as unsent, for a new thread. */
   forgetSent(): void {
     this.nodes.forgetSent();
     this.shapes.forgetSent();
@@ -171,26 +170,26 @@ export class PlacementMirror {
       this.#markDirty(number);
     }
     this.#failed.clear();
-    // Nobody is left who could still say an old number.
+    // The old thread is gone, so its numbers can be reused.
     this.turned(this.#turn + 1);
   }
 
-  /** The thread has gone past a turn. */
+  /** Called when the thread has acknowledged a turn. */
   turned(turn: number): void {
     this.#tasks.passed(turn);
     this.nodes.passed(turn);
     this.shapes.passed(turn);
   }
 
-  /** Decisions that the store has not answered. */
+  /** The number of uncommitted decisions. */
   get proposed(): number {
     return this.#proposed;
   }
 
   /**
-   * Sends what changed, up to `limit` nodes and as many tasks; the rest is for the next time.
+   * Sends the changes of up to `limit` nodes and `limit` tasks.
    *
-   * @param decide whether the thread shall decide at the end
+   * @param decide whether the thread should make decisions afterwards
    */
   sync(
     view: View,
@@ -224,7 +223,7 @@ export class PlacementMirror {
     send({ t: 'turn', turn });
   }
 
-  /** @returns the task's number from now on */
+  /** @returns the task's new number */
   #enter(row: TaskRow, as: As): number {
     const number = this.#tasks.enter(row);
     this.#grow(number);
@@ -248,7 +247,7 @@ export class PlacementMirror {
     this.#flags = grownUint8(this.#flags, number);
   }
 
-  /** The store has answered, or the question is pointless. */
+  /** Clears PROPOSED: the decision is committed, refused or obsolete. */
   #settle(number: number): void {
     if ((this.#flag(number) & PROPOSED) === 0) return;
     this.#flags[number] = this.#flag(number) & ~PROPOSED;
@@ -267,7 +266,7 @@ export class PlacementMirror {
     if (!this.#isSent(number)) this.#markDirty(number);
   }
 
-  /** The number of a node that the task is to be on; most often the thread has chosen it. */
+  /** Takes a reference to the task's node, which is usually the one that the thread chose. */
   #takeNode(number: number, nodeId: string): number {
     if (nodeId === '') return NOWHERE;
     const sent = this.#sentNode[number] ?? NOWHERE;
@@ -283,7 +282,7 @@ export class PlacementMirror {
     if (before !== NOWHERE) this.nodes.release(before);
   }
 
-  /** Whether the thread knows of a task what it should, decisions that are with the store aside. */
+  /** Whether the thread is up to date on a task, ignoring uncommitted decisions. */
   #isSent(number: number): boolean {
     const sent = this.#sent[number];
     if (sent === AS.none || sent !== this.#want[number]) return false;
@@ -296,9 +295,9 @@ export class PlacementMirror {
     this.#dirty.push(number);
   }
 
-  /** Brings the thread from what it was told of a task to what it should know. */
+  /** Sends the difference between a task's sent and wanted state. */
   #syncTask(number: number, columns: PlacementColumns, view: View): void {
-    // What was decided is told when the store has answered, with all that goes with it.
+    // A proposed task is synced once the store has committed or refused the decision.
     if ((this.#flag(number) & PROPOSED) !== 0) return;
     const want = this.#want[number] ?? AS.none;
     if ((this.#flag(number) & STALE) !== 0 && (want === AS.waiting || want === AS.confirming)) {
@@ -329,13 +328,13 @@ export class PlacementMirror {
     }
   }
 
-  /** Whether the task waits as before a decision that did not come about. */
+  /** Whether the task is waiting again because its decision was refused. */
   #isUndone(number: number, want: As): boolean {
     const isDecided = (this.#flag(number) & DECIDED) !== 0 && this.#sent[number] === AS.held;
     return isDecided && (want === AS.waiting || want === AS.confirming);
   }
 
-  /** The thread forgets the number; a task that goes on gets another. */
+  /** Retires the task's number. A task that is still relevant is resent under a new one. */
   #leave(number: number, want: As, to: { columns: PlacementColumns; view: View }): void {
     const id = this.#tasks.idOf(number);
     this.#retire(number);

@@ -1,6 +1,6 @@
 /**
- * The nodes as the placement thread numbers them. A number lasts as long as the node is stored or a
- * task is on it; what the store says of a node is sent whenever it changed.
+ * Mirrors nodes to the placement thread. A node keeps its number while it is stored or has tasks,
+ * and its facts are resent whenever it changes.
  */
 import assert from 'node:assert/strict';
 import type { ToPlacement } from '../../../shared/lanes/placement.ts';
@@ -22,19 +22,19 @@ export class PlacementNodes {
     return this.#known.size;
   }
 
-  /** How many nodes wait to be told. */
+  /** The number of unsynced nodes. */
   get pending(): number {
     return this.#changed.size;
   }
 
-  /** The number of a node that a task is on, or is meant for, until `release`. */
+  /** Takes a task's reference to a node, until `release`. Returns the node's number. */
   take(id: string): number {
     const node = this.#node(id);
     node.tasks++;
     return node.number;
   }
 
-  /** As `take`, for a node that a task is on already. */
+  /** Like `take`, for a node that already has a number. */
   hold(number: number): void {
     const node = this.#known.at(number);
     if (node === undefined) assert.fail(`no node has the number ${number}`);
@@ -57,7 +57,7 @@ export class PlacementNodes {
     this.#changed.add(this.#node(id));
   }
 
-  /** A new thread knows nothing. */
+  /** Marks all nodes as unsent, for a new thread. */
   forgetSent(): void {
     for (const node of this.#known.all()) {
       node.isSent = false;
@@ -65,7 +65,7 @@ export class PlacementNodes {
     }
   }
 
-  /** Tells of up to `limit` changed nodes what the store says now; `turn` comes after it. */
+  /** Sends up to `limit` changed nodes. `turn` is the turn that follows. */
   sync(view: View, turn: number, limit: number, send: (message: ToPlacement) => void): void {
     let left = limit;
     for (const node of this.#changed) {

@@ -1,12 +1,12 @@
-/** The thread decides tens of thousands of tasks at a time; the leader hears of them in short turns. */
+/** Splits the thread's results, up to tens of thousands of tasks, so that turns stay short. */
 import type { FromPlacement } from '../../../shared/lanes/placement.ts';
 
-/** Tasks that one piece speaks of. */
+/** Maximum tasks per piece. */
 export const PIECE_TASKS = 1_000;
 
 type Part = { readonly message: FromPlacement; readonly size: number };
 
-/** Says what the messages say, in their order. */
+/** Splits the messages into pieces, preserving their order. */
 export function* inPieces(
   messages: readonly FromPlacement[],
   most = PIECE_TASKS,

@@ -1,10 +1,11 @@
 /**
- * Placement: tells its thread what commits, and writes what it decides.
+ * The placement controller. It sends commits to the placement thread and writes its decisions.
  *
- * Nothing waits on purpose. Each commit marks what changed in the mirror; the next look tells the thread,
- * which decides at once. A decision is checked against the head before it is written: the task must still
- * wait and be wanted, its service must exist, and the node must be READY and ACTIVE and have the devices that
- * were chosen, and the data of its volumes, and suit its networks. What fails is undone by the thread and decided again, after the commit that made it fail.
+ * There is no batching delay: a commit updates the mirror, the next reconcile sends the changes,
+ * and the thread decides immediately. Each decision is validated against the head. The task must
+ * still be pending and desired, and its service must exist. The node must be READY and ACTIVE, have
+ * the chosen devices and the volumes' data, and suit the task's networks. The thread undoes an
+ * invalid decision and retries it after the commit that invalidated it.
  */
 import type {
   Explanation,
@@ -33,19 +34,19 @@ import { inPieces } from './pieces.ts';
 import { TaskNetworks } from './task-networks.ts';
 import { PlacementVerdicts } from './verdicts.ts';
 
-/** All that is looked at. */
+/** The controller's only key. */
 const THREAD = 'thread';
-/** Nodes, and tasks, told at once. */
+/** Maximum nodes, and maximum tasks, per sync. */
 const SYNC_BATCH = 1_000;
-/** Obsolete tasks ended in one write. */
+/** Obsolete tasks shut down per write. */
 const ENDED_AT_ONCE = 100;
-/** Decisions with the store from which on no more are taken from the thread. */
+/** Reading from the thread pauses above this many uncommitted decisions. */
 const PROPOSED_MAX = 50_000;
 
-/** What the thread gets to finish when nothing that it answers is wanted any more. */
+/** Time for the thread to exit; its results are no longer needed. */
 const STOP_DEADLINE_MS = 250;
 
-/** What is written with a decision: where a node was chosen, and where it was given. */
+/** Status messages for a chosen node and for a preassigned node. */
 const CHOSEN = 'scheduler assigned task to node';
 const CONFIRMED = 'scheduler confirmed task can run on preassigned node';
 
@@ -63,17 +64,17 @@ export class Placement implements Controller {
   readonly #claims: VolumeClaims;
   readonly #verdicts = new PlacementVerdicts();
   readonly #threads: Threads<ToPlacement>;
-  /** Ids of tasks that wait for a node and are to wait no more. */
+  /** IDs of pending tasks that are no longer meant to run. */
   readonly #obsolete: string[] = [];
   /** Decisions that were refused, to be tried again after the next commit. */
   readonly #refused: Proposal[] = [];
-  /** Whether the thread has not yet been told all that the store holds. */
+  /** Whether the thread's initial sync is incomplete. */
   #isRestoring = true;
   #isStopped = false;
   #enqueue: () => void = () => undefined;
   readonly #writes = new Set<Promise<void>>();
 
-  /** @param open the real threads unless given: for a simulation */
+  /** @param open replaced in simulations */
   constructor(
     leading: Leading,
     open: OpenThreads<ToPlacement, FromPlacement> = (options) => new ThreadPool(options),
@@ -100,19 +101,19 @@ export class Placement implements Controller {
     return { [Symbol.asyncDispose]: () => this.#stop() };
   }
 
-  /** Decides no more; resolves when what was decided before is written. */
+  /** Stops the thread; resolves when its earlier decisions are written. */
   async #stop(): Promise<void> {
     this.#isStopped = true;
     await this.#threads.stop(STOP_DEADLINE_MS);
     await Promise.allSettled(this.#writes);
   }
 
-  /** Terminates the thread as it stands, as a crash would: for tests. */
+  /** For tests: terminates the thread, as a crash would. */
   async kill(): Promise<void> {
     await this.#threads.kill(0);
   }
 
-  /** Counters of the thread's lane, and how many tasks placement has to do with. */
+  /** Counters of the thread's lane, and the number of mirrored tasks. */
   stats(): ThreadStats & { tasks: number } {
     const [thread] = this.#threads.stats();
     if (thread === undefined) throw new Error('placement must have exactly one thread');
@@ -160,7 +161,7 @@ export class Placement implements Controller {
     }
   }
 
-  /** A thread has its place and knows nothing. */
+  /** Starts the initial sync of a new thread. */
   #resync(): void {
     this.#isRestoring = true;
     this.#mirror.forgetSent();
@@ -174,7 +175,7 @@ export class Placement implements Controller {
     }
     while (this.#mirror.hasNews) {
       const lane = this.#threads.lane(0);
-      if (lane === undefined) return undefined; // the next one is told everything
+      if (lane === undefined) return undefined; // the next thread gets a full sync
       if (lane.full) {
         yield lane.ready();
         continue;
@@ -188,14 +189,14 @@ export class Placement implements Controller {
 
   #sync(lane: Outlet<ToPlacement>): void {
     const { store, env } = this.#leading;
-    // A fresh thread decides only when it knows everything, former decisions included.
+    // A new thread decides only after a full sync, which includes its predecessor's decisions.
     const isBehind = this.#mirror.proposed > 0 || this.#mirror.pending > SYNC_BATCH;
     if (this.#isRestoring && !isBehind) this.#isRestoring = false;
     const how = { nowMs: env.nowMs(), limit: SYNC_BATCH, decide: !this.#isRestoring };
     store.view((view) => this.#mirror.sync(view, how, (message) => void lane.send(message)));
   }
 
-  /** What the thread says. */
+  /** Handles the thread's messages. */
   #take(messages: readonly FromPlacement[]): void | Promise<void> {
     if (this.#isStopped) return;
     const decisions: Proposal[] = [];
@@ -250,7 +251,7 @@ export class Placement implements Controller {
       const status = answer === 'confirmed' ? confirmed : chosen;
       tx.tasks.patch(taskId, assignment(decision, status), decision.place);
     });
-    // Tried again after a commit only: a store that takes nothing must not keep the thread busy.
+    // Retry only after a commit, so that a failing store does not keep the thread busy.
     this.#track(written, () => {
       for (const decision of decisions) {
         this.#networks.propose(decision.taskId, undefined);
@@ -259,7 +260,7 @@ export class Placement implements Controller {
     });
   }
 
-  /** What the head says to a decision. */
+  /** Validates a decision against the head. */
   #check(tx: Transaction, decision: Proposal): 'chosen' | 'confirmed' | 'over' | 'later' {
     const { taskId, place, node, nodeId, claims } = decision;
     const row = tx.tasks.get(taskId, place);
@@ -295,7 +296,7 @@ export class Placement implements Controller {
     else this.#refused.push(decision);
   }
 
-  /** Has a decision made again as soon as the thread knows, or will know, better. */
+  /** Retries a decision once the change that invalidated it has been committed. */
   #later(decision: Proposal): void {
     const known = this.#leading.store.view((view) => view.nodes.get(decision.nodeId));
     const seemsRight =
@@ -318,7 +319,7 @@ export class Placement implements Controller {
     this.#track(written, () => undefined);
   }
 
-  /** Follows a write to its end; `failed` hears that it did not commit. */
+  /** Tracks a write until it settles; calls `failed` if it does not commit. */
   #track(written: Promise<void>, failed: () => void): void {
     const tracked = written
       .catch((error: unknown) => {
@@ -336,13 +337,13 @@ export class Placement implements Controller {
 const waitsForNode = (row: TaskRow): boolean =>
   row.state <= TaskState.PENDING && row.desiredState <= TaskState.COMPLETE;
 
-/** Placement's reason is about the nodes that have the task's data, if it has any. */
+/** Adds the task's volume pin, if any, to placement's reason. */
 function withPin(reason: string, pin: Pin | undefined): string {
   if (pin?.homes === undefined) return reason;
   return pin.problem === '' ? `${pin.lead}: ${reason}` : pin.problem;
 }
 
-/** Ends tasks that never got a node and are not wanted any more: no agent will do it. */
+/** Shuts down unplaced tasks that are no longer desired, since no agent will. */
 function endObsolete(tx: Transaction, ids: readonly string[]): void {
   for (const id of ids) {
     const row = tx.tasks.get(id);

@@ -1,7 +1,7 @@
 /**
- * The shapes of tasks as the placement thread numbers them: one for each service and spec version,
- * with the profile that the tasks of that version share. Kept while tasks have it, or while it is
- * the current version of its service, whose failures the thread remembers.
+ * Mirrors task shapes to the placement thread. There is one shape per service and spec version,
+ * with the profile that its tasks share. A shape is kept while tasks use it or while it is the
+ * service's current version, whose failures the thread remembers.
  */
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { Profile, ToPlacement } from '../../../shared/lanes/placement.ts';
@@ -14,7 +14,7 @@ import { type NetworkRules, NO_RULES } from './task-networks.ts';
 
 type Send = (message: ToPlacement) => void;
 
-/** What is told to a thread under a number, and by how many shapes it is used. */
+/** A numbered value, with a count of the shapes that use it. */
 type Shared = { readonly number: number; users: number };
 
 type KnownProfile = Shared & {
@@ -25,12 +25,12 @@ type KnownProfile = Shared & {
 };
 
 type KnownShape = {
-  /** '' for the shape of one task, which nobody looks for. */
+  /** '' for a single task's shape, which is never looked up. */
   readonly key: string;
   readonly number: number;
   readonly serviceId: string;
   readonly version: number;
-  /** The service's number; a task without a service is one of its own. */
+  /** The service's number. A task without a service gets its own. */
   readonly service: number;
   readonly profile: KnownProfile;
   tasks: number;
@@ -45,15 +45,15 @@ export class PlacementShapes {
   readonly #byNumber: (KnownShape | undefined)[] = [];
   readonly #services = new Map<string, Shared>();
   readonly #profiles = new Map<string, KnownProfile>();
-  /** What was found for tasks whose profile follows from what they share alone. */
+  /** Cached profiles of tasks whose profile depends only on their shared fields. */
   readonly #profileOfShared = new WeakCache<TaskShared, KnownProfile>();
   #last = { serviceId: '', version: -1, ports: '', key: '' };
   #count = 0;
   #serviceCount = 0;
   readonly #ofService = new Map<string, Set<KnownShape>>();
-  /** Shapes without tasks that have to be looked at. */
+  /** Shapes without tasks, to be checked by `retire`. */
   readonly #idle = new Set<KnownShape>();
-  /** Shapes that tasks need which are about to be told and the thread does not know, and their profiles. */
+  /** Shapes and profiles that must be sent before the next tasks. */
   readonly #unsent = [new Int32List(), new Int32List(), new Int32List()] as const;
   #unsentProfiles: KnownProfile[] = [];
 
@@ -66,7 +66,7 @@ export class PlacementShapes {
     };
   }
 
-  /** The shape of a task, which from now on counts among its users until `release`. */
+  /** Returns the task's shape and takes a reference to it, until `release`. */
   take(row: TaskRow, pin: Pin = NO_PIN, rules: NetworkRules = NO_RULES): number {
     const version = row.specVersion;
     // A task has the ports that its service had when it was allocated, which may be those of a later version.
@@ -83,7 +83,7 @@ export class PlacementShapes {
     return shape.number;
   }
 
-  /** Tasks of one shape come together, and a key that is made anew costs more than all the rest. */
+  /** Caches the last key: tasks of a shape arrive together, and building a key is the main cost. */
   #keyOf(serviceId: string, version: number, ports: string): string {
     const last = this.#last;
     if (last.serviceId === serviceId && last.version === version && last.ports === ports)
@@ -104,19 +104,19 @@ export class PlacementShapes {
     return (this.#byNumber[number]?.profile.facts.generic.length ?? 0) > 0;
   }
 
-  /** The service changed or is gone: its versions may have become idle. */
+  /** Called when a service changes or is removed, which may leave its shapes unused. */
   serviceChanged(serviceId: string): void {
     for (const shape of this.#ofService.get(serviceId) ?? []) {
       if (shape.tasks === 0) this.#idle.add(shape);
     }
   }
 
-  /** Whether shapes without tasks have to be looked at. */
+  /** Whether `retire` has shapes to check. */
   get hasIdle(): boolean {
     return this.#idle.size > 0;
   }
 
-  /** Notes that the thread is about to hear of tasks with this shape. */
+  /** Queues the shape for sending, unless the thread already has it. */
   need(number: number): void {
     const shape = this.#byNumber[number];
     if (shape === undefined || shape.isSent) return;
@@ -131,7 +131,7 @@ export class PlacementShapes {
     this.#unsentProfiles.push(profile);
   }
 
-  /** Tells what was needed, before the tasks. */
+  /** Sends the queued shapes and profiles. Call it before sending the tasks. */
   sync(send: Send): void {
     const [shapes, services, profiles] = this.#unsent;
     if (shapes.length === 0) return;
@@ -143,7 +143,7 @@ export class PlacementShapes {
     this.#forgetUnsent();
   }
 
-  /** Gives up the shapes that nobody needs any more, after the tasks; `turn` comes after it. */
+  /** Removes unused shapes. Call it after sending the tasks; `turn` is the turn that follows. */
   retire(view: View, turn: number, send: Send): void {
     const gone: number[] = [];
     for (const shape of this.#idle) {
@@ -171,7 +171,7 @@ export class PlacementShapes {
     this.#profileNumbers.passed(turn);
   }
 
-  /** A new thread knows nothing. */
+  /** Marks everything as unsent, for a new thread. */
   forgetSent(): void {
     this.#forgetUnsent();
     for (const shape of this.#byNumber) if (shape !== undefined) shape.isSent = false;
@@ -210,7 +210,7 @@ export class PlacementShapes {
     return shape;
   }
 
-  /** The number of a service, with one user more. */
+  /** Takes a reference to a service and returns its number. */
   #takeService(serviceId: string): number {
     const known = serviceId === '' ? undefined : this.#services.get(serviceId);
     if (known !== undefined) {
@@ -232,7 +232,7 @@ export class PlacementShapes {
   }
 
   #profileFor(row: TaskRow): KnownProfile {
-    // Without networks and ports of its own a task asks for what all tasks of the version ask for.
+    // Tasks without their own networks or ports share the profile of their spec version.
     const shared = row.allocated ? undefined : row.shared();
     const found = shared === undefined ? undefined : this.#profileOfShared.get(shared);
     if (found?.isKept === true) return found;
@@ -282,14 +282,14 @@ function limited(profile: Profile, rules: NetworkRules): Profile {
   };
 }
 
-/** The node that has a loose volume comes before all that the service prefers. */
+/** A preference for the node with a loose volume outranks the service's own preferences. */
 function pinned(profile: Profile, { homes, preferred, outlastsDrain }: Pin): Profile {
   if (homes !== undefined) return { ...profile, homes, ...(outlastsDrain && { outlastsDrain }) };
   if (preferred === undefined) return profile;
   return { ...profile, preferences: [`affinity=node.id==${preferred}`, ...profile.preferences] };
 }
 
-/** Whether tasks of this very version may come at any time. */
+/** Whether this is the service's current version, which may get new tasks at any time. */
 function isCurrent(shape: KnownShape, view: View): boolean {
   if (shape.version < 0) return false;
   return view.services.get(shape.serviceId)?.specVersion?.index === shape.version;

@@ -1,20 +1,20 @@
 /**
- * Which nodes may be given tasks, as the head says. With many nodes a look at one is a look at far
- * memory, so what was found holds for all decisions until any node is written.
+ * Caches which nodes are available in the head. With many nodes each lookup is a CPU cache miss, so
+ * results are reused until any node is written.
  */
 import { grownInt32 } from '../../../shared/kit/columns.ts';
 import type { View } from '../../store/view.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 
 export class PlacementVerdicts {
-  /** The nodes that what was found holds for. */
+  /** The edition of the node table that the results are valid for. */
   #edition: object | undefined;
-  /** Counts the editions. */
+  /** Incremented for each edition. */
   #epoch = 0;
-  /** By number of the node: the epoch in which it was found to take tasks; 0 for none. */
+  /** By node number: the epoch in which it was found available; 0 for never. */
   #foundIn = new Int32Array(0);
 
-  /** Whether a node may be given tasks; `number` is its own as long as it is stored. */
+  /** Whether a node may be given tasks. `number` must be stable while the node is stored. */
   isAvailable(head: View, number: number, id: string): boolean {
     const { edition } = head.nodes;
     if (edition !== this.#edition) {

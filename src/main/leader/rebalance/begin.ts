@@ -14,7 +14,7 @@ export type CheckedMove = { readonly service: Service; readonly slot: number } &
 
 type MoveRequest = { readonly taskId: string; readonly nodeId: string };
 
-/** The move, if a plan could have it now; otherwise why not. */
+/** Validates a move against the current state; returns the reason if it is invalid. */
 export function checkMove(view: View, request: MoveRequest): CheckedMove | string {
   const row = view.tasks.get(request.taskId);
   const service = view.services.get(row?.serviceId ?? '');

@@ -1,12 +1,10 @@
-/**
- * Which tasks a node may no longer run, after it or its labels changed.
- */
+/** Finds the tasks that no longer fit a node. */
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { GenericResource, Resources } from '../../../../shared/wire/gen/types.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 
-/** Amount of each kind that a list offers or takes: discrete counts, and names counted as one each. */
+/** The total of each resource kind. A named resource counts as one. */
 function amounts(resources: readonly GenericResource[]): Map<string, number> {
   const out = new Map<string, number>();
   for (const { resource } of resources) {
@@ -18,7 +16,7 @@ function amounts(resources: readonly GenericResource[]): Map<string, number> {
   return out;
 }
 
-/** What a list names, as `gpu/UUID`. */
+/** The named resources, as `gpu/UUID`. */
 const namedIn = (resources: readonly GenericResource[]): string[] =>
   resources.flatMap(({ resource }) =>
     resource?.case === 'namedResourceSpec'
@@ -26,7 +24,7 @@ const namedIn = (resources: readonly GenericResource[]): string[] =>
       : [],
   );
 
-/** What a node has left while its tasks are gone through. */
+/** A node's remaining resources, as its tasks are subtracted. */
 class Remaining {
   #nanoCpus: number;
   #memoryBytes: number;
@@ -40,7 +38,7 @@ class Remaining {
     this.#named = new Set(namedIn(total?.generic ?? []));
   }
 
-  /** Takes a task's share; false when it does not fit. */
+  /** Subtracts a task's reservations; false if they do not fit. */
   take(row: TaskRow): boolean {
     const reserved = row.shared().spec.resources?.reservations;
     if (reserved === undefined) return true;
@@ -58,7 +56,7 @@ class Remaining {
     return true;
   }
 
-  /** Another device of the same kind is not the one that the task was given. */
+  /** The node must offer the task's own devices, not just others of the same kind. */
   #offersWhatIsHeldBy(row: TaskRow): boolean {
     const held = namedIn(row.toTask().assignedGenericResources);
     return held.every((name) => this.#named.has(name));
@@ -72,9 +70,9 @@ const isBound = (row: TaskRow): boolean =>
   row.state < TaskState.COMPLETE;
 
 /**
- * The tasks on `node` that its facts no longer allow.
+ * IDs of the tasks that violate their constraints or exceed the node's resources.
  *
- * @param matches whether the node meets the constraints that hold for the task now
+ * @param matches whether the node meets the task's current constraints
  */
 export function violators(
   node: Node,

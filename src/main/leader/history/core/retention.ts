@@ -1,44 +1,45 @@
-/** Which tasks are deleted. */
+/** Decides which tasks to delete. */
 import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 
-/** How many tasks of a slot are kept: so many that all attempts can be counted, else what the cluster says. */
+/** Tasks to keep per slot: enough to count all restart attempts, or else the cluster's limit. */
 export const retention = (clusterLimit: number, maxAttempts: number): number =>
   maxAttempts > 0 ? maxAttempts + 1 : clusterLimit;
 
-/** Whether a task goes whatever the limit: it was to be removed and has ended, or nobody owns it. */
+/** Whether to delete a task regardless of the limit: it is ownerless, or removed and stopped. */
 export function isRemovable(row: TaskRow, isNodeDead: boolean): boolean {
   if (row.serviceId === '' && row.state === TaskState.ORPHANED) return true;
   if (row.desiredState !== TaskState.REMOVE) return false;
   return row.state < TaskState.ASSIGNED || row.state >= TaskState.COMPLETE || isNodeDead;
 }
 
-/** Whether a task is history: it was given up, and has ended or was never placed. */
+/** Whether a task is no longer desired, and has ended or was never placed. */
 export const isHistory = (row: TaskRow): boolean =>
   row.desiredState > TaskState.COMPLETE &&
   (row.state > TaskState.RUNNING || row.state < TaskState.ASSIGNED);
 
-/** Whether it ended by itself, and so is an attempt. */
+/** Whether the task ended on its own, and so counts as a restart attempt. */
 const counts = ({ state, message }: TaskRow): boolean =>
   state === TaskState.COMPLETE ||
   state === TaskState.FAILED ||
   (state === TaskState.REJECTED && message !== UNFIT_MESSAGE);
 
-/** Whether it is yet to be prepared, or could not be and waits for the next try. */
+/** Whether the task is not prepared yet, or failed to prepare and awaits a retry. */
 export const isUnprepared = ({ state, desiredState }: TaskRow): boolean =>
   desiredState <= TaskState.COMPLETE && (state < TaskState.READY || state === TaskState.REJECTED);
 
-/** The time between such two tries tells how long the next pause is. */
+/** The interval between two such attempts determines the next backoff. */
 const isTriedAgain = ([newest, before]: readonly TaskRow[]): boolean =>
   newest !== undefined && isUnprepared(newest) && before?.state === TaskState.REJECTED;
 
 /**
- * The tasks of a slot that are too many, those that say least first. What decides of the slot stays, whatever
- * the limit: its newest task, the one that a waiting task follows, and the try before one that is not prepared yet.
+ * The slot's tasks beyond the limit, least informative first. Tasks that determine the slot's state
+ * are always kept: the newest, the predecessor of a waiting task, and the attempt before an
+ * unprepared one.
  *
- * @param limit tasks kept; negative keeps all
- * @param kept one more that must stay
+ * @param limit tasks to keep; negative keeps all
+ * @param kept another task that must be kept
  */
 export function surplus(all: readonly TaskRow[], limit: number, kept?: TaskRow): string[] {
   if (limit < 0 || all.length <= limit) return [];
@@ -47,7 +48,7 @@ export function surplus(all: readonly TaskRow[], limit: number, kept?: TaskRow):
     (a, b) => b.createdAtMs - a.createdAtMs || b.version - a.version,
   );
   const waits = rows.some(({ desiredState }) => desiredState === TaskState.READY);
-  // An old one that goes on beside the newest takes no attempt's place.
+  // An older task that still runs alongside the newest does not count against the limit.
   const beside = newestFirst.slice(1).filter((row) => !isHistory(row)).length;
   return newestFirst
     .slice(waits || isTriedAgain(newestFirst) ? 2 : 1)
@@ -57,7 +58,10 @@ export function surplus(all: readonly TaskRow[], limit: number, kept?: TaskRow):
     .map((row) => row.id);
 }
 
-/** A task that was withdrawn beside an older one, as after a failed move, must not take its place as the newest. */
+/**
+ * Drops tasks withdrawn next to an older one, as after a failed move, so that they do not count as
+ * the newest.
+ */
 function withoutWithdrawn(rows: readonly TaskRow[]): readonly TaskRow[] {
   const firstMs = rows.reduce(
     (ms, row) => (isKept(row) ? Math.min(ms, row.createdAtMs) : ms),

@@ -21,19 +21,19 @@ export const isMost = (silent: number, responsive: number): boolean =>
   silent >= 2 && silent > responsive;
 
 export class Holds {
-  /** The nodes that fell silent together and have not been heard since, with the time at which that was noticed. */
+  /** Nodes that fell silent together and are still silent, with the time of detection. */
   readonly #outage = new Map<string, number>();
-  /** Those of them that are DOWN by now. */
+  /** The nodes of the outage that are now DOWN. */
   readonly #heldWithMost = new Set<string>();
   /** Nodes that are held only because no other node could run their tasks. */
   readonly #heldAlone = new Set<string>();
   #isMostSilent = false;
-  /** When the first node of the outage was heard again. */
+  /** When the first node of the outage returned. */
   #returnedMs: number | undefined;
 
   /**
-   * Notes who is silent now. Nodes join the outage before their own deadlines, so one that needs longer to reconnect
-   * than the rest is still covered.
+   * Records the silent nodes. Nodes join the outage before their own deadlines, so one that needs
+   * longer to reconnect than the rest is still covered.
    */
   observe({ silent, responsive }: Census, nowMs: number): void {
     this.#isMostSilent = isMost(silent.length + this.#heldWithMost.size, responsive);
@@ -50,7 +50,7 @@ export class Holds {
     return this.#isMostSilent || this.#outage.has(nodeId);
   }
 
-  /** Whether a node fell silent with most others and has not been heard since, whatever its stored status. */
+  /** Whether a node fell silent with most others and still is, whatever its stored status. */
   isInOutage(nodeId: string): boolean {
     return this.#outage.has(nodeId);
   }

@@ -1,19 +1,19 @@
 /**
- * Who is here: the sessions of the nodes and when each counts as lost. Pure: time comes in, verdicts
- * go out; no timer and no store write is needed for a heartbeat.
+ * Tracks node sessions and heartbeat deadlines. It is pure, and a heartbeat needs no timer or store
+ * write.
  *
- * A node is *registered* (it has a session and must beat before its deadline), *awaited* (unknown
- * after a change of leader: it has twice as long to come back), *restarting* (it announced that, and has a
- * minute) or *down* (its tasks are given up after a day).
+ * A node is *registered* (it has a session and a heartbeat deadline), *awaited* (after a leader
+ * change; it has twice as long to reconnect), *restarting* (it announced a restart and has a
+ * minute) or *down* (its tasks are orphaned after a day).
  */
 import assert from 'node:assert/strict';
 
 /** Periods and limits. */
 export const NODES = {
   heartbeatPeriodMs: 5000,
-  /** Each answer spreads the period by this much, both ways. */
+  /** Maximum jitter of the period, in either direction. */
   heartbeatSpreadMs: 500,
-  /** How many times the period a node may wait while others wait to be heard at all. */
+  /** Multiplies the period while the manager is overloaded. */
   stretchBehind: 2,
   graceFactor: 3,
   graceFactorUnknown: 6,
@@ -28,9 +28,9 @@ type Presence =
       readonly state: 'registered';
       readonly sessionId: string;
       deadlineMs: number;
-      /** Half way to the deadline: from then on it has missed a heartbeat. */
+      /** Halfway to the deadline; after this the node has missed a heartbeat. */
       silentFromMs: number;
-      /** Until when it was awaited; 0 once it has beaten, or if it was not. */
+      /** Its earlier deadline as an awaited node; 0 if none, or after a heartbeat. */
       awaitedUntilMs: number;
     }
   | { readonly state: 'awaited'; readonly deadlineMs: number; readonly silentFromMs: number }
@@ -38,38 +38,38 @@ type Presence =
   | { readonly state: 'down'; readonly orphanAtMs: number };
 
 /**
- * What time has made of a node: *fine*, or *new* to this leader; *lost*, its heartbeats stopped; *missing*, it
- * never came back after the change of leader; *notRestarted*, it stopped and did not start again; *gone*, it has been
- * down for so long that its tasks are given up.
+ * A node's liveness: *fine*; *new* to this leader; *lost* (its heartbeats stopped); *missing* (it
+ * did not reconnect after a leader change); *notRestarted* (it stopped and did not start again);
+ * *gone* (down for so long that its tasks are orphaned).
  */
 export type Verdict = 'new' | 'fine' | 'lost' | 'missing' | 'notRestarted' | 'gone';
 
-/** Of the nodes that should be sending heartbeats: those that are not, and how many are. */
+/** The nodes that should be sending heartbeats: IDs of the silent ones, and a count of the rest. */
 export type Census = { readonly silent: readonly string[]; readonly responsive: number };
 
 export type Registration =
   | { readonly ok: true }
-  /** Registered three times, each within eight seconds of the one before, and less than that ago. */
+  /** The node has just registered three times, each within eight seconds of the last. */
   | { readonly ok: false; readonly reason: 'rate-limited' };
 
 export class Registry {
   readonly #nodes = new Map<string, Presence>();
   readonly #attempts = new Map<string, { count: number; lastMs: number }>();
-  /** Until when a node may be silent, whatever heartbeats and sessions it has meanwhile. */
+  /** A minimum deadline per node, which later heartbeats and sessions do not shorten. */
   readonly #excusedUntilMs = new Map<string, number>();
   #periodMs: number = NODES.heartbeatPeriodMs;
-  /** No node's time is over before: deadlines are only looked at from then on. */
+  /** A lower bound on all deadlines; they are not scanned before it. */
   #nextDueMs = Infinity;
-  /** When attempts were last looked at that no longer count. */
+  /** When expired attempts were last deleted. */
   #sweptMs = 0;
 
-  /** The heartbeat period of the cluster's spec; it holds from the next heartbeat on. */
+  /** Sets the heartbeat period, effective from each node's next heartbeat. */
   setPeriod(periodMs: number): void {
     assert(periodMs > 0, 'the heartbeat period must be positive');
     this.#periodMs = periodMs;
   }
 
-  /** A node known from the store at the start of this leadership, not down. */
+  /** Awaits a stored node that was not down when this term began. */
   expect(nodeId: string, nowMs: number): void {
     const deadlineMs = nowMs + this.#periodMs * NODES.graceFactorUnknown;
     const silentFromMs = halfWay(nowMs, deadlineMs);
@@ -77,14 +77,14 @@ export class Registry {
     this.#checkFrom(deadlineMs);
   }
 
-  /** A node that is being restarted: its session ends. It never has less time than an awaited node. */
+  /** Ends the session of a restarting node. It gets at least as long as an awaited node. */
   restarting(nodeId: string, nowMs: number): void {
     const graceMs = Math.max(NODES.restartGraceMs, this.#periodMs * NODES.graceFactorUnknown);
     this.#nodes.set(nodeId, { state: 'restarting', deadlineMs: nowMs + graceMs });
     this.#checkFrom(nowMs + graceMs);
   }
 
-  /** A node that may lose its session at any moment now, and then needs as long as for a restart. */
+  /** Gives a restart's grace period to a node that may lose its session at any moment. */
   excuse(nodeId: string, nowMs: number): void {
     this.#excusedUntilMs.set(nodeId, nowMs + NODES.restartGraceMs);
   }
@@ -101,8 +101,8 @@ export class Registry {
   }
 
   /**
-   * Whether this node may register once more now; counts the attempt. A refused one does not move the
-   * time from which the eight seconds count: a node that tries on is let in when they are over.
+   * Counts a registration attempt against the rate limit. A refused attempt does not extend the
+   * eight-second window, so a node that keeps retrying is admitted when it ends.
    */
   admit(nodeId: string, nowMs: number): Registration {
     const last = this.#attempts.get(nodeId);
@@ -116,7 +116,7 @@ export class Registry {
     return { ok: true };
   }
 
-  /** Opens a session; a former session of the node ends. */
+  /** Opens a session, replacing the node's previous one. */
   register(nodeId: string, sessionId: string, nowMs: number): void {
     const awaitedUntilMs = awaitedUntil(this.#nodes.get(nodeId));
     const deadlineMs = this.#deadline(nowMs);
@@ -132,8 +132,8 @@ export class Registry {
   }
 
   /**
-   * The node has left this session. If it has not beaten in it, it is awaited for as long as before: when
-   * thousands come back at once, some give up before they hear that they were registered, and try again.
+   * Called when the node closes this session. If it sent no heartbeat, its earlier deadline applies
+   * again: when thousands reconnect at once, some time out before the response and retry.
    */
   left(nodeId: string, sessionId: string): void {
     const presence = this.#nodes.get(nodeId);
@@ -145,7 +145,7 @@ export class Registry {
     return nowMs + this.#periodMs * stretch * NODES.graceFactor;
   }
 
-  /** Whether the node is registered, and with this session. */
+  /** Checks that this is the node's current session. */
   check(nodeId: string, sessionId: string): 'ok' | 'not-registered' | 'session-invalid' {
     const presence = this.#nodes.get(nodeId);
     if (presence?.state !== 'registered') return 'not-registered';
@@ -153,15 +153,15 @@ export class Registry {
   }
 
   /**
-   * Counts a heartbeat of a registered node; gives the time until its next one. `stretch` times the period
-   * and the patience that goes with it is what a manager asks for that cannot follow.
+   * Records a registered node's heartbeat and returns the delay until its next one. An overloaded
+   * manager passes `stretch` to multiply both the period and the deadline.
    */
   beat(nodeId: string, nowMs: number, randBelow: (limit: number) => number, stretch = 1): number {
     const presence = this.#nodes.get(nodeId);
     assert(presence?.state === 'registered', 'heartbeat from an unregistered node');
     presence.deadlineMs = this.#deadline(nowMs, stretch);
     presence.silentFromMs = halfWay(nowMs, presence.deadlineMs);
-    // A shorter patience than last time, or a shorter period of the cluster.
+    // The deadline may be earlier than before, if the stretch or the period has decreased.
     this.#checkFrom(presence.deadlineMs);
     presence.awaitedUntilMs = 0;
     const periodMs = this.#periodMs * stretch;
@@ -176,7 +176,7 @@ export class Registry {
     this.#excusedUntilMs.delete(nodeId);
   }
 
-  /** The nodes whose time is over. */
+  /** The nodes whose deadline has passed. */
   due(nowMs: number): readonly string[] {
     if (nowMs - this.#sweptMs > NODES.rateLimitPeriodMs) this.#sweepAttempts(nowMs);
     if (nowMs < this.#nextDueMs) return [];
@@ -190,7 +190,7 @@ export class Registry {
     return due;
   }
 
-  /** @param ownId the leader's own node, which is heard without any network and so proves nothing */
+  /** @param ownId the leader's own node, excluded because its heartbeats need no network */
   census(ownId: string, nowMs: number): Census {
     const silent: string[] = [];
     let responsive = 0;
@@ -226,7 +226,7 @@ export class Registry {
     return this.#nodes.get(nodeId)?.state === 'registered';
   }
 
-  /** The nodes with a session now. */
+  /** IDs of the nodes with a session. */
   registered(): string[] {
     return [...this.#nodes].filter(([, p]) => p.state === 'registered').map(([id]) => id);
   }

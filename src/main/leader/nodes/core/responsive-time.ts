@@ -1,16 +1,16 @@
 /**
- * The time that counts against silent nodes: only what this manager could have heard them in. While its
- * thread is busy for long, or callers wait whom it has not begun to answer, a node that is there looks
- * like one that is gone; giving it up would move its tasks and make more work still.
+ * A clock for heartbeat deadlines that advances only while this manager could receive heartbeats.
+ * While its thread is blocked or callers are queued, a healthy node looks dead, and replacing its
+ * tasks would add more load.
  *
- * Pure: the time that passed comes in with each tick.
+ * Pure: each tick supplies the elapsed time.
  */
 export const RESPONSIVE_TIME = {
-  /** A tick that comes later than this found the thread blocked: the rest does not count. */
+  /** A longer gap between ticks means the thread was blocked; the excess does not count. */
   tickMsMax: 500,
-  /** This much always counts, so that a node that is gone is given up however busy the manager is. */
+  /** The share that always counts, so that a dead node is detected under any load. */
   shareMin: 0.1,
-  /** Where callers have waited for so long without a pause, the manager cannot follow. */
+  /** The manager is overloaded once callers have been queued continuously for this long. */
   behindMs: 1000,
 } as const;
 
@@ -18,7 +18,7 @@ export class ResponsiveTime {
   #unresponsiveMs = 0;
   #waitingMs = 0;
 
-  /** `elapsedMs` have passed since the tick before; `callersWait` says whether somebody is unheard. */
+  /** @param callersWait whether any caller is queued */
   tick(elapsedMs: number, callersWait: boolean): void {
     const responsiveMs = callersWait ? 0 : Math.min(elapsedMs, RESPONSIVE_TIME.tickMsMax);
     this.#waitingMs = callersWait ? this.#waitingMs + elapsedMs : 0;
@@ -26,12 +26,12 @@ export class ResponsiveTime {
       elapsedMs - Math.max(responsiveMs, elapsedMs * RESPONSIVE_TIME.shareMin);
   }
 
-  /** Whether more callers come than can be answered, and not only in this moment. */
+  /** Whether the manager is persistently overloaded. */
   get isBehind(): boolean {
     return this.#waitingMs >= RESPONSIVE_TIME.behindMs;
   }
 
-  /** What the clock shows, without the time in which nobody was heard. */
+  /** Subtracts the unresponsive time from `nowMs`. */
   at(nowMs: number): number {
     return nowMs - this.#unresponsiveMs;
   }
