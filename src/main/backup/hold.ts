@@ -4,30 +4,26 @@
  */
 import { failedPrecondition } from '../../shared/rpc/refusals.ts';
 import { BackupHold } from '../../shared/wire/gen/backups.ts';
-import { Secret } from '../../shared/wire/gen/objects.ts';
+import { SecretKind } from '../store/secret-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { allTargets, existingTarget, type Target } from './targets.ts';
 
 const NAME_PREFIX = 'com.skein.backup-hold/';
+const holds = new SecretKind(NAME_PREFIX, BackupHold);
 
 export const READ_ONLY_CAUSE =
   'this cluster was restored from a backup, and the original may still use the target. ' +
   'If the original is gone, run "skein backup resume"';
 
-const holdsOf = (view: View): Secret[] =>
-  view.secrets.byNamePrefix(NAME_PREFIX).filter(({ internal }) => internal);
-
 /** An internal secret with a new name, because `cluster restore` writes it without seeing the restored objects. */
-export function holdBackups(tx: Transaction, id: string): void {
-  const spec = { annotations: { name: `${NAME_PREFIX}${id}` } };
-  tx.secrets.create(Secret.create({ id, internal: true, spec }));
-}
+export const holdBackups = (tx: Transaction, id: string): void =>
+  tx.secrets.create(holds.secretOf(id, BackupHold.create(), id));
 
-export const isHeld = (view: View): boolean => holdsOf(view).length > 0;
+export const isHeld = (view: View): boolean => holds.all(view).length > 0;
 
 export const isReadOnly = (view: View, { target }: Pick<Target, 'target'>): boolean =>
-  holdsOf(view).some(({ spec }) => !BackupHold.decode(spec.data).ownTargetIds.includes(target.id));
+  holds.all(view).some(({ ownTargetIds }) => !ownTargetIds.includes(target.id));
 
 export const readOnlyTargets = (view: View): string[] =>
   allTargets(view)
@@ -37,19 +33,15 @@ export const readOnlyTargets = (view: View): string[] =>
 
 /** For a target that this cluster has initialized, so that it has no backups of the original. */
 export function exemptTarget(tx: Transaction, targetId: string): void {
-  for (const hold of holdsOf(tx)) {
-    const ownTargetIds = [...BackupHold.decode(hold.spec.data).ownTargetIds, targetId];
-    tx.secrets.update({
-      ...hold,
-      spec: { ...hold.spec, data: BackupHold.encode({ ownTargetIds }) },
-    });
+  for (const { id, ownTargetIds } of holds.entries(tx)) {
+    holds.write(tx, id, { ownTargetIds: [...ownTargetIds, targetId] }, id);
   }
 }
 
 /** Returns the targets that were read-only. */
 export function resumeBackups(tx: Transaction): string[] {
   const targets = readOnlyTargets(tx);
-  for (const { id } of holdsOf(tx)) tx.secrets.remove(id);
+  for (const { id } of holds.entries(tx)) tx.secrets.remove(id);
   return targets;
 }
 

@@ -7,26 +7,27 @@ import {
   RestoreOrder,
   StoredBackupTarget,
 } from '../../shared/wire/gen/backups.ts';
-import { Secret } from '../../shared/wire/gen/objects.ts';
 import type { VolumeSnapshot } from '../../shared/wire/gen/volume_records.ts';
+import { type Entry, SecretKind } from '../store/secret-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 
-/** Users cannot create a secret with a slash in its name. */
 const NAME_PREFIX = 'com.skein.backup-target/';
+const targets = new SecretKind(NAME_PREFIX, StoredBackupTarget);
 
 export type Target = StoredBackupTarget & { readonly secretId: string };
 
-const targetIn = (secret: Secret | undefined): Target | undefined =>
-  secret?.internal === true
-    ? { ...StoredBackupTarget.decode(secret.spec.data), secretId: secret.id }
-    : undefined;
+const targetOf = ({ id, ...stored }: Entry<StoredBackupTarget>): Target => ({
+  ...stored,
+  secretId: id,
+});
 
-export const targetNamed = (view: View, name: string): Target | undefined =>
-  targetIn(view.secrets.byName(`${NAME_PREFIX}${name}`));
+export function targetNamed(view: View, name: string): Target | undefined {
+  const entry = targets.entry(view, name);
+  return entry && targetOf(entry);
+}
 
-export const allTargets = (view: View): Target[] =>
-  view.secrets.byNamePrefix(NAME_PREFIX).flatMap((secret) => targetIn(secret) ?? []);
+export const allTargets = (view: View): Target[] => targets.entries(view).map(targetOf);
 
 export function existingTarget(view: View, name: string): Target {
   const target = targetNamed(view, name);
@@ -37,15 +38,8 @@ export function existingTarget(view: View, name: string): Target {
   );
 }
 
-/** Creates or updates the target. */
-export function putTarget(tx: Transaction, { secretId: id, ...stored }: Target): void {
-  const annotations = { name: `${NAME_PREFIX}${stored.target.name}` };
-  const spec = { annotations, data: StoredBackupTarget.encode(stored) };
-  const secret = Secret.create({ id, internal: true, spec });
-  const old = tx.secrets.get(id);
-  if (old === undefined) tx.secrets.create(secret);
-  else tx.secrets.update({ ...secret, meta: old.meta });
-}
+export const putTarget = (tx: Transaction, stored: Target): void =>
+  targets.write(tx, stored.secretId, stored, stored.target.name);
 
 export const clusterAccess = ({
   target,

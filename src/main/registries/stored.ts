@@ -1,37 +1,25 @@
 /** Each registry login is an internal secret, named after its host. */
 import { encodeAuth, registryOfImage } from '../../shared/model/registries.ts';
-import { Secret, type Task } from '../../shared/wire/gen/objects.ts';
+import type { Task } from '../../shared/wire/gen/objects.ts';
 import { StoredRegistryLogin } from '../../shared/wire/gen/registries.ts';
 import type { ContainerSpec } from '../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
+import { type Entry, SecretKind } from '../store/secret-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
 
-/** Users cannot create a secret with a slash in its name. */
 const NAME_PREFIX = 'com.skein.registry/';
+const logins = new SecretKind(NAME_PREFIX, StoredRegistryLogin);
 
-export type LoginEntry = StoredRegistryLogin & { readonly id: string };
-
-const entryOf = (secret: Secret | undefined): LoginEntry | undefined =>
-  secret?.internal === true
-    ? { ...StoredRegistryLogin.decode(secret.spec.data), id: secret.id }
-    : undefined;
+export type LoginEntry = Entry<StoredRegistryLogin>;
 
 export const loginFor = (view: View, host: string): LoginEntry | undefined =>
-  entryOf(view.secrets.byName(`${NAME_PREFIX}${host}`));
+  logins.entry(view, host);
 
-export const allLogins = (view: View): LoginEntry[] =>
-  view.secrets.byNamePrefix(NAME_PREFIX).flatMap((secret) => entryOf(secret) ?? []);
+export const allLogins = (view: View): LoginEntry[] => logins.entries(view);
 
-/** Creates or updates the login. */
-export function putLogin(tx: Transaction, { id, ...stored }: LoginEntry): void {
-  const annotations = { name: `${NAME_PREFIX}${stored.login.host}` };
-  const spec = { annotations, data: StoredRegistryLogin.encode(stored) };
-  const secret = Secret.create({ id, internal: true, spec });
-  const old = tx.secrets.get(id);
-  if (old === undefined) tx.secrets.create(secret);
-  else tx.secrets.update({ ...secret, meta: old.meta });
-}
+export const putLogin = (tx: Transaction, entry: LoginEntry): void =>
+  logins.write(tx, entry.id, entry, entry.login.host);
 
 /** Tasks of one service version share their spec, so its image is parsed once. */
 const hosts = new WeakMap<ContainerSpec, string | undefined>();

@@ -1,23 +1,23 @@
-/**
- * How tokens are stored: as internal secrets, which managers of every version keep and never list. The secret's ID
- * is derived from the token's hash, so a lookup needs no index.
- */
+/** How tokens are stored. The ID of a token's secret is derived from its hash, so a lookup needs no index. */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { idFrom } from '../../shared/kit/base36.ts';
 import { TOKEN_SECRET_PREFIX } from '../../shared/model/tokens.ts';
 import { Secret } from '../../shared/wire/gen/objects.ts';
 import { type ApiToken, StoredApiToken } from '../../shared/wire/gen/tokens.ts';
+import { SecretKind } from '../store/secret-kind.ts';
 import type { View } from '../store/view.ts';
 
-/** Users cannot create a secret with a slash in its name. */
-const NAME_PREFIXES = {
-  token: TOKEN_SECRET_PREFIX,
-  session: 'com.skein.session/',
-  code: 'com.skein.login-code/',
-} as const;
+const SESSIONS = 'com.skein.session/';
+const LOGIN_CODES = 'com.skein.login-code/';
+
+const KINDS = {
+  token: new SecretKind(TOKEN_SECRET_PREFIX, StoredApiToken),
+  session: new SecretKind(SESSIONS, StoredApiToken),
+  code: new SecretKind(LOGIN_CODES, StoredApiToken),
+};
 
 /** Sessions and login codes belong to the web console. */
-type Kind = keyof typeof NAME_PREFIXES;
+type Kind = keyof typeof KINDS;
 
 /** The prefix lets secret scanners recognise a token. */
 const BEARER = /^skein_[0-9a-f]{64}$/;
@@ -28,13 +28,6 @@ export const isBearer = (text: string): boolean => BEARER.test(text);
 
 const hashOf = (bearer: string): Buffer => createHash('sha256').update(bearer).digest();
 
-function storedIn(secret: Secret | undefined, kinds: readonly Kind[]): StoredApiToken | undefined {
-  if (secret?.internal !== true) return undefined;
-  const { annotations, data } = secret.spec;
-  const isOfKind = kinds.some((kind) => annotations.name.startsWith(NAME_PREFIXES[kind]));
-  return isOfKind ? StoredApiToken.decode(data) : undefined;
-}
-
 export function secretFor(
   bearer: string,
   settings: Omit<ApiToken, 'id'>,
@@ -43,10 +36,8 @@ export function secretFor(
   const sha256 = hashOf(bearer);
   const token = { ...settings, id: idFrom(sha256) };
   // Only the names of API tokens are unique.
-  const annotations = { name: NAME_PREFIXES[kind] + (kind === 'token' ? token.name : token.id) };
-  const data = StoredApiToken.encode({ token, sha256 });
-  const secret = Secret.create({ id: token.id, internal: true, spec: { annotations, data } });
-  return { secret, token };
+  const key = kind === 'token' ? token.name : token.id;
+  return { secret: KINDS[kind].secretOf(token.id, { token, sha256 }, key), token };
 }
 
 /** Includes expired tokens. */
@@ -56,15 +47,14 @@ export function tokenOf(
   kinds: readonly Kind[] = ['token', 'session'],
 ): ApiToken | undefined {
   const sha256 = hashOf(bearer);
-  const stored = storedIn(view.secrets.get(idFrom(sha256)), kinds);
+  const id = idFrom(sha256);
+  const [stored] = kinds.flatMap((kind) => KINDS[kind].byId(view, id) ?? []);
   const isSame = stored?.sha256.length === sha256.length && timingSafeEqual(stored.sha256, sha256);
   return isSame ? stored.token : undefined;
 }
 
 export const tokenNamed = (view: View, name: string): ApiToken | undefined =>
-  storedIn(view.secrets.byName(NAME_PREFIXES.token + name), ['token'])?.token;
+  KINDS.token.get(view, name)?.token;
 
 export const allTokens = (view: View, kind: Kind = 'token'): ApiToken[] =>
-  view.secrets
-    .byNamePrefix(NAME_PREFIXES[kind])
-    .flatMap((secret) => storedIn(secret, [kind])?.token ?? []);
+  KINDS[kind].all(view).map(({ token }) => token);
