@@ -4,9 +4,10 @@
  * code has that bug, and with `--until-found` the first failing seed is the last. `--only-outcomes` does
  * not look into managers while they work: a bug then shows only by what becomes of it. With `--leader` it
  * is the simulation of a leader and its workers, with `--outages` that of restarts and partitions, with
- * `--rebalancing` that of moves, and with `--volumes` that of named volumes.
+ * `--rebalancing` that of moves, with `--jobs` that of the features' jobs, and with `--volumes` that of named volumes.
  */
 import { parseArgs } from 'node:util';
+import { JOB_BUGS } from '../test/sim/leader/jobs/planted.ts';
 import { OUTAGE_BUGS } from '../test/sim/leader/outage-bugs.ts';
 import { LEADER_BUGS } from '../test/sim/leader/planted.ts';
 import { REBALANCING_BUGS } from '../test/sim/leader/rebalancing-bugs.ts';
@@ -18,6 +19,7 @@ const { values } = parseArgs({
     leader: { type: 'boolean', default: false },
     outages: { type: 'boolean', default: false },
     rebalancing: { type: 'boolean', default: false },
+    jobs: { type: 'boolean', default: false },
     volumes: { type: 'boolean', default: false },
     seed: { type: 'string' },
     seeds: { type: 'string', default: '100' },
@@ -34,6 +36,8 @@ function simulation() {
     return { bugs: OUTAGE_BUGS, load: () => import('../test/sim/leader/outages.ts') };
   if (values.rebalancing)
     return { bugs: REBALANCING_BUGS, load: () => import('../test/sim/leader/rebalancing.ts') };
+  if (values.jobs)
+    return { bugs: JOB_BUGS, load: () => import('../test/sim/leader/jobs/simulation.ts') };
   if (values.volumes)
     return { bugs: VOLUME_BUGS, load: () => import('../test/sim/volumes/simulation.ts') };
   if (values.leader)
@@ -52,6 +56,7 @@ const flags = [
   values.leader ? ' --leader' : '',
   values.outages ? ' --outages' : '',
   values.rebalancing ? ' --rebalancing' : '',
+  values.jobs ? ' --jobs' : '',
   values.volumes ? ' --volumes' : '',
   values.plant === undefined ? '' : ` --plant ${values.plant}`,
   values['only-outcomes'] ? ' --only-outcomes' : '',

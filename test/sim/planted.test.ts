@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
+import { JOB_BUGS } from './leader/jobs/planted.ts';
 import { OUTAGE_BUGS } from './leader/outage-bugs.ts';
 import { LEADER_BUGS } from './leader/planted.ts';
 import { REBALANCING_BUGS } from './leader/rebalancing-bugs.ts';
@@ -56,6 +57,10 @@ for (const [name, bug] of Object.entries(REBALANCING_BUGS)) {
     find(t, '--rebalancing', name, bug));
 }
 
+for (const [name, bug] of Object.entries(JOB_BUGS)) {
+  test(`a bug planted in a job is found: ${bug.what}`, (t) => find(t, '--jobs', name, bug));
+}
+
 for (const [name, bug] of Object.entries(VOLUME_BUGS)) {
   test(`a bug planted in volumes is found: ${bug.what}`, (t) => find(t, '--volumes', name, bug));
 }
@@ -70,6 +75,7 @@ test('the documentation names every bug, and the seed that finds it', async () =
     ...LEADER_BUGS,
     ...OUTAGE_BUGS,
     ...REBALANCING_BUGS,
+    ...JOB_BUGS,
     ...VOLUME_BUGS,
   })) {
     const row = `| \`${name}\` | ${what} | ${seed} |`;

@@ -5,6 +5,7 @@
 import { Agenda } from '../../shared/kit/agenda.ts';
 import type { Cancel, Turns } from '../kit/turns.ts';
 import type { Log } from '../log.ts';
+import { refusal } from '../store/refusals.ts';
 import type { TermStore } from '../store/term-store.ts';
 import type { Change } from '../store/transaction.ts';
 import type { LeaderClock } from './clock.ts';
@@ -110,7 +111,7 @@ export class LeaderLoop {
   }
 
   stop(): void {
-    this.#stop.abort();
+    this.#stop.abort(refusal('LEADERSHIP_LOST'));
     this.#turn?.();
     this.#timer?.();
     for (const queue of this.#queues.splice(0)) queue.stop();

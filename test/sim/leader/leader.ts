@@ -14,12 +14,11 @@ import { Nodes } from '../../../src/main/leader/nodes/nodes.ts';
 import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
 import { Placement } from '../../../src/main/leader/placement/placement.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/leader/volume-moves/volume-moves.ts';
-import { type Log, silentLog } from '../../../src/main/log.ts';
+import type { Log } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
-import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { implement } from '../../../src/main/rpc/service.ts';
 import { TermStore } from '../../../src/main/store/term-store.ts';
-import { type Store, StoreError } from '../../../src/main/store/transaction.ts';
+import type { Store } from '../../../src/main/store/transaction.ts';
 import { JobBoard } from '../../../src/main/volumes/moves/job-board.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import type { Cut } from '../../../src/shared/lanes/listen.ts';
@@ -27,6 +26,7 @@ import type { FromPlacement } from '../../../src/shared/lanes/placement.ts';
 import { Allocator } from '../../../src/workers/allocator/core/allocator.ts';
 import { Turns as PlacementTurns } from '../../../src/workers/placement/turns.ts';
 import type { World } from '../world.ts';
+import { logOf } from './log.ts';
 import { SimulatedThreads } from './threads.ts';
 import { storeOf, watchedController } from './writers.ts';
 
@@ -223,13 +223,4 @@ export class SimulatedLeader {
       nextTurn: () => new Promise((resolve) => void turns.soon(resolve)),
     };
   }
-}
-
-/** Refusals are a leader's daily bread; any other error that it warns of is a defect. */
-function logOf(world: World): Log {
-  const judge = ({ error }: Readonly<Record<string, unknown>>): void => {
-    const isExpected = error instanceof StoreError || error instanceof RpcError;
-    if (error !== undefined && !isExpected) world.fail(error);
-  };
-  return { ...silentLog, warn: judge, error: judge };
 }
