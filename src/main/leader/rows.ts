@@ -1,22 +1,21 @@
-/** Reads the tasks of services: of one slot, or all of them in short turns. */
+/** Reads a service's tasks: those of one slot, or all of them in pieces. */
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import type { Leading, Write } from '../store/controller.ts';
 import type { SlotKey } from './services/core/ledger.ts';
 
-/** Tasks that are read before others have their turn. */
+/** Tasks read before yielding. */
 const ROWS_AT_ONCE = 500;
 
-/** A part of a look, that gives something to the rest of it. */
+/** A step of a reconcile, called with `yield*`. */
 export type Part<T = void> = Generator<Write | undefined, T, void>;
 
-/** The tasks of a slot. */
 export function rowsOf(view: View, serviceId: string, slot: SlotKey): readonly TaskRow[] {
   if (typeof slot === 'number') return view.tasks.bySlot(serviceId, slot);
   return view.tasks.byNode(slot).filter((row) => row.serviceId === serviceId);
 }
 
-/** Meets all tasks of a service, until one is said to be enough. */
+/** Visits a service's tasks until `meet` returns true. */
 export function* eachTask(
   { store }: Pick<Leading, 'store'>,
   { id }: Service,

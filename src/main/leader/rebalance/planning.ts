@@ -1,4 +1,7 @@
-/** Makes a plan from the store, in pieces. The store may change between them, so each move is checked when it begins. */
+/**
+ * Builds a plan in pieces. The store may change between them, so each move is validated when it
+ * begins.
+ */
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import type { LeftService, RebalancePlan, TaskMove } from '../../../shared/wire/gen/operator.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

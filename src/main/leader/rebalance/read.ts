@@ -1,4 +1,4 @@
-/** Reads nodes and services from the store into the planner's terms. */
+/** Converts stored nodes and services to the planner's types. */
 import {
   DEFAULT_NETWORK_DRIVER,
   isEncrypted,
@@ -39,7 +39,7 @@ export class Hosts {
       const { nanoCpus = 0, memoryBytes = 0, generic = [] } = reservations ?? {};
       const hostPorts = row.allocated ? hostPortsOf(row.endpoint()) : [];
       host.hold({ nanoCpus, memoryBytes, generic: requestsOf(generic), hostPorts }, 1);
-      // The runs of jobs come and go, and services would move back and forth with them.
+      // Job tasks do not count: they are short-lived, and services would move back and forth.
       const counts = isWanted(row) && row.serviceId !== '' && row.jobIteration < 0;
       if (counts && moveOf(view, row)?.old?.id !== row.id) host.tasks += 1;
     }
@@ -65,7 +65,7 @@ export function readService(view: View, service: Service, hosts: Hosts): ReadSer
     const node = view.nodes.get(nodeId);
     return node === undefined ? [] : [{ id, slot, host: hosts.of(node) }];
   });
-  // A change of the constraints or labels replaces no task, so the service's own are the ones that count.
+  // Changing constraints or labels replaces no task, so use the service's, not the task's.
   const sample = running[0]?.toTask();
   const { task: spec, annotations: serviceAnnotations } = service.spec;
   const profile = sample && profileOf({ ...sample, spec, serviceAnnotations });

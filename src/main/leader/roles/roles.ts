@@ -1,26 +1,26 @@
-/** Gives nodes the roles that they should have, and takes managers that should be none out of the raft group. */
+/** Applies nodes' desired roles, and removes demoted managers from the raft group. */
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { type Group, type Member, plan, roleDue, type Step } from './core/plan.ts';
 
-/** How long a removal for which too few are reached waits until it is judged again. */
+/** Retry delay for a removal that would lose quorum. */
 const WAIT_MS = 5000;
 
-/** All members; every other key is a node's. */
+/** The key for the raft group; every other key is a node ID. */
 const GROUP = 'group';
 
-/** What is done with the raft group. */
+/** The raft operations that this controller needs. */
 export type RoleGroup = {
   readonly members: () => readonly Member[];
-  /** This member. */
+  /** This member's raft ID. */
   readonly self: () => bigint;
   readonly canRemove: (raftId: bigint) => boolean;
-  /** Which managers a removal waits for, in words; empty for none. */
+  /** Describes the managers that a removal waits for; empty if none. */
   readonly missing: (raftId: bigint) => string;
-  /** Rejects when it takes too long. */
+  /** Rejects on timeout. */
   readonly remove: (raftId: bigint) => Promise<void>;
-  /** Resolves when this member leads no more. */
+  /** Resolves when this member is no longer the leader. */
   readonly handOver: (signal: AbortSignal) => Promise<void>;
 };
 
@@ -28,7 +28,7 @@ export class Roles implements Controller {
   readonly name = 'roles';
   readonly #leading: Leading;
   readonly #group: RoleGroup;
-  /** What was said last of those who wait, so that it is not said every five seconds. */
+  /** The last warning, so that it is not repeated every five seconds. */
   #reported = '';
 
   constructor(leading: Leading, group: RoleGroup) {
@@ -39,7 +39,7 @@ export class Roles implements Controller {
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
     for (const { kind, action, object } of changes) {
       if (kind !== 'node') continue;
-      // A node that is gone may have left a member behind, also before this manager led.
+      // A removed node may have left a raft member behind, even under an earlier leader.
       if (action !== 'update') enqueue(GROUP);
       if (action === 'remove' || object.spec.desiredRole === object.role) continue;
       enqueue(object.id);

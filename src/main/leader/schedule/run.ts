@@ -1,35 +1,38 @@
-/** What becomes of a job when the time of its next run has come. */
+/** Decides what happens when a scheduled job's next run is due. */
 import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { JobStatus, UpdateStatus } from '../../../shared/wire/gen/types.ts';
 import type { Outcome } from '../services/core/progress.ts';
 
-/** A run that begins so late was missed. */
+/** A run that starts later than this counts as missed. */
 const LATE_MS = 60_000;
-/** Notes that a service keeps. */
+/** Notes kept per service. */
 const NOTES_MAX = 5;
 
-/** Up to when it has been seen to the job's times. */
+/** The time up to which the job's schedule has been handled. */
 export const seenMs = ({ meta, jobStatus, updateStatus }: Service): number =>
   Math.max(millisOf(updateStatus?.startedAt), millisOf(jobStatus?.lastExecution)) ||
   millisOf(meta.createdAt);
 
 const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
-/** What has become of the last run. */
+/** The outcome of the last run. */
 export type Last =
   | Outcome
-  /** What is left of it finds no node, and asks for one as the job does no more. */
+  /** Its remaining tasks cannot be placed, and have an outdated spec. */
   | { readonly kind: 'stuck'; readonly err: string };
 
-/** The service, and what is new among its notes. */
+/** The updated service and its new notes. */
 export type RunUpdate = { readonly changed: Service; readonly notes: readonly string[] };
 
-/** What has become of which run, without the reason. */
+/** A note's run and outcome, without the reason. */
 const gistOf = (note: string): string | undefined => note.split(': ')[0];
 
-/** Jobs have no updates, so what is to be told of their runs stands in the update status, where every client shows it. */
+/**
+ * Jobs have no updates, so notes about their runs are stored in the update status, which every
+ * client shows.
+ */
 function withNotes(service: Service, all: readonly string[]): RunUpdate {
   const recorded = (service.updateStatus?.message ?? '').split('\n').filter((note) => note !== '');
   const notes = all.filter((note) => !recorded.map(gistOf).includes(gistOf(note)));
@@ -45,11 +48,11 @@ function endNotes({ jobStatus }: Service, last: Last): readonly string[] {
   return [`run of ${timeText(millisOf(jobStatus?.lastExecution))} ${what}: ${why}`];
 }
 
-/** The service with a note if its last run has failed, and that is not told yet. */
+/** Adds a note if the last run failed and has none yet. */
 export const withFailure = (service: Service, last: Last): RunUpdate =>
   withNotes(service, last.kind === 'failed' ? endNotes(service, last) : []);
 
-/** The service with its next run begun, or with a note that it was skipped. */
+/** Starts the next run, or adds a note that it was skipped. */
 export function nextRun(service: Service, last: Last, dueMs: number, nowMs: number): RunUpdate {
   const now = timestampOf(nowMs);
   const seen = {

@@ -1,4 +1,4 @@
-/** Begins the runs of jobs that have a schedule. */
+/** Starts the runs of scheduled jobs. */
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { dirtyTest } from '../../../shared/model/dirty.ts';
 import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
@@ -15,11 +15,11 @@ const asksSame = (old: Service, service: Service): boolean =>
   old.jobStatus === service.jobStatus &&
   old.updateStatus === service.updateStatus;
 
-/** Ends of tasks are gathered for so long: to judge a run, all of its tasks may have to be read. */
+/** Task exits are batched for this long, because evaluating a run may read all of its tasks. */
 const GATHER_MS = 1000;
 
 export function schedule(leading: Leading): Controller {
-  /** Services that have one. */
+  /** IDs of the services with a schedule. */
   const scheduled = new Set<string>();
   return {
     name: 'schedule',
@@ -47,7 +47,7 @@ function* reconcileJob({ store, env, log }: Leading, serviceId: string): Reconci
   const times = service === undefined ? undefined : timesOfJob(service, log);
   if (service === undefined || times === undefined) return undefined;
   const last = yield* lastRun({ store }, service);
-  // Who has changed it meanwhile has marked it.
+  // The service changed meanwhile, so start again.
   if (store.head((view) => view.services.get(serviceId)) !== service) return env.nowMs();
   const dueMs = times(seenMs(service));
   const nowMs = env.nowMs();
@@ -75,7 +75,7 @@ function* lastRun(leading: Pick<Leading, 'store'>, service: Service): Part<Last>
   return last;
 }
 
-/** A schedule that is wrong was let in by a manager that does not know of schedules. */
+/** An invalid schedule can be stored by a manager that does not support schedules. */
 function timesOfJob({ spec }: Service, log: Leading['log']): Times | undefined {
   const text = scheduleOf(spec);
   if (text === undefined || !isJob(spec)) return undefined;

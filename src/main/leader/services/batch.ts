@@ -1,4 +1,4 @@
-/** What is to be done in slots of one service, gathered for one write. */
+/** Collects the steps for slots of one service into one write. */
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -9,23 +9,23 @@ import type { SlotKey } from './core/ledger.ts';
 import type { Step } from './core/plan-slot.ts';
 import { taskTemplate } from './core/task-template.ts';
 
-/** Changes in one write. */
+/** Maximum changes per write. */
 const CHANGES_MAX = 100;
-/** What is to be done in one more slot is hardly ever more. */
+/** One slot rarely needs more changes than this. */
 const CHANGES_OF_SLOT = 8;
-/** A write holds the whole of each task that it makes or changes, with the spec of its service. */
+/** A write contains each task that it creates or changes in full, including the spec. */
 const BYTES_MAX = 2 ** 19;
-/** What a task has beside that: names, ids, its status. */
+/** A task's size besides its spec: names, IDs and status. */
 const BYTES_BESIDE_SPEC = 1024;
 
-/** Tasks that one write can hold, of a spec of so many bytes. */
+/** How many tasks with a spec of this size fit in one write. */
 export const tasksPerWrite = (specBytes: number): number =>
   Math.min(CHANGES_MAX, Math.max(1, Math.floor(BYTES_MAX / (specBytes + BYTES_BESIDE_SPEC))));
 
 export class Batch {
   readonly #env: Leading['env'];
   readonly #service: Service;
-  /** Asked for only where there are several. */
+  /** Computed only when there are several changes. */
   #changesMax: number | undefined;
   #steps: Exclude<Step, { readonly kind: 'create' }>[] = [];
   #creations = new Map<TaskState, SlotKey[]>();
@@ -63,7 +63,7 @@ export class Batch {
     else slots.push(slot);
   }
 
-  /** All that was gathered, which must be written before anything else happens. The batch is empty then. */
+  /** Empties the batch into a write, which must be applied before anything else happens. */
   take(): Write {
     const steps = this.#steps;
     const creations = this.#creations;
@@ -81,7 +81,7 @@ export class Batch {
     };
   }
 
-  /** The time says since when it waits, or for nothing more. */
+  /** `appliedAt` records when the wait began or ended. */
   #hold(tx: Transaction, { taskId, obstacle }: Extract<Step, { readonly kind: 'hold' }>): void {
     const status = tx.tasks.get(taskId)?.status();
     if (status === undefined) return;

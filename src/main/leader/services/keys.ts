@@ -1,4 +1,4 @@
-/** What the services' controller looks at, as keys of its looks. */
+/** The keys of the services controller. */
 import type { SlotKey } from './core/ledger.ts';
 
 export type Subject =
@@ -15,15 +15,18 @@ const WAIT = 'wait ';
 
 /** All slots of a service. */
 export const serviceKey = (serviceId: string): string => serviceId;
-/** What may begin in the slots of a service, and how far its update is. */
+/** A service's rollout: its permits and update status. */
 export const rolloutKey = (serviceId: string): string => `${ROLLOUT}${serviceId}`;
 export const slotKey = (serviceId: string, slot: SlotKey): string => `${serviceId}.${slot}`;
-/** The slots of all services that a node concerns. */
+/** The slots of all services that a node affects. */
 export const nodeKey = (nodeId: string): string => `${NODE}${nodeId}`;
-/** The same, and the slots of all its tasks: the node had timed out, and their replacements may be needless now. */
+/**
+ * Like `nodeKey`, plus the slots of all its tasks: the node had timed out, and their replacements
+ * may now be unnecessary.
+ */
 export const backKey = (nodeId: string): string => `${BACK}${nodeId}`;
 
-/** What a service waits for. */
+/** A service's dependencies. */
 export const waitKey = (serviceId: string): string => `${WAIT}${serviceId}`;
 
 export function subjectOf(key: string): Subject {
@@ -36,7 +39,7 @@ export function subjectOf(key: string): Subject {
   return { kind: 'slot', serviceId: key.slice(0, dot) };
 }
 
-/** The slot of a key: a number, or the id of a node where the service is global. */
+/** The slot of a key: a number, or a node ID for a global service. */
 export function slotOfKey(key: string, { isGlobal }: { readonly isGlobal: boolean }): SlotKey {
   const slot = key.slice(key.indexOf('.') + 1);
   return isGlobal ? slot : Number(slot);

@@ -1,6 +1,6 @@
 /**
- * The first slots of a large service try for all: what none of them can prepare, a thousand others need not
- * ask the registry for (SVC24). How long those wait stands in `core/restart.ts`.
+ * The first slots of a large service are probes. While none of them can prepare, the others back
+ * off instead of all querying the registry (SVC24). The delays are in `core/restart.ts`.
  */
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -14,10 +14,10 @@ import { serviceKey } from './keys.ts';
 const isPastPreparing = ({ state }: TaskRow): boolean => state >= TaskState.READY;
 
 export class ProbeSlots {
-  /** Services of which slots may be waiting. */
+  /** Services whose other slots may be backing off. */
   readonly #failing = new Set<string>();
 
-  /** Whether the service has canaries, and the last try of each could not be prepared. */
+  /** Whether the service has probe slots, and the last task of each failed to prepare. */
   fail(view: View, { id, spec: { mode } }: Service, { isFresh }: Rules): boolean {
     if (mode?.case !== 'replicated' || mode.value.replicas <= RESTART.canariesAbove) return false;
     for (let slot = 1; slot <= RESTART.probeSlots; slot += 1) {
@@ -29,7 +29,7 @@ export class ProbeSlots {
     return true;
   }
 
-  /** When one gets further, the slots that have waited are looked at. */
+  /** Enqueues the service when a probe slot's task has prepared. */
   onTask(row: TaskRow, old: TaskRow, enqueue: Enqueue): void {
     if (this.#failing.size === 0 || row.slot > RESTART.probeSlots) return;
     if (isPastPreparing(old) || !isPastPreparing(row) || couldNotPrepare(row)) return;

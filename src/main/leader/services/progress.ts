@@ -1,4 +1,4 @@
-/** Reads how far the tasks of a service have come, in short turns. */
+/** Reads the progress of a service's tasks in pieces. */
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading } from '../../store/controller.ts';
@@ -6,10 +6,10 @@ import { failureOf, type Outcome, Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
 import { eachTask, type Part, rowsOf } from '../rows.ts';
 
-/** Slots that are looked at before others have their turn. */
+/** Slots read before yielding. */
 const SLOTS_AT_ONCE = 200;
 
-/** @param isEnough whether what was met until now tells what is to be known */
+/** @param isEnough whether the tasks visited so far suffice */
 export function* readProgress(
   leading: Pick<Leading, 'store'>,
   service: Service,

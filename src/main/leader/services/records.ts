@@ -1,20 +1,20 @@
-/** What is known of services whose slots are not all as they should be. It is a cache: a survey makes it anew. */
+/** Per-service state while its slots have not converged. It is a cache that a survey rebuilds. */
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { Ledger } from './core/ledger.ts';
 import type { SlotNumbers } from './core/slot-numbers.ts';
 
 export type Record = Asks & {
   readonly ledger: Ledger;
-  /** Numbers of the slots that a job has begun. */
+  /** The slots that a job has started. */
   held: SlotNumbers | undefined;
 };
 
 export class Records {
   readonly #records = new Map<string, Record>();
-  /** What services asked for when all their slots were gone through. */
+  /** The spec and job status of each service at its last complete survey. */
   readonly #surveyed = new Map<string, Asks>();
 
-  /** That of the service as it is; undefined where all is as it should be. */
+  /** The record for the service's current spec; undefined if the service has converged. */
   get(service: Service): Record | undefined {
     const record = this.#records.get(service.id);
     return record !== undefined && isOf(record, service) ? record : undefined;
@@ -33,12 +33,12 @@ export class Records {
     return record;
   }
 
-  /** All is as it should be. */
+  /** Called when the service has converged. */
   close(serviceId: string): void {
     this.#records.delete(serviceId);
   }
 
-  /** Whether all slots were gone through since the service asks for what it does: else nobody knows them all. */
+  /** Whether the current spec has been surveyed. Until then, not all slots are known. */
   isSurveyed(service: Service): boolean {
     const surveyed = this.#surveyed.get(service.id);
     return surveyed !== undefined && isOf(surveyed, service);
@@ -58,9 +58,9 @@ export class Records {
   }
 }
 
-/** What a service asks of the leader. */
+/** A service's desired state. */
 type Asks = Pick<Service, 'spec' | 'jobStatus'>;
 
-/** Whether the service asks for the same as it did. */
+/** Whether the service's desired state is unchanged. */
 export const isOf = (asked: Asks, { spec, jobStatus }: Service): boolean =>
   asked.spec === spec && asked.jobStatus === jobStatus;

@@ -1,4 +1,4 @@
-/** Leads an update through the slots of a service, and a job through its runs. */
+/** Drives an update through a service's slots, and a job through its completions. */
 import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
 import { missingReferences } from '../../../shared/model/spec-references.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
@@ -17,7 +17,7 @@ import { checkStall, reportStall } from './stall.ts';
 
 const { UPDATING, COMPLETED, ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
-/** Gives when to look again. */
+/** Returns when to reconcile again. */
 export function* leadRollout(
   slots: Slots,
   serviceId: string,
@@ -29,7 +29,7 @@ export function* leadRollout(
     const service = leading.store.head((view) => view.services.get(serviceId));
     const record = service === undefined ? undefined : records.get(service);
     if (service === undefined || record === undefined) return undefined;
-    // It is looked at again once all slots are known.
+    // The survey enqueues this again when it completes.
     if (!records.isSurveyed(service)) return undefined;
     const { mode } = service.spec;
     if (mode?.case === 'replicatedJob') {
@@ -58,7 +58,7 @@ export function* leadRollout(
   }
 }
 
-/** By when the unheard nodes of an update will have told of its tasks. Those that have are unheard no more. */
+/** When all unobserved nodes will have reported. Removes those that have from the ledger. */
 function allReportedAtMs(
   { leading, ledSinceMs }: Slots,
   { ledger }: Record,
@@ -75,7 +75,7 @@ function allReportedAtMs(
   return latestMs;
 }
 
-/** How many tasks of a service run, if it matters: while some of its slots find no room. */
+/** Counts a service's running tasks, but only while some slots are stuck; otherwise 0. */
 function* countRunning({ leading, records }: Slots, serviceId: string): Part<number> {
   const service = leading.store.head((view) => view.services.get(serviceId));
   const stuck = service === undefined ? 0 : (records.get(service)?.ledger.stuck.size ?? 0);
@@ -88,7 +88,7 @@ function* countRunning({ leading, records }: Slots, serviceId: string): Part<num
   return running;
 }
 
-/** Has a job begin as many slots as it may have at once, the lowest numbers first. */
+/** Starts a job's slots up to its concurrency limit, lowest numbers first. */
 function* fillJob(
   slots: Slots,
   service: Service,
@@ -97,7 +97,7 @@ function* fillJob(
 ): Part {
   if (held === undefined) return;
   const total = Number(totalCompletions);
-  // As with replicas: more than that is in no spec that was accepted.
+  // As with replicas, validation accepts no larger number.
   if (total > REPLICAS_MAX) return;
   const atOnce = maxConcurrent === 0n ? total : Number(maxConcurrent);
   const room = Math.min(total - held.size, atOnce - ledger.busy.size);
@@ -109,7 +109,7 @@ function* fillJob(
   yield* slots.fill(service, next);
 }
 
-/** Writes what has become of the update. A rollback gives the service its previous spec. */
+/** Writes the update status. Starting a rollback also restores the previous spec. */
 function writeStatus(service: Service, status: RolloutStatus, nowMs: number): Write {
   const now = timestampOf(nowMs);
   const isDone = status.state === COMPLETED || status.state === ROLLBACK_COMPLETED;

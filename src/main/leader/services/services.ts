@@ -1,6 +1,6 @@
 /**
- * Keeps services and jobs at what their specs say: as many tasks as they ask for, each as its service wants it.
- * Nothing else makes their tasks, or tells them to end.
+ * The services controller. It keeps the number and version of tasks in line with the specs of
+ * services and jobs. It creates and stops their tasks; only a rebalancing move begins elsewhere.
  */
 import { isUnresponsive } from '../../../shared/model/node-status.ts';
 import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
@@ -36,7 +36,7 @@ import { isUpdating, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 
-/** Tasks that are told to go in one write. */
+/** Tasks marked for removal per write. */
 const REMOVED_AT_ONCE = 100;
 
 export class Services implements Controller {
@@ -44,7 +44,7 @@ export class Services implements Controller {
   readonly #leading: Leading;
   readonly #slots: Slots;
   readonly #waits: Waits;
-  /** Those whose slots are nodes, and some that are gone. */
+  /** IDs of global services; may include removed ones. */
   readonly #global = new Set<string>();
 
   constructor(leading: Leading) {
@@ -54,7 +54,7 @@ export class Services implements Controller {
   }
 
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
-    // Tasks of one service come together, and one question tells whether it is there.
+    // A service's tasks arrive together, so one lookup covers them all.
     let knownId = '';
     for (const change of changes) {
       this.#slots.startGate.onChange(change, enqueue);
@@ -101,7 +101,7 @@ export class Services implements Controller {
     if (isPlaced && row.desiredState === TaskState.READY) this.#enqueueSlot(row, enqueue);
     const hasRun = old.state === TaskState.RUNNING;
     if (hasEnded(row) && !hasEnded(old)) this.#enqueueSlot(row, enqueue, ranMsOf(row, old));
-    // That a task runs, or finds no node, matters only to an update.
+    // A task starting or failing to be placed matters only to an update.
     const isStart = row.state === TaskState.RUNNING && !hasRun;
     const hasReason = old.state === TaskState.PENDING && row.err !== old.err;
     if ((isStart || hasReason) && this.#slots.records.has(row.serviceId))
@@ -110,9 +110,9 @@ export class Services implements Controller {
 
   #onRemoval(row: TaskRow, enqueue: Enqueue): void {
     this.#waits.onTask(row, undefined, enqueue);
-    // A number without tasks is no slot any more: another is to take its place.
+    // The slot may now be empty, so the survey must create another.
     if (isWanted(row)) enqueue(serviceKey(row.serviceId));
-    // Another task may wait for it to stop.
+    // Another task may be waiting for it to stop.
     else if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);
   }
 
@@ -120,7 +120,7 @@ export class Services implements Controller {
     return this.#leading.store.head((view) => view.services.get(serviceId));
   }
 
-  /** @param ranMs for how long it ran, if it has just ended */
+  /** @param ranMs how long the task ran, if it has just ended */
   #enqueueSlot(row: TaskRow, enqueue: Enqueue, ranMs?: number): void {
     if (row.desiredState >= TaskState.REMOVE) return;
     const service = this.#serviceOf(row);
@@ -131,7 +131,7 @@ export class Services implements Controller {
     const slot = slotOf(row, { isGlobal: isGlobal(service) });
     enqueue(slotKey(service.id, slot));
     if (ranMs === undefined || !endedByItself(row)) return;
-    // A new leader may hear this before it has come to the service.
+    // A new leader may receive this before it has reconciled the service.
     const { records } = this.#slots;
     const record = isUpdating(service) ? records.open(service) : records.get(service);
     record?.ledger.noteEnd(slot, row.id, ranMs);
@@ -175,7 +175,7 @@ export class Services implements Controller {
       return;
     }
     if (service.spec.mode === undefined || awaitsFirstRun(service)) return;
-    // Once that is known this key is marked again.
+    // Checking the dependencies enqueues this key again.
     if (this.#waits.isUnknown(service)) {
       enqueue(waitKey(serviceId));
       return;
@@ -184,7 +184,7 @@ export class Services implements Controller {
     enqueue(rolloutKey(serviceId));
   }
 
-  /** Gives up every task of a service that is gone. */
+  /** Marks all tasks of a removed service for removal. */
   *#abandon(serviceId: string): Part {
     for (let from: string | undefined; ;) {
       const found = this.#leading.store.head((view) => {
@@ -208,7 +208,7 @@ export class Services implements Controller {
     }
   }
 
-  /** Looks at the slots that a node is, and at those whose tasks are lost with it or back with it. */
+  /** Reconciles a node's global slots, and the slots of its tasks if it is lost or back. */
   *#reconcileNode(nodeId: string, isBack: boolean, enqueue: Enqueue): Part {
     const { store } = this.#leading;
     const slots = store.head((view) => this.#slotsOfNode(view, nodeId, isBack));
@@ -230,7 +230,7 @@ export class Services implements Controller {
     if (!isBack && !isDead(node) && !isLost(node)) return slots;
     for (const row of view.tasks.byNode(nodeId)) {
       if (row.serviceId === '' || this.#global.has(row.serviceId)) continue;
-      // What has been told to stop counts too: another task may wait for it.
+      // Include tasks that are stopping, because another task may be waiting for them.
       if (!isWanted(row) && hasEnded(row)) continue;
       const ofService = slots.get(row.serviceId);
       if (ofService === undefined) slots.set(row.serviceId, new Set([row.slot]));
@@ -247,11 +247,11 @@ const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
   old.state < TaskState.READY &&
   localVolumesOf(row.shared().spec).length > 0;
 
-/** By its node's clock, since that may tell it late. What nobody has seen running has shown nothing. */
+/** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>
   before.state === TaskState.RUNNING ? ended.statusAtMs - before.statusAtMs : 0;
 
-/** Whether a change of a node can move tasks, or make room for those of global services. */
+/** Whether a node change can move tasks or make room for those of global services. */
 function concernsSlots(change: Extract<Change, { readonly kind: 'node' }>): boolean {
   if (change.action !== 'update') return true;
   const { old, object: node } = change;

@@ -1,4 +1,4 @@
-/** Looks at slots of a service, and writes what is to be done in them. */
+/** Reconciles the slots of a service: plans each one and writes the steps. */
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
@@ -26,13 +26,13 @@ import { isOf, Records } from './records.ts';
 import { type Part, rowsOf } from '../rows.ts';
 import type { Waits } from './waits.ts';
 
-/** Slots that are looked at before others have their turn. */
+/** Slots planned before yielding. */
 const SLOTS_AT_ONCE = 200;
 
 export type Asked = {
-  /** Whether slots that are due have their permits. */
+  /** Whether due slots have their permits. */
   readonly mayBegin?: boolean;
-  /** What the slots are, whatever their nodes say. */
+  /** Overrides the gate that the slots' nodes imply. */
   readonly gate?: Gate;
 };
 
@@ -56,7 +56,7 @@ export class Slots {
     this.startGate = new StartGate(leading.store);
   }
 
-  /** The time of the first look: by then the leader's clock is past all that is stored. */
+  /** The time of the first reconcile, when the leader's clock is past all stored timestamps. */
   get ledSinceMs(): number {
     return (this.#ledSinceMs ??= this.leading.env.nowMs());
   }
@@ -69,13 +69,16 @@ export class Slots {
     return rules;
   }
 
-  /** The service as it is now; undefined when it is gone, or asks for something else, which is another look. */
+  /**
+   * The current service; undefined if it was removed or its desired state changed, which triggers
+   * another reconcile.
+   */
   current(service: Service): Service | undefined {
     const now = this.leading.store.head((view) => view.services.get(service.id));
     return now !== undefined && isOf(service, now) ? now : undefined;
   }
 
-  /** Looks at slots, and marks when each is to be looked at again. */
+  /** Reconciles the slots, and schedules each one's next reconcile. */
   *reconcileAll(
     first: Service,
     slots: Iterable<SlotKey>,
@@ -109,12 +112,12 @@ export class Slots {
     );
   }
 
-  /** What was found in slots may let others begin, or end an update. */
+  /** A slot's new state may let others begin, or end the update. */
   #enqueueRollout({ id }: Service, enqueue: Enqueue): void {
     if (this.records.has(id)) enqueue(rolloutKey(id));
   }
 
-  /** Gives each of these slots, which have none, a task. */
+  /** Creates a task in each of these empty slots. */
   *fill(service: Service, slots: Iterable<SlotKey>): Part {
     const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
     const { goal, writesVolume } = this.rulesOf(service);
@@ -153,12 +156,12 @@ export class Slots {
     });
   }
 
-  /** Corrects what is known of a slot of a job: once it is over another may begin. */
+  /** Updates a job's ledger: once a slot has finished, another may begin. */
   #noteJob(service: Service, slot: SlotKey, { isOver }: SlotPlan): void {
     if (isOver) this.records.get(service)?.ledger.busy.delete(slot);
   }
 
-  /** Corrects what is known of a slot to the update of its service. */
+  /** Updates the slot's entry in the service's ledger. */
   #note(service: Service, slot: SlotKey, found: Found): void {
     const { plan, gate, isFresh } = found;
     const isConcerned = plan.isDue || plan.isPair || isUpdating(service);
@@ -206,11 +209,11 @@ export class Slots {
   }
 }
 
-/** Whether it runs on a node, or is about to: one that waits for its restart, or for another service, is not. */
+/** Whether a task is running or about to, and not waiting for a restart or a dependency. */
 const isUnderWay = (row: TaskRow): boolean =>
   wasPlaced(row) && isWanted(row) && row.desiredState !== TaskState.READY && !hasEnded(row);
 
-/** What a look at a slot has found. */
+/** The result of planning a slot. */
 type Found = {
   readonly rows: readonly TaskRow[];
   readonly gate: Gate;

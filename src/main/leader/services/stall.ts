@@ -14,7 +14,7 @@ import {
 import { type Part, rowsOf } from '../rows.ts';
 import type { Slots } from './slots.ts';
 
-/** Slots that are read before yielding to other work. */
+/** Slots read before yielding. */
 const SLOTS_AT_ONCE = 200;
 
 /** For an update that waits only for its busy slots. Returns when to check again. */

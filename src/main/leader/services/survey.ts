@@ -1,4 +1,4 @@
-/** Goes through all slots of a service: when it is new or asks for something else, and when a manager begins to lead. */
+/** Surveys all slots of a service when it is created or changed, and after a leader change. */
 import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { holderSlotsOf } from '../../volumes/bindings.ts';
@@ -10,7 +10,7 @@ import { Survey } from './core/survey.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
 
-/** Ends early when the service has changed, for which there is another look. */
+/** Ends early if the service changes, which triggers another survey. */
 export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue): Part {
   const { leading, records } = slots;
   records.beginSurvey(service.id);
@@ -38,19 +38,19 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
     const record = records.open(service);
     record.held = survey.held;
     record.ledger.busy.clear();
-    // Until a look finds that they are over. Those that have only tasks of an earlier run are free.
+    // Slots count as busy until reconciled. Those with only an earlier run's tasks are free.
     for (const slot of unsure) if (survey.held.has(Number(slot))) record.ledger.busy.add(slot);
   }
   const left = Iterator.from(unsure).filter((slot) => !surplus.has(slot));
   yield* slots.reconcileAll(service, left, enqueue);
   if (slots.current(service) === undefined) return;
-  // More than that is in no spec that was accepted: what is stored keeps the slots it has.
+  // Validation accepts no larger number; a stored service that has one keeps its slots.
   if (wanted !== undefined && wanted <= REPLICAS_MAX) {
     yield* slots.fill(service, survey.held.free(wanted - survey.held.size));
   }
   records.endSurvey(service);
 }
 
-/** How many slots a service is to have at once; undefined where nodes or permits decide. */
+/** The replica count; undefined for global services and jobs. */
 const replicasOf = ({ spec: { mode } }: Service): number | undefined =>
   mode?.case === 'replicated' ? Number(mode.value.replicas) : undefined;

@@ -1,6 +1,6 @@
 /**
- * Which services wait for others, and what for: their new tasks prepare, and start once nothing is in the way.
- * It is a cache, made anew when something happens to what they wait for.
+ * Tracks services' dependencies. New tasks prepare, and start once all dependencies are met. The
+ * state is a cache, recomputed when a dependency changes.
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../shared/model/depends-on.ts';
@@ -21,9 +21,9 @@ type Labels = Service['spec']['annotations']['labels'];
 
 type Waiting = {
   readonly needs: readonly Need[];
-  /** Ids of the services that it waits for. */
+  /** IDs of the services that it depends on. */
   readonly ids: Set<string>;
-  /** Empty when nothing is in the way; undefined until that is known. */
+  /** The obstacle: empty if none, undefined until it is known. */
   text: string | undefined;
 };
 
@@ -37,7 +37,7 @@ export class Waits {
     this.#leading = leading;
   }
 
-  /** Marks those that wait for a service which is new, gone or another. */
+  /** Enqueues the dependents of a service that was created, removed or changed. */
   onService(change: Extract<Change, { readonly kind: 'service' }>, enqueue: Enqueue): void {
     const { object: service, action } = change;
     if (action === 'remove') this.#waiting.delete(service.id);
@@ -50,7 +50,7 @@ export class Waits {
     }
   }
 
-  /** Marks those that wait for the task's service, when that may have come to something or have lost it. */
+  /** Enqueues the dependents of the task's service if their condition may have changed. */
   onTask(row: TaskRow, old: TaskRow | undefined, enqueue: Enqueue): void {
     if (this.#waiting.size === 0) return;
     const isStep =
@@ -59,26 +59,26 @@ export class Waits {
     for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));
   }
 
-  /** Whether a task has come to where it waits, and does not say what for, or its node has said it anew. */
+  /** Whether a waiting READY task lacks the current obstacle, or its node has overwritten it. */
   needsReason({ serviceId, state, desiredState, err }: TaskRow): boolean {
     if (this.#waiting.size === 0 || state !== TaskState.READY) return false;
     if (desiredState !== TaskState.READY) return false;
     return err !== (this.#waiting.get(serviceId)?.text ?? err);
   }
 
-  /** Whether it is to be read first what is in the way of the service. */
+  /** Whether the service has dependencies that have not been checked yet. */
   isUnknown(service: Service): boolean {
     return needsOf(labelsOf(service)).length > 0 && this.#of(service).text === undefined;
   }
 
-  /** What is in the way of new tasks: empty for nothing, undefined for a service that never waits. */
+  /** What blocks new tasks: empty if nothing, undefined if the service has no dependencies. */
   obstacle(service: Service): string | undefined {
     const waiting = this.#waiting.get(service.id);
     if (waiting === undefined) return undefined;
     return waiting.text ?? 'waiting while dependencies are checked';
   }
 
-  /** Reads what is in the way of a service. If that has changed, its slots are looked at. */
+  /** Checks a service's dependencies, and enqueues the service if the obstacle has changed. */
   *reconcile(serviceId: string, enqueue: Enqueue): Part {
     const service = this.#leading.store.head((view) => view.services.get(serviceId));
     if (service === undefined) return;

@@ -1,4 +1,4 @@
-/** The beginning of an operation: its source, its target, and its turn (VMOV5, VMOV6). */
+/** Starts an operation: chooses its source and target, and when it may begin (VMOV5, VMOV6). */
 import { reportedVersion, restoresHoles } from '../../../shared/model/programs.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { MOVE_ATTEMPTS } from '../../../shared/model/volume-moves.ts';
@@ -36,9 +36,9 @@ const { MOVE, FAILOVER } = VolumeOperationKind;
 const { COPYING, FINAL } = VolumeOperationStep;
 
 export const POLL_MS = 1000;
-/** Between two searches for a target, when no node has changed. */
+/** Interval between searches for a target while no node changes. */
 const SEARCH_MS = 30_000;
-/** After a failed automatic move. */
+/** Retry delay after a failed automatic move. */
 const RETRY_MS = 5000;
 
 export type Route = { readonly source: End | undefined; readonly target: End };

@@ -1,4 +1,4 @@
-/** What the parts of the controller for moves and copies share. */
+/** Types and helpers shared by the controller for moves and copies. */
 import type { Env } from '../../../shared/kit/env.ts';
 import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { Log } from '../../log.ts';
@@ -8,7 +8,7 @@ import { isUp } from '../../volumes/moves/wishes.ts';
 import type { Write } from '../../store/controller.ts';
 import type { Party } from './core/next-step.ts';
 
-/** What a leader knows about volumes beside its store. */
+/** The leader's information about volumes besides the store. */
 export type VolumeWork = {
   readonly reports: JobReports;
   /** As the node has last measured it; undefined if it has not. */
@@ -29,7 +29,9 @@ export type Context = VolumeWork & {
 export type Action = {
   readonly write?: Write;
   readonly againMs?: number;
-  /** Set if the write begins a move that no user has asked for: what to write instead if a manager is too old. */
+  /**
+   * Set if the write begins an automatic move: the write to use instead if a manager is too old.
+   */
   readonly needsSupport?: (refusal: string) => Write | undefined;
 };
 

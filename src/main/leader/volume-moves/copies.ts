@@ -38,7 +38,7 @@ import {
   senderOf,
 } from './targets.ts';
 
-/** For what no event announces: a silent node, a standby that is due for replacement, or new room. */
+/** Polling interval for silent nodes, standbys due for replacement, and free space. */
 const CHECK_MS = 30_000;
 
 const countOf = (view: View, record: VolumeRecord): number =>
@@ -108,7 +108,7 @@ function failCopy(
   });
 }
 
-/** Stores a problem that no attempt has caused, once. */
+/** Stores a problem that did not come from a copy attempt, unless it is already stored. */
 function noteProblem(
   context: Context,
   volumes: readonly Volume[],
@@ -255,7 +255,7 @@ function schedule(context: Context, { first, volumes, served, isShort }: Schedul
       : failCopy(context, volumes, next?.place, target.problem);
   }
   const wait = { againMs: Math.min(dueMs, env.nowMs() + CHECK_MS) };
-  // The error of a standby that fails says more.
+  // A failing standby's error is more informative.
   if (added === undefined || served.some(({ failingSince }) => failingSince !== undefined))
     return wait;
   if (added.isBrief && isPatient()) return after(context, POLL_MS);

@@ -201,7 +201,7 @@ export function operate(context: Context, id: string, operation: VolumeOperation
   if (decision.do === 'wait')
     return { againMs: decision.untilMs ?? context.env.nowMs() + CHECK_MS };
   if (decision.do !== 'choose') return carryOut(context, members, decision);
-  // The service of a move that goes back is down, so it does not wait for its turn.
+  // The service of a move that goes back is down, so the move does not queue.
   const takesTurns = operation.kind === MOVE && operation.undoes === undefined;
   if (takesTurns && isSending(context.view, first)) return after(context, POLL_MS);
   const route = routeOf(context, members, operation);

@@ -1,4 +1,6 @@
-/** Which node sends a volume's data and which one gets it, or why none can (VMOV6). */
+/**
+ * Chooses the source and target nodes for a volume's data, or explains why there are none (VMOV6).
+ */
 import { isIPv6 } from 'node:net';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
@@ -81,7 +83,7 @@ export type Search = {
   readonly volumes: readonly Volume[];
   /** The node that sends the data, if one does. */
   readonly sourceId: string | undefined;
-  /** What a candidate needs: the program, and room for so many more bytes. */
+  /** What a candidate needs: the program, and this many free bytes. */
   readonly needs: (node: Node) => { readonly program: Program; readonly bytes: number };
   readonly candidates: readonly Node[];
   /** The volumes go back to the node that they have just left, which may be drained. */

@@ -26,7 +26,7 @@ const { MOVE } = VolumeOperationKind;
 const STARTED_MS = 5000;
 /** A task may exit at first because another one that has moved is not up yet. */
 const EXITS_MAX = 3;
-/** After this long, one exit is enough, and so is a task that no node takes. */
+/** After this long, a single exit or an unplaced task fails the trial. */
 const PATIENCE_MS = 60_000;
 /** A task that has neither started nor failed by then stays where it is. */
 const TRIAL_MS = 10 * 60_000;

@@ -21,7 +21,7 @@ export const NO_VOLUME_WORK: VolumeWork = {
   requireSupport: () => Promise.resolve(),
 };
 
-/** The key that stands for all others. */
+/** The key that enqueues all others. */
 const ALL = '*';
 
 /** How long a volume waits for a node that is expected to be ready at any moment. */

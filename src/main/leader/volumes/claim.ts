@@ -58,7 +58,7 @@ export function withUser(
   return { ...record, stack, users: [...others, { service, slot: holder }] };
 }
 
-/** A volume that was in use before it had a record keeps its behaviour unless a mode is set. */
+/** A volume that was in use before it had a record keeps its behavior unless a mode is set. */
 export const inUseOn = (node: Node, { written }: Binding): Location => ({
   mode: written ?? VolumeMode.LOOSE,
   state: BOUND,
@@ -95,7 +95,7 @@ export class VolumeClaims {
     return true;
   }
 
-  /** Gives data that exists already its record. @returns whether that changes where the task goes */
+  /** Creates the record for existing data. @returns whether that changes where the task goes */
   #recordExistingData(tx: Transaction, row: TaskRow, binding: Binding, chosen: Node): boolean {
     if (binding.mount.readonly) return false;
     const { name, written } = binding;

@@ -1,4 +1,4 @@
-/** How a volume's record changes with what became of the tasks of one slot (VOL2, VOL5, VOL8). */
+/** Updates a volume's record from the states of one slot's tasks (VOL2, VOL5, VOL8). */
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';

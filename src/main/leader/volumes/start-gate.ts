@@ -24,7 +24,7 @@ import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
 import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';
 
-/** An engine's grace period where the spec has none. */
+/** Docker Engine's default stop grace period. */
 const STOP_GRACE_MS = 10_000;
 /** For a node to learn that it must stop a task, and for the kill after the grace period. */
 const STOP_MARGIN_MS = 5000;
@@ -43,7 +43,7 @@ export class StartGate {
     this.#stopping = new StoppingWriters(store);
   }
 
-  /** Marks the slots that wait for what has changed. */
+  /** Enqueues the slots that wait for the changed object. */
   onChange(change: Change, enqueue: Enqueue): void {
     this.#stopping.onChange(change);
     if (this.#waiting.size === 0) return;
@@ -60,7 +60,7 @@ export class StartGate {
     this.#waiting.set(id, (this.#waiting.get(id) ?? new Set<string>()).add(slotKey));
   }
 
-  /** What volumes mean for one slot. It is valid as long as the view is. */
+  /** The volume rules for one slot; valid as long as the view is. */
   ofSlot(view: View, service: Service, slot: number | string, key: () => string): SlotVolumes {
     return {
       blocksPlacement: () => {
@@ -183,7 +183,7 @@ const isFollowed = (view: View, row: TaskRow): boolean =>
       hasStarted(later),
   );
 
-/** One grace period after the task was given up and its node, which was written then, came back. */
+/** One grace period after the later of the task's last write and its node's return. */
 function surelyStoppedAtMs(view: View, row: TaskRow): number {
   const { runtime } = row.shared().spec;
   const grace = runtime?.case === 'container' ? runtime.value.stopGracePeriod : undefined;

@@ -30,7 +30,7 @@ export class StoppingWriters {
       const { id, spec } = change.object;
       this.#isInUse ||= writesLocalVolume(spec.task);
       if (change.action !== 'remove' || !this.#isInUse) return;
-      // Its tasks are still wanted until the services' controller has got to them.
+      // Its tasks are still wanted until the services controller removes them.
       this.#store.view((view) => {
         for (const row of view.tasks.byService(id)) if (mayRun(row)) this.#add(row);
       });
@@ -73,7 +73,7 @@ export class StoppingWriters {
     this.#names.delete(row.id);
   }
 
-  /** As `view` has them, in which they may have ended since. */
+  /** The tasks as they are in `view`, where they may have ended since. */
   *of(view: View, name: string, nodeId: string): Iterable<TaskRow> {
     for (const id of this.#byName.get(name)?.get(nodeId) ?? []) {
       const row = view.tasks.get(id);

@@ -23,7 +23,7 @@ import { type Edit, nextEdit } from './observe.ts';
 /** Precedes the id of a tentative record in a key. Any other key is the id of a service. */
 const TENTATIVE = 'tentative ';
 
-/** Slots that are read before other controllers get their turn. */
+/** Slots read before yielding. */
 const AT_ONCE = 50;
 
 export class Volumes implements Controller {
@@ -83,7 +83,7 @@ export class Volumes implements Controller {
     const record = volumeRecords.of(change);
     if (record !== undefined) {
       const { id, value } = record;
-      // A new leader may be told of a record after its later changes, so the store decides.
+      // A new leader may replay a record after its later changes, so read the store.
       const stored = this.#leading.store.view((view) => volumeRecords.get(view, id));
       const ids = this.#tentative.get(value.name) ?? new Set<string>();
       if (stored?.value.state === VolumeRecordState.NEW) {
@@ -152,7 +152,7 @@ export class Volumes implements Controller {
     log.warn(fields, 'a task started without the data of its volume, which is on another node');
   }
 
-  /** Frees the tasks of a volume that nothing has written to from its tentative home. */
+  /** Releases the tentative home of a volume that nothing has written to. */
   *#releaseUnused(id: string): Part {
     const { store } = this.#leading;
     const record = store.head((view) => volumeRecords.get(view, id))?.value;

@@ -1,7 +1,4 @@
-/**
- * What has to be done so that nodes get the roles that they should have (ROLE1 to ROLE4): pure over
- * the store's nodes and the members of the raft group.
- */
+/** Plans role changes from the stored nodes and the raft members (ROLE1 to ROLE4). */
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../store/view.ts';
@@ -9,29 +6,28 @@ import type { View } from '../../../store/view.ts';
 export type Member = { readonly raftId: bigint; readonly nodeId: string };
 
 export type Step =
-  /** Remove a member from the group; it is not the leader. */
+  /** Remove a member other than the leader. */
   | { readonly do: 'remove'; readonly member: Member }
-  /** Let another member lead: this one is to be removed. */
+  /** Transfer leadership, because the leader is to be removed. */
   | { readonly do: 'hand-over' };
 
 export type Plan = {
-  /** One at a time: a removal changes what is to be done. */
+  /** One step at a time, because a removal changes the plan. */
   readonly step: Step | undefined;
-  /** Members that have to stay for now, since the quorum would be lost with them. */
+  /** Members that cannot be removed yet without losing quorum. */
   readonly waiting: readonly Member[];
 };
 
 export type Group = {
   readonly members: readonly Member[];
-  /** The leader, which asks. */
+  /** The leader's raft ID. */
   readonly self: bigint;
   readonly canRemove: (raftId: bigint) => boolean;
 };
 
-/** As much of the store as is looked at. */
 export type NodesView = { readonly nodes: Pick<View['nodes'], 'get'> };
 
-/** The role that a node is to be given, if it has another: a member stays a manager. */
+/** The node's new role, if it should change now. A raft member stays a manager. */
 export function roleDue(node: Node, members: readonly Member[]): NodeRole | undefined {
   const { desiredRole } = node.spec;
   if (desiredRole === node.role) return undefined;
@@ -39,7 +35,7 @@ export function roleDue(node: Node, members: readonly Member[]): NodeRole | unde
   return mayHave ? desiredRole : undefined;
 }
 
-/** Who is to leave the group next, and who would if the others were there. */
+/** The next member to remove, and the removals that are blocked by quorum. */
 export function plan(view: NodesView, { members, self, canRemove }: Group): Plan {
   const leaving = members.filter((member) => !belongs(view, member));
   const removable = leaving.filter(({ raftId }) => canRemove(raftId));
@@ -49,7 +45,7 @@ export function plan(view: NodesView, { members, self, canRemove }: Group): Plan
   return { step: removable.length > 0 ? { do: 'hand-over' } : undefined, waiting };
 }
 
-/** Whether a member is one by right: its node is there and should be a manager. */
+/** Whether a member's node exists and should be a manager. */
 function belongs(view: NodesView, { nodeId }: Member): boolean {
   return view.nodes.get(nodeId)?.spec.desiredRole === NodeRole.MANAGER;
 }

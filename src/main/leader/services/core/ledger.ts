@@ -1,55 +1,58 @@
 /**
- * What an update knows of the slots that it is about. It is a cache: looks at the slots make it anew, but for
- * how long a task had run when it ended.
+ * An update's state for each slot that it affects. It is a cache that reconciling the slots
+ * rebuilds, except for how long each ended task had run.
  */
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { endedByItself, hasFinished, isWanted, lastReportMs, neverRan } from './tasks.ts';
 
-/** The number of a slot, or the id of its node. */
+/** A slot number, or a node ID for a global service. */
 export type SlotKey = number | string;
 
-/** What an update has tried in a slot: the first of its tasks that ended by itself, or the newest. */
+/** An update's attempt in a slot: its first task that ended on its own, or else the newest. */
 export type Try = {
   readonly taskId: string;
-  /** Since when it has run, or when it ended; undefined while it has done neither. */
+  /** When it started running or ended; undefined if neither. */
   readonly settledMs: number | undefined;
-  /** Whether it ended before it had run for long enough, and not as it was meant to. */
+  /** Whether it ended unexpectedly within the monitor period. */
   readonly hasFailed: boolean;
 };
 
 export class Ledger {
-  /** Slots that wait for a permit. */
+  /** Slots that wait for a permit to update. */
   readonly due = new Set<SlotKey>();
-  /** Those of them in which nothing runs. */
+  /** Due slots in which nothing runs. */
   readonly dueFirst = new Set<SlotKey>();
   /** Slots whose new task neither runs nor has ended. */
   readonly busy = new Set<SlotKey>();
-  /** Slots in which an old task waits for the new one beside it to run. */
+  /** Slots in which the old task keeps running until the new one runs. */
   readonly pairs = new Set<SlotKey>();
-  /** Busy ones whose new task finds no node, with nothing old beside it. */
+  /** Busy slots whose new task cannot be placed, and that have no old task left. */
   readonly stuck = new Set<SlotKey>();
-  /** Slots whose old task had ended, was waiting, or never had a node: whatever is done there takes nothing from anybody. */
+  /**
+   * Slots whose old task had ended, was waiting or was unplaced, so updating them costs no
+   * availability.
+   */
   readonly idle = new Set<SlotKey>();
-  /** The task that failed, for each slot where one did; the latest last. */
+  /** The failed task of each slot, most recent last. */
   readonly failed = new Map<SlotKey, string>();
-  /** Nodes with new tasks of which only an earlier leader has heard that they run. */
+  /** Nodes with new tasks that were reported as running only to an earlier leader. */
   readonly unobserved = new Set<string>();
-  /** Slots whose new task has run or ended: which one first did, and when. */
+  /** For each slot, the first new task that ran or ended, and when. */
   readonly #settled = new Map<SlotKey, { readonly taskId: string; readonly atMs: number }>();
-  /** Since when slots have been waiting out the update's delay; one that is forgotten does so all the same. */
+  /** When each slot's update delay began. It applies even after `forget`. */
   readonly #restedFromMs = new Map<SlotKey, number>();
-  /** The last task that ended in each slot, and for how long it had run. */
+  /** The last task that ended in each slot, and how long it had run. */
   readonly #ends = new Map<SlotKey, { readonly taskId: string; readonly ranMs: number }>();
 
-  /** How many slots the update is about. */
+  /** The number of slots in the update. */
   get size(): number {
     return this.due.size + this.busy.size + this.#settled.size;
   }
 
   /**
-   * How many stuck slots hold nobody up: idle ones, and all if as many tasks of the service run as did before, since
-   * others run in the room that theirs left.
+   * How many stuck slots do not block the update: the idle ones, or all if as many tasks run as
+   * before, since other tasks then use the room that theirs freed.
    */
   harmless(running: number): number {
     const hasLostNone = running >= this.size - this.idle.size;
@@ -64,7 +67,7 @@ export class Ledger {
   /** When the last slot settled. */
   settledMs = 0;
 
-  /** Whether nobody waits for anything. */
+  /** Whether no slot is due, busy or paired. */
   get isQuiet(): boolean {
     return this.due.size + this.busy.size + this.pairs.size === 0;
   }
@@ -73,14 +76,14 @@ export class Ledger {
     return this.busy.has(slot) || this.#settled.has(slot);
   }
 
-  /** The slot has its permit, and with it a new task. */
+  /** Records that the slot got its permit and a new task. */
   begin(slot: SlotKey): void {
     this.due.delete(slot);
     this.dueFirst.delete(slot);
     if (!this.#settled.has(slot)) this.busy.add(slot);
   }
 
-  /** Takes down what has become of a slot's try. A slot fails once, and not after it was proven. */
+  /** Records a slot's attempt. A slot fails at most once, and not after the monitor period. */
   note(slot: SlotKey, { taskId, settledMs, hasFailed }: Try, monitorMs: number): void {
     if (settledMs === undefined) {
       if (!this.#settled.has(slot)) this.busy.add(slot);
@@ -98,14 +101,14 @@ export class Ledger {
     if (hasFailed && !hasPassedMonitor && !this.failed.has(slot)) this.failed.set(slot, taskId);
   }
 
-  /** The slot has no part in the update, or none any more. */
+  /** Removes the slot from the update. */
   forget(slot: SlotKey): void {
     const { due, dueFirst, busy, pairs, stuck, idle } = this;
     for (const slots of [due, dueFirst, busy, pairs, stuck, idle]) slots.delete(slot);
     for (const facts of [this.failed, this.#settled, this.#ends]) facts.delete(slot);
   }
 
-  /** When the slots that settled less than `delayMs` ago will have done so. */
+  /** When the update delay ends for each slot that is still in it. */
   restingUntil(nowMs: number, delayMs: number): number[] {
     for (const [slot, atMs] of this.#restedFromMs) {
       if (atMs + delayMs <= nowMs) this.#restedFromMs.delete(slot);
@@ -113,7 +116,7 @@ export class Ledger {
     return Array.from(this.#restedFromMs.values(), (atMs) => atMs + delayMs);
   }
 
-  /** A slot that has no part any more may have settled under an earlier leader: then the delay after it holds. */
+  /** Applies the update delay for a closed slot that settled under an earlier leader. */
   inheritRest(
     slot: SlotKey,
     rows: readonly TaskRow[],
@@ -127,16 +130,16 @@ export class Ledger {
     this.#restedFromMs.set(slot, Math.min(lastReportMs(tried), ledSinceMs));
   }
 
-  /** A task has ended that had run for so long: only who hears it knows. */
+  /** Records how long an ended task ran, which the store does not keep. */
   noteEnd(slot: SlotKey, taskId: string, ranMs: number): void {
     this.#ends.set(slot, { taskId, ranMs });
   }
 
   /**
-   * What the update that began at `sinceMs` has tried in a slot; undefined if nothing, or if the slot has had no
-   * other version, a new one say, and is no part of it.
+   * A slot's attempt in the update that began at `sinceMs`. Undefined if there is none, or if the
+   * slot never had another version (a new slot, for example) and so is not part of the update.
    *
-   * @param rows the tasks of the slot, the newest first
+   * @param rows the slot's tasks, newest first
    */
   tryOf(
     slot: SlotKey,
@@ -146,7 +149,8 @@ export class Ledger {
     const tries = rows.filter((row) => row.createdAtMs >= sinceMs && isFresh(row));
     const tried = tries.findLast(endedByItself) ?? tries[0];
     if (tried === undefined) return undefined;
-    // What another leader began may have lost its old task to a short history: it counts, unless it finds no room.
+    // A short history may have lost the old task of an earlier leader's attempt. The attempt still
+    // counts, unless it is unplaced.
     const isInherited = tried.createdAtMs < ledSinceMs && tried.state >= TaskState.ASSIGNED;
     if (rows.every(isFresh) && !this.has(slot) && !isInherited) return undefined;
     const endMs = lastReportMs(tried);
@@ -154,9 +158,9 @@ export class Ledger {
     const received = this.#ends.get(slot);
     const atMostMs = neverRan(tried) ? 0 : endMs - tried.createdAtMs;
     const ranMs = received?.taskId === tried.id ? received.ranMs : atMostMs;
-    // In the place of one that ran it is a server that has quit.
+    // Completing is a failure if the old task was running: a server has exited.
     const isMeant = hasFinished(tried) && this.idle.has(slot);
-    // It was taken from its node and is not to run twice, and the old one beside it stays.
+    // It was evicted and will not be restarted, and the old task keeps running.
     const isLost = isOver && !hasEnded && rows.some((row) => isWanted(row) && !isFresh(row));
     return {
       taskId: tried.id,
@@ -168,10 +172,10 @@ export class Ledger {
 
 export type TryRules = {
   readonly sinceMs: number;
-  /** When this leader began. */
+  /** When this leader's term began. */
   readonly ledSinceMs: number;
   readonly monitorMs: number;
   readonly isFresh: (row: TaskRow) => boolean;
-  /** Nothing runs in the slot, and nothing is to follow: its task may have been taken from its node. */
+  /** Nothing runs in the slot and no restart follows, for example after an eviction. */
   readonly isOver: boolean;
 };

@@ -1,27 +1,30 @@
-/** When a task that runs has done so for long enough. That nothing else was heard counts only while somebody listened. */
+/**
+ * When a running task has passed the monitor period. Time without a failure counts only while the
+ * leader receives the node's reports.
+ */
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { isDead, lastReportMs } from './tasks.ts';
 
-/** What a node gets, once it has registered, to tell what has become of its tasks. */
+/** Time for a node to report its tasks after it registers. */
 const REPORT_MS = 2000;
 
 export type Watch = {
   readonly monitorMs: number;
-  /** When this leader began. */
+  /** When this leader's term began. */
   readonly ledSinceMs: number;
   readonly nowMs: number;
 };
 
-/** Whether only an earlier leader has heard that it runs, and it matters for how long. */
+/** Whether a monitored task was reported as running only to an earlier leader. */
 export const isUnconfirmed = (
   row: TaskRow,
   { monitorMs, ledSinceMs }: Omit<Watch, 'nowMs'>,
 ): boolean => monitorMs > 0 && lastReportMs(row) < ledSinceMs;
 
-/** By when a node has told this leader what happened before; while it is away, when to ask again. */
+/** When a node will have reported to this leader or, if it is absent, when to check again. */
 export function reportedAtMs(
   node: Node | undefined,
   { ledSinceMs, nowMs }: Omit<Watch, 'monitorMs'>,
@@ -31,7 +34,7 @@ export function reportedAtMs(
   return (isBack ? Math.max(ledSinceMs, millisOf(node.meta.updatedAt)) : nowMs) + REPORT_MS;
 }
 
-/** @param row one that runs */
+/** @param row a running task */
 export const monitorEndsAtMs = (row: TaskRow, node: Node | undefined, watch: Watch): number =>
   Math.max(
     lastReportMs(row) + watch.monitorMs,

@@ -1,4 +1,4 @@
-/** What stands in the way of a service whose tasks start only once others have come to something. */
+/** Describes why a service's tasks must wait for a service that it depends on. */
 import {
   type Condition,
   HAS_ENDED,
@@ -9,7 +9,7 @@ import {
 } from '../../../../shared/model/depends-on.ts';
 import type { Outcome } from './progress.ts';
 
-/** How the service that is waited for fares. */
+/** The state of the service that is depended on. */
 export type DependencyState =
   | { readonly is: 'missing' }
   | { readonly is: 'waiting for us'; readonly circle: string }
@@ -17,7 +17,7 @@ export type DependencyState =
       readonly is: 'there';
       readonly runs: boolean;
       readonly hasStarted: boolean;
-      /** Whether its tasks run to an end. */
+      /** Whether its tasks run to completion. */
       readonly ends: boolean;
       readonly outcome: Outcome;
     };
@@ -28,7 +28,7 @@ const GOALS: Readonly<Record<Condition, string>> = {
   completed: 'to complete',
 };
 
-/** `db to be healthy`, and why that cannot be if it cannot; undefined once it is so. */
+/** `db to be healthy`, plus the reason if that cannot happen; undefined once it holds. */
 export function obstacleOf(
   { name, condition }: Need,
   dependency: DependencyState,
@@ -54,6 +54,6 @@ export function obstacleOf(
 const failureText = (outcome: Outcome): string =>
   outcome.kind === 'failed' ? `${HAS_FAILED}${outcome.err}` : '';
 
-/** `waits for db to be healthy and migrate to complete`; empty when nothing is in the way. */
+/** `waits for db to be healthy and migrate to complete`; empty if there are no obstacles. */
 export const waitText = (obstacles: readonly string[]): string =>
   obstacles.length === 0 ? '' : `${WAITS_FOR}${obstacles.join('; and for ')}`;

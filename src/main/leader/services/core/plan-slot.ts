@@ -1,7 +1,7 @@
 /**
- * What is to be done about one slot: a number of a replicated service, a node of a global one. Everything
- * is read from its tasks and nothing remembered, so restarts, updates, rollbacks, drains and jobs are all the
- * same question, and a new leader gives the same answer.
+ * Plans one slot: a replica of a replicated service, or a node of a global one. The plan is derived
+ * from the slot's tasks, with no remembered state. Restarts, updates, rollbacks, drains and jobs
+ * therefore share this code, and a new leader makes the same plan.
  */
 import { MOVE_FAILED } from '../../../../shared/model/rebalance.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
@@ -25,13 +25,13 @@ import {
 import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
 import { type SlotVolumes, VOLUME_WAIT } from './volume-wait.ts';
 
-/** How long a task waits for the one before it to stop, once it could start. */
+/** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;
 const MOVE_POLL_MS = 500;
 
 /**
- * Whether a slot may have tasks: `open` ones have one; in `held` ones what runs goes on and nothing begins;
- * those of `closed` ones end, and those of `gone` ones go.
+ * Whether a slot may have tasks. `open`: it should have one. `held`: running tasks continue, but
+ * none start. `closed`: its tasks are shut down. `gone`: its tasks are removed.
  */
 export type Gate = 'open' | 'held' | 'closed' | 'gone';
 
@@ -40,37 +40,34 @@ export type Slot = {
   readonly rows: readonly TaskRow[];
   readonly gate: Gate;
   readonly nodeOf: (row: TaskRow) => Node | undefined;
-  /**
-   * What the service waits for before new tasks of it run: empty when nothing is in the way, undefined when it
-   * never waits.
-   */
+  /** The dependency that new tasks wait for: empty if none, undefined if the service has none. */
   readonly obstacle?: string | undefined;
-  /** Whether none of the service's canaries could be prepared at its last try. */
+  /** Whether the last task of every probe slot failed to prepare. */
   readonly canariesFail?: boolean | undefined;
   readonly volumes?: SlotVolumes | undefined;
-  /** When this leader began. */
+  /** When this leader's term began. */
   readonly ledSinceMs: number;
 };
 
 export type Step =
   | { readonly kind: 'desire'; readonly taskId: string; readonly state: TaskState }
-  /** A task tells what becomes of it. */
+  /** Sets the task's status message. */
   | { readonly kind: 'message'; readonly taskId: string; readonly message: string }
-  /** A task tells why nothing runs in its place. */
+  /** Sets the task's error to the reason why it is not replaced. */
   | { readonly kind: 'explain'; readonly taskId: string; readonly err: string }
-  /** A task tells what it waits for, or with an empty text that this is over. */
+  /** Sets the task's error to what it waits for; empty ends the wait. */
   | { readonly kind: 'hold'; readonly taskId: string; readonly obstacle: string }
   | { readonly kind: 'create'; readonly desired: TaskState };
 
 export type SlotPlan = {
   readonly steps: readonly Step[];
-  /** When to look again if nothing happens before. */
+  /** When to reconcile again if nothing changes earlier. */
   readonly againMs: number | undefined;
-  /** It is to get a task of this version, and waits for a permit. */
+  /** The slot needs a task of the current version, and waits for a permit. */
   readonly isDue: boolean;
-  /** An old task waits for the new one beside it to run. */
+  /** The old task keeps running until the new one runs. */
   readonly isPair: boolean;
-  /** Nothing runs, and nothing is to follow. */
+  /** Nothing runs, and no restart follows. */
   readonly isOver: boolean;
 };
 
@@ -89,21 +86,21 @@ const desire = (rows: readonly TaskRow[], state: TaskState): Step[] =>
 
 const end = (rows: readonly TaskRow[]): Step[] => desire(rows, TaskState.SHUTDOWN);
 
-/** The tasks of a slot by what they are to it. */
+/** A slot's tasks, classified. */
 type Sorted = Required<Slot> & {
   readonly rules: Rules;
   readonly nowMs: number;
-  /** The newest first, without those that are to be removed. */
+  /** Newest first, without tasks that are being removed. */
   readonly rows: readonly TaskRow[];
-  /** Wanted ones that have ended, or whose node is lost. */
+  /** Wanted tasks that have ended or whose node is lost. */
   readonly over: readonly TaskRow[];
   readonly fresh: TaskRow | undefined;
   readonly old: TaskRow | undefined;
-  /** Wanted ones beside those two. */
+  /** Live wanted tasks other than `fresh` and `old`. */
   readonly surplus: readonly TaskRow[];
 };
 
-/** @param mayBegin whether a slot that is due has its permit */
+/** @param mayBegin whether a due slot has its permit */
 export function planSlot(slot: Slot, rules: Rules, nowMs: number, mayBegin: boolean): SlotPlan {
   const present = slot.rows.filter((row) => row.desiredState < TaskState.REMOVE);
   if (slot.gate === 'gone') return { ...STILL, steps: desire(present, TaskState.REMOVE) };
@@ -152,7 +149,7 @@ function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number)
   const isFresh = (row: TaskRow): boolean => rules.isFresh(row, slot.nodeOf(row));
   const fresh = longestRunning(alive.filter(isFresh));
   const old = longestRunning(alive.filter((row) => !isFresh(row)));
-  // An update runs this several times for each task, so the fields are listed instead of copied by a spread.
+  // An update runs this several times per task, so the fields are listed instead of spread.
   return {
     rows,
     gate: slot.gate,
@@ -170,15 +167,15 @@ function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number)
   };
 }
 
-/** Whether a task of a job has come to its end: it has become what was desired. */
+/** Whether a job's task has completed, which is its desired state. */
 const isDone = (row: TaskRow, { isJob }: Rules): boolean =>
   isJob && row.state === TaskState.COMPLETE;
 
-/** Of tasks that stand for the same; the newest if none runs. */
+/** The oldest running task, or the newest task if none runs. */
 const longestRunning = (rows: readonly TaskRow[]): TaskRow | undefined =>
   rows.findLast((row) => row.state === TaskState.RUNNING) ?? rows[0];
 
-/** The order of the questions is the rule. */
+/** The order of the checks defines their precedence. */
 function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const { rows, gate, over, surplus, fresh, old, rules, nowMs } = sorted;
   const [newest] = rows;
@@ -188,14 +185,14 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   if (fresh !== undefined) return planFresh(sorted, fresh);
   const ended = end([...over, ...surplus]);
   if (gate === 'held') return { ...STILL, steps: ended };
-  // A number without tasks is no slot; whoever counts them makes it one.
+  // An empty numbered slot does not exist; the survey or the rollout creates slots.
   if (newest === undefined && !rules.isGlobal) return STILL;
   const isNewestFresh = newest !== undefined && rules.isFresh(newest, sorted.nodeOf(newest));
-  // What an earlier update has tried beside the old task counts for nothing in this one.
+  // An earlier update's attempt does not count in this one.
   const isTried = old !== undefined && isNewestFresh && newest.createdAtMs >= rules.updatedSinceMs;
   const isDue = newest !== undefined && !isTried && (old !== undefined || !isNewestFresh);
   if (isDue && mayBegin) return replace(sorted);
-  // An old one waits for its permit, and stays while an update is paused that has tried the new one.
+  // The old task stays until the permit arrives, or while a failed update is paused.
   if (old !== undefined && (!isTried || rules.isPaused)) {
     const { steps, againMs } = start(sorted, old);
     return { ...STILL, steps: [...ended, ...steps], againMs, isDue };
@@ -225,12 +222,12 @@ function planUnreachable(sorted: Sorted): SlotPlan | undefined {
   if (fresh !== undefined) {
     return fresh.state < TaskState.ASSIGNED && fresh.desiredState < rules.goal ? STILL : undefined;
   }
-  // Newer tasks were given up while this one ran, as by a rollback, and do not decide about its restart.
+  // Newer tasks that were stopped while this one ran, as by a rollback, do not decide its restart.
   if (!restartOf(rows.slice(rows.indexOf(kept)), rules).again) return undefined;
   return { ...STILL, steps: [{ kind: 'create', desired: TaskState.READY }] };
 }
 
-/** There is a task as the service wants it: what is beside it ends, and it runs once its time has come. */
+/** Plans a slot that has an up-to-date task: stops the others, and starts it when due. */
 function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const { over, surplus, old, rules, ledSinceMs, nowMs } = sorted;
   const runs = fresh.state === TaskState.RUNNING;
@@ -260,7 +257,7 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
 
 const finite = (ms: number): number | undefined => (ms === Infinity ? undefined : ms);
 
-/** Has a task run that waits for its time, once that has come. @param beside one that it does not wait for */
+/** Starts a waiting task once it is due. @param beside a task that it does not wait for */
 function start(
   sorted: Sorted,
   row: TaskRow,
@@ -285,11 +282,11 @@ function start(
   return { steps: [...reported, ...desire([row], rules.goal)], againMs: undefined };
 }
 
-/** Puts a new task in the place of what is there; with start-first beside it, if it runs. */
+/** Replaces the slot's tasks with a new one. With start-first, a running task stays for now. */
 function replace(sorted: Sorted): SlotPlan {
   const { rows, over, surplus, old, rules, nowMs } = sorted;
   const isHeld = isBlocking(sorted) || isDataOutOfReach(sorted);
-  // What runs goes on until the new one may start.
+  // The running task continues until the new one may start.
   const stays =
     old !== undefined && old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);
   const before = rows.filter((row) => !stays || row !== old);
@@ -301,10 +298,10 @@ function replace(sorted: Sorted): SlotPlan {
 }
 
 /**
- * When a task may run: after the delay, if the one before it was of its version, and once that has stopped, if
- * that does not take too long.
+ * When a task may start: after the restart delay if its predecessor has the same version, and after
+ * the predecessor stops or `TIMEOUT_MS` passes.
  *
- * @param sinceMs since when nothing but that is in its way
+ * @param sinceMs since when the predecessor has been the only obstacle
  */
 function startTime(
   { rules, nodeOf }: Pick<Sorted, 'rules' | 'nodeOf'>,
@@ -327,7 +324,7 @@ const isBlocking = ({ obstacle = '' }: Pick<Slot, 'obstacle'>): boolean => obsta
 const isDataOutOfReach = ({ volumes }: Pick<Slot, 'volumes'>): boolean =>
   volumes?.blocksPlacement() ?? false;
 
-/** A task that has prepared says what it waits for; once that is over it does not. */
+/** Sets or clears the obstacle in a READY task's error. */
 const reportObstacle = (
   { obstacle }: Pick<Slot, 'obstacle'>,
   { id, state, err }: TaskRow,
@@ -337,8 +334,8 @@ const reportObstacle = (
     : [{ kind: 'hold', taskId: id, obstacle }];
 
 /**
- * Since when a task waits for nothing but the one before it. Where it had to wait for other services that is when
- * it was last said to be ready: until then the one before it ran.
+ * Since when a task has waited only for its predecessor. With dependencies, that is the time of its
+ * last READY status, because the predecessor kept running until then.
  */
 function mayStartSince({ obstacle, nowMs }: Sorted, fresh: TaskRow): number {
   if (obstacle === undefined) return fresh.createdAtMs;
@@ -346,7 +343,7 @@ function mayStartSince({ obstacle, nowMs }: Sorted, fresh: TaskRow): number {
   return fresh.err === obstacle ? Math.max(fresh.createdAtMs, lastReportMs(fresh)) : nowMs;
 }
 
-/** Whoever looks at a task that could not be prepared sees when the next one is tried. */
+/** Shows the retry delay in the message of a task that failed to prepare. */
 function reportPause(over: readonly TaskRow[], { createAtMs, awaitsProbeSlot }: Next): Step[] {
   const sooner =
     awaitsProbeSlot === true
@@ -361,7 +358,7 @@ function reportPause(over: readonly TaskRow[], { createAtMs, awaitsProbeSlot }: 
   });
 }
 
-/** Whoever misses a task that had no fault of its own sees why none follows it. */
+/** Shows why a task without an error of its own is not replaced. */
 const reportEnd = (newest: TaskRow | undefined, { whyNot }: Next): Step[] =>
   whyNot !== undefined && newest?.err === ''
     ? [{ kind: 'explain', taskId: newest.id, err: whyNot }]

@@ -1,7 +1,4 @@
-/**
- * How far the tasks of a service have come, for those who wait for it. All of them are met one after the
- * other, in many turns.
- */
+/** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
@@ -11,31 +8,31 @@ import type { Rules } from './rules.ts';
 import { slotOf } from './survey.ts';
 import { hasEnded, isWanted, newestFirst } from './tasks.ts';
 
-/** What has become of tasks that are to run to their end. */
+/** The outcome of tasks that run to completion. */
 export type Outcome =
   | { readonly kind: 'open' }
   | { readonly kind: 'completed' }
-  /** None of them is tried again. */
+  /** No further attempt follows. */
   | { readonly kind: 'failed'; readonly err: string };
 
 const { ANY } = RestartPolicyRestartCondition;
 
-/** Whether a task that ends well is done: in other services another follows. */
+/** Whether a task that exits successfully is finished rather than restarted. */
 export const runsToEnd = ({ spec }: Service, { isJob }: Pick<Rules, 'isJob'>): boolean =>
   isJob || (spec.task.restart?.condition ?? ANY) !== ANY;
 
-/** From which state on a task counts as started: one with a health check is STARTING until it is healthy. */
+/** The first state that counts as started. A task with a health check is STARTING until healthy. */
 function startedFrom({ spec: { task } }: Service): TaskState {
   const [test] = (task.runtime?.case === 'container' && task.runtime.value.healthcheck?.test) || [];
   return test === undefined || test === 'NONE' ? TaskState.RUNNING : TaskState.STARTING;
 }
 
 export class Progress {
-  /** Whether a task runs, and is healthy if it says how to tell. */
+  /** Whether a task is running, and healthy if it has a health check. */
   runs = false;
   /** Whether a task was started, healthy or not. */
   hasStarted = false;
-  /** Whether a task is under way to its end. */
+  /** Whether a wanted task has not ended yet. */
   isBusy = false;
   readonly #rules: Rules;
   readonly #startedFrom: TaskState;
@@ -60,15 +57,15 @@ export class Progress {
     if (row.state >= this.#startedFrom) this.hasStarted = true;
   }
 
-  /** Slots of which the newest task tells whether another follows. */
+  /** Slots that have not completed; their newest task decides whether they restart. */
   get unsure(): readonly SlotKey[] {
     return [...this.#others].filter((slot) => !this.#done.has(slot));
   }
 
   /**
-   * What has become of the whole, once all tasks were met.
+   * The overall outcome, once all tasks have been visited.
    *
-   * @param failures of the slots that are unsure: the errors of those that have failed for good
+   * @param failures the errors of the `unsure` slots that have failed permanently
    */
   outcome({ spec: { mode } }: Service, failures: readonly string[]): Outcome {
     const done = this.#done.size;
@@ -82,13 +79,13 @@ export class Progress {
   }
 }
 
-/** How many slots there are to be; undefined where nodes are slots. */
+/** The desired number of slots; undefined for global modes. */
 function wantedOf(mode: Service['spec']['mode']): number | undefined {
   if (mode?.case === 'replicated') return Number(mode.value.replicas);
   return mode?.case === 'replicatedJob' ? Number(mode.value.totalCompletions) : undefined;
 }
 
-/** The error of a slot that has failed for good; undefined when another task follows, or one is under way. */
+/** The error of a permanently failed slot; undefined if a task is active or will follow. */
 export function failureOf(
   rows: readonly TaskRow[],
   rules: Rules,

@@ -1,4 +1,4 @@
-/** Whether a task that has ended is started again, and when. Nothing else decides that. */
+/** Decides whether and when an ended task is restarted. No other code does. */
 import { durationMs } from '../../../../shared/model/time.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
@@ -6,28 +6,28 @@ import type { Rules } from './rules.ts';
 import { couldNotPrepare, endedByItself, lastReportMs } from './tasks.ts';
 
 export const RESTART = {
-  /** Between the end of a task and the start of the next, where the policy says nothing. */
+  /** Default delay between the end of a task and the start of the next. */
   delayMs: 5000,
   /** A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log. */
   delayMinMs: 500,
   /** The delay doubles each time a task cannot be prepared, up to this or the configured delay if that is longer. */
   retryMaxMs: 60_000,
-  /** While none of the first slots, so many, can be prepared, the others wait that long from their first failure on ... */
+  /** While none of this many first slots can prepare, the others wait `retryMaxMs` at once. */
   probeSlots: 10,
-  /** ... in a service of more replicas than this. */
+  /** Probe slots apply only to services with more replicas than this. */
   canariesAbove: 100,
 } as const;
 
 export type Next = {
   /** Whether another task follows. */
   readonly again: boolean;
-  /** When it may be made at the earliest, which is when it begins to prepare. */
+  /** The earliest time to create it, which is when it begins to prepare. */
   readonly createAtMs: number;
-  /** When it may begin to run at the earliest. */
+  /** The earliest time to start it. */
   readonly startAtMs: number;
-  /** Whether it comes sooner once a canary could be prepared. */
+  /** Whether it is created sooner once a probe slot's task has prepared. */
   readonly awaitsProbeSlot?: boolean;
-  /** Why none follows, where the end of the task does not tell. */
+  /** Why no task follows, if the last task's status does not show that. */
   readonly whyNot?: string;
 };
 
@@ -43,10 +43,10 @@ const AT_ONCE: Next = { again: true, createAtMs: 0, startAtMs: 0 };
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
 
 /**
- * What follows the newest task of a slot: it alone decides.
+ * Decides the restart of a slot from its newest task.
  *
- * @param rows the tasks of the slot, the newest first; none of them is to be removed
- * @param canariesFail whether none of the service's canaries could be prepared at its last try
+ * @param rows the slot's tasks, newest first, without those being removed
+ * @param canariesFail whether the last task of every probe slot failed to prepare
  */
 export function restartOf(
   rows: readonly TaskRow[],
@@ -57,37 +57,39 @@ export function restartOf(
   if (newest === undefined) return AT_ONCE;
   const policy = newest.shared().spec.restart;
   const condition = policy === undefined ? ANY : policy.condition;
-  // It may have run, and is to run once. A node that comes back is another place to run; a job runs to its end.
+  // It may have run, and must run only once. Exceptions: a global service runs again on a node that
+  // returns, and a job runs to completion.
   if (!endedByItself(newest))
     return condition === NONE && !isGlobal && !isJob ? NOT_TWICE : AT_ONCE;
   if (condition === NONE) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
   const maxAttempts = policy?.maxAttempts ?? 0;
   const windowMs = durationMs(policy?.window);
-  // The times hold all the same for one that was made before a node that was away told of a further attempt.
+  // The times apply even without `again`: a task may have been created before a returning node
+  // reported another attempt.
   const again = maxAttempts === 0 || attempts(rows, windowMs) <= maxAttempts;
   const endMs = lastReportMs(newest);
   const delayMs = Math.max(durationMs(policy?.delay, RESTART.delayMs), RESTART.delayMinMs);
   if (newest.state === TaskState.REJECTED) {
     const ownMs = pauseMs(rows, delayMs);
-    // Canaries whose attempts are counted would give up, and leave the others waiting for nothing.
+    // With limited attempts the probe slots would give up, and the others would wait in vain.
     const follows = canariesFail && newest.slot > RESTART.probeSlots && maxAttempts === 0;
     const awaitsProbeSlot = follows && ownMs < RESTART.retryMaxMs;
     const atMs = endMs + (awaitsProbeSlot ? RESTART.retryMaxMs : ownMs);
     return { again, createAtMs: atMs, startAtMs: atMs, awaitsProbeSlot };
   }
-  // It ran, so the next can't begin to run too soon; it may prepare meanwhile.
+  // It ran, so the delay applies to the next task's start; that task may prepare meanwhile.
   return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
 }
 
-/** The newest tasks that are of one version of the spec. */
+/** The newest consecutive tasks with the same spec version. */
 function sameVersion([newest, ...older]: readonly TaskRow[]): TaskRow[] {
   if (newest === undefined) return [];
   const other = older.findIndex((row) => row.specVersion !== newest.specVersion);
   return [newest, ...(other === -1 ? older : older.slice(0, other))];
 }
 
-/** Tasks that ended by themselves, the newest among them, within the window before its end if there is one. */
+/** Counts tasks that ended on their own, within the window (if any) before the newest one's end. */
 function attempts(rows: readonly TaskRow[], windowMs: number): number {
   const ended = sameVersion(rows).filter(endedByItself);
   const [newest] = ended;
@@ -97,12 +99,12 @@ function attempts(rows: readonly TaskRow[], windowMs: number): number {
 }
 
 /**
- * How long after its end a task that could not be prepared is followed by another: that one would begin to
- * prepare at once, and fail as fast.
+ * The backoff before replacing a task that failed to prepare. Without it, the replacement would
+ * prepare immediately and fail just as fast.
  */
 function pauseMs(rows: readonly TaskRow[], delayMs: number): number {
   const [newest, before] = sameVersion(rows);
-  // The last pause tells how far they have grown: the history need not keep every try.
+  // Derive the backoff from the previous one, so the history need not keep every attempt.
   const isAgain = newest !== undefined && before !== undefined && couldNotPrepare(before);
   const lastMs = isAgain ? newest.createdAtMs - lastReportMs(before) : 0;
   const growingMs =

@@ -1,7 +1,4 @@
-/**
- * An update or its rollback over all slots of a service: which of them may begin, and when it has come to an
- * end.
- */
+/** Plans an update or rollback across a service's slots: which may begin, and when it ends. */
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import {
@@ -19,18 +16,18 @@ export type RolloutStatus = { readonly state: UpdateStatusUpdateState; readonly 
 export type RolloutPlan = {
   /** Slots that get their permit now. */
   readonly begin: readonly SlotKey[];
-  /** What the service says of its update from now on. */
+  /** The new update status, if it changes. */
   readonly status: RolloutStatus | undefined;
-  /** When to look again if nothing happens before. */
+  /** When to reconcile again if nothing changes earlier. */
   readonly againMs: number | undefined;
 };
 
 const NOTHING: RolloutPlan = { begin: [], status: undefined, againMs: undefined };
 
 export type Known = {
-  /** Tasks of the service that run; counted only while some of its slots are stuck. */
+  /** The service's running tasks; counted only while some slots are stuck. */
   readonly running: number;
-  /** By when the nodes that the ledger has as unheard will have told of their tasks. */
+  /** When the ledger's `unobserved` nodes will have reported their tasks. */
   readonly reportedAtMs: number;
   /** Describes what the previous spec refers to that no longer exists; empty if nothing is missing. */
   readonly missing: string;
@@ -54,14 +51,15 @@ export function planRollout(
   const busy = ledger.busy.size - ledger.harmless(running);
   if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
   if (!isUnderWay || busy > 0) return NOTHING;
-  // Slots that find no node hold no other up, but an update that has nothing to show is no success (SVC23).
+  // Unplaced slots do not block others, but an update that started no task has not succeeded
+  // (SVC23).
   if (running === 0 && ledger.hasStartedNone) return NOTHING;
   const monitorEndsAtMs = Math.max(ledger.settledMs + monitorMsOf(service), reportedAtMs);
   if (monitorEndsAtMs > nowMs) return { ...NOTHING, againMs: monitorEndsAtMs };
   return { ...NOTHING, status: completion(service, ledger) };
 }
 
-/** A permit is held until the new task runs or has ended, and the delay after that is over. */
+/** A slot holds its permit until its new task runs or ends, plus the update delay. */
 function nextSlots(
   service: Service,
   ledger: Ledger,
@@ -73,14 +71,14 @@ function nextSlots(
   const resting = ledger.restingUntil(nowMs, durationMs(config?.delay));
   const room = Math.max(0, parallelism - busy - resting.length);
   const againMs = resting.length === 0 ? undefined : Math.min(...resting);
-  // What waits for room as it was would take that of the others.
+  // Idle slots go first, or their waiting old tasks would take the room that others free.
   const begin: SlotKey[] = [...Iterator.from(ledger.dueFirst).take(room)];
   const others = Iterator.from(ledger.due).filter((slot) => !ledger.dueFirst.has(slot));
   begin.push(...others.take(room - begin.length));
   return { ...NOTHING, begin, againMs };
 }
 
-/** What too many failures make of the update; undefined when it goes on. */
+/** The update's status if too many tasks have failed; undefined if it continues. */
 function failureStatus(
   service: Service,
   ledger: Ledger,

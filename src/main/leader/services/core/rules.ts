@@ -1,4 +1,4 @@
-/** What the slots of a service go by, as its spec has it now. */
+/** The rules for a service's slots, derived from its current spec. */
 import { constraintTest } from '../../../../shared/model/constraints.ts';
 import { dirtyTest } from '../../../../shared/model/dirty.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
@@ -13,21 +13,21 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 
-/** What an update watches of a new task where the spec says nothing. */
+/** The default monitor period. */
 const MONITOR_MS = 5000;
 
 const { PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
 export type Rules = {
-  /** Each node is a slot; else slots have numbers. */
+  /** Each node is a slot; otherwise slots are numbered. */
   readonly isGlobal: boolean;
-  /** Tasks run to their end, once in each slot. */
+  /** Tasks run to completion, once per slot. */
   readonly isJob: boolean;
   /** Stopped by the user: no node is a slot. */
   readonly isStopped: boolean;
-  /** What a task is to come to. */
+  /** The tasks' final desired state. */
   readonly goal: TaskState;
-  /** Whether the task is as the service wants it; `node` is the one that it is on. */
+  /** Whether the task matches the service's spec; `node` is the task's node. */
   readonly isFresh: (row: TaskRow, node: Node | undefined) => boolean;
   /** Whether the node meets the constraints. */
   readonly matches: (node: Node) => boolean;
@@ -35,11 +35,11 @@ export type Rules = {
   readonly startsFirst: boolean;
   /** Whether new tasks write to a local volume, and so prepare before they are allowed to start. */
   readonly writesVolume: boolean;
-  /** How long a new task has to run until it is proven. */
+  /** The monitor period of new tasks. */
   readonly monitorMs: number;
-  /** When the last update began; never, from a change of the spec until one does. */
+  /** When the last update began; Infinity between a spec change and the start of its update. */
   readonly updatedSinceMs: number;
-  /** Whether an update was stopped by its failures. */
+  /** Whether the update was paused by failures. */
   readonly isPaused: boolean;
 };
 
@@ -66,14 +66,14 @@ export function rulesOf(service: Service): Rules {
   };
 }
 
-/** How the update that is under way is made, or the next one. */
+/** The config of the current or next update or rollback. */
 export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefined {
   const isRollback =
     updateStatus?.state === ROLLBACK_STARTED || updateStatus?.state === ROLLBACK_PAUSED;
   return isRollback ? spec.rollback : spec.update;
 }
 
-/** How long a new task has to run until it is proven. A stored rollback config may have a negative period. */
+/** The monitor period of new tasks. A stored rollback config may have a negative one. */
 export const monitorMsOf = (service: Service): number =>
   Math.max(0, durationMs(configOf(service)?.monitor, MONITOR_MS));
 

@@ -1,4 +1,4 @@
-/** A set of slot numbers, a bit each: a service may have a million. */
+/** A bitset of slot numbers; a service may have a million. */
 
 const PAGE_BITS = 15;
 const PAGE_WORDS = 1 << (PAGE_BITS - 5);
@@ -18,7 +18,7 @@ export class SlotNumbers implements Iterable<number> {
     return page !== undefined && ((page[at >>> 5]! >>> (at & 31)) & 1) === 1;
   }
 
-  /** Whether the number was not there before. */
+  /** Returns whether the number is new. */
   add(slot: number): boolean {
     if (this.has(slot)) return false;
     const number = Math.floor(slot / PAGE_SIZE);
@@ -30,7 +30,7 @@ export class SlotNumbers implements Iterable<number> {
     return true;
   }
 
-  /** All numbers in their order. */
+  /** Iterates in ascending order. */
   *[Symbol.iterator](): Generator<number, void> {
     for (const number of [...this.#pages.keys()].toSorted((a, b) => a - b)) {
       const page = this.#pages.get(number) ?? [];
@@ -43,7 +43,9 @@ export class SlotNumbers implements Iterable<number> {
     }
   }
 
-  /** The lowest `count` numbers from `first` up that are not here, in order; the set is not to change meanwhile. */
+  /**
+   * The lowest `count` unused numbers from `first` up. The set must not change during iteration.
+   */
   *free(count: number, first = 1): Generator<number, void> {
     let left = count;
     for (let slot = first; left > 0; slot += 1) {

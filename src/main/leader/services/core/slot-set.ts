@@ -1,4 +1,4 @@
-/** A set of slots, by number or by node. Numbers come in their order, nodes as they were added. */
+/** A set of slots. Iterates numbers in ascending order, and nodes in insertion order. */
 import type { SlotKey } from './ledger.ts';
 import { SlotNumbers } from './slot-numbers.ts';
 
@@ -10,7 +10,7 @@ export class SlotSet implements Iterable<SlotKey> {
     return typeof slot === 'number' ? this.#numbers.has(slot) : this.#nodes.has(slot);
   }
 
-  /** Whether it was not there before. */
+  /** Returns whether the slot is new. */
   add(slot: SlotKey): boolean {
     if (typeof slot === 'number') return this.#numbers.add(slot);
     return this.#nodes.size < this.#nodes.add(slot).size;

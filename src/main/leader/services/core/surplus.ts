@@ -1,4 +1,4 @@
-/** Which slots go when a service has too many. */
+/** Chooses the slots to remove when a service is scaled down. */
 import { constraintSubject, matchesConstraints } from '../../../../shared/model/constraints.ts';
 import { type Preference, preferenceOf } from '../../../../shared/model/preferences.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -6,7 +6,7 @@ import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { isWanted } from './tasks.ts';
 
-/** What decides of a slot. */
+/** The facts by which a slot is ranked. */
 type SlotSummary = {
   readonly slot: number;
   tasks: number;
@@ -15,7 +15,7 @@ type SlotSummary = {
   nodeId: string;
 };
 
-/** What runs, then what is meant to, then what has ended for good. */
+/** Running slots first, then wanted ones, then those that have ended permanently. */
 const byLife = (a: SlotSummary, b: SlotSummary): number =>
   Number(b.runs) - Number(a.runs) || Number(b.isWanted) - Number(a.isWanted);
 
@@ -47,11 +47,12 @@ export class Standings {
   }
 
   /**
-   * All slots but `replicas`. Those stay that run, on the nodes that the service likes, then on those with the fewest
-   * of it or, if it packs, the most; then by lower number. Of those that run, or do not, slots in the middle of an
-   * update or not placed yet go first.
+   * The slots to remove so that `replicas` remain. Running slots are kept first, then those on
+   * preferred nodes, then those on nodes with the fewest of the service's tasks (the most, if it
+   * packs), then lower numbers. Among running slots, and among the others, those that are
+   * mid-update or unplaced are removed first.
    *
-   * @param holders slots that keep a volume, and go last
+   * @param holders slots that hold a volume, which are removed last
    */
   surplus(
     replicas: number,
@@ -63,7 +64,7 @@ export class Standings {
     const packs = this.#preferences.some(({ by }) => by === 'pack');
     const ranked = [...onNodes].flatMap(([nodeId, onNode], at) => {
       const dislike = this.#dislike(nodeOf(nodeId));
-      // Of nodes with as many, one is emptied before the next loses any.
+      // Among equally full nodes, one is emptied before the next loses a task.
       const packed = at - onNode.length * onNodes.size;
       return onNode.map((summary, copy) => ({ summary, dislike, rank: packs ? packed : copy }));
     });
@@ -84,7 +85,7 @@ export class Standings {
       .map(({ summary }) => summary.slot);
   }
 
-  /** Lower for a node that meets the affinities; an earlier one counts more than all later ones. */
+  /** Lower for a node that meets the affinities. An earlier affinity outweighs all later ones. */
   #dislike(node: Node | undefined): number {
     let dislike = 0;
     for (const preference of this.#preferences) {

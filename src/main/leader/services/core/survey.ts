@@ -1,6 +1,6 @@
 /**
- * Which slots of a service there are, and which of them need a look. All tasks are met one after the other, in
- * many turns; whatever changes in a slot meanwhile is looked at for itself.
+ * Finds a service's slots, and those that need reconciling. Tasks are visited over many turns; a
+ * slot that changes meanwhile is reconciled separately.
  */
 import { isHeld } from '../../../../shared/model/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -20,7 +20,7 @@ export const slotOf = (
   { isGlobal }: Pick<Rules, 'isGlobal'>,
 ): SlotKey => (isGlobal ? row.nodeId : row.slot);
 
-/** What a node is to a global service. */
+/** The gate of a node's slot in a global service. */
 export function gateOf(
   node: Node | undefined,
   { matches, isStopped }: Pick<Rules, 'matches' | 'isStopped'>,
@@ -32,15 +32,15 @@ export function gateOf(
 }
 
 export class Survey {
-  /** Numbers of slots that have a task which is not to be removed. */
+  /** Slots with a task that is not being removed. */
   readonly held = new SlotNumbers();
   readonly #rules: Rules;
-  /** Whether an update is under way: then only a look at a slot tells what became of it. */
+  /** During an update every slot is reconciled, to rebuild the ledger. */
   readonly #isUpdating: boolean;
-  /** Slots with a task that is as it should be. */
+  /** Slots with a task in its desired state. */
   readonly #good = new SlotSet();
   readonly #unsure = new SlotSet();
-  /** Slots with history, maybe nothing else. */
+  /** Slots with history, and possibly no wanted task. */
   readonly #past = new SlotSet();
 
   constructor(rules: Rules, isUpdating: boolean) {
@@ -69,9 +69,9 @@ export class Survey {
   }
 
   /**
-   * Slots that need a look, once all tasks were met: those that may not be as they should.
+   * The slots that need reconciling, once all tasks have been visited.
    *
-   * @param nodeIds of all nodes: those without a task are slots of a global service too
+   * @param nodeIds all nodes; for a global service, a node without a task is a slot too
    */
   unsure(nodeIds: Iterable<string>): Iterable<SlotKey> {
     for (const slot of this.#past) if (!this.#good.has(slot)) this.#unsure.add(slot);

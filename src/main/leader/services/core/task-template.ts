@@ -1,4 +1,4 @@
-/** What a service's new task looks like. */
+/** Builds the template for a service's new tasks. */
 import {
   PENDING_MESSAGE,
   plainEndpointOf,
@@ -10,10 +10,10 @@ import type { Timestamp } from '../../../../shared/wire/gen/well-known.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 
 /**
- * A task without id, slot, node and name. One that wants nothing of the allocator begins as PENDING,
- * with the endpoint it would be given: a write less of four, and a wait less, in its life.
+ * A task without ID, slot, node and name. A task that needs no allocation starts as PENDING with
+ * its final endpoint, which saves one of its four writes and one wait.
  *
- * @param desiredState RUNNING, or READY behind a delay
+ * @param desiredState RUNNING, or READY if its start is delayed
  */
 export function taskTemplate(
   service: Service,

@@ -1,4 +1,4 @@
-/** What a stored task tells about itself. */
+/** Predicates and accessors for stored tasks. */
 import { isGivenUp } from '../../../../shared/model/node-status.ts';
 import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -10,59 +10,65 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 
-/** Whether a task is meant to run, or to wait for its turn to run. */
+/** Whether a task is meant to run, now or after a wait. */
 export const isWanted = (row: TaskRow): boolean => row.desiredState <= TaskState.COMPLETE;
 
 export const hasEnded = (row: TaskRow): boolean => row.state > TaskState.RUNNING;
 
-/** Whether it ended without being told to, and not since its node was lost or no longer fit for it. */
+/** Whether a task ended on its own, rather than by shutdown, node loss or eviction. */
 export function endedByItself({ state, message }: TaskRow): boolean {
   if (state === TaskState.REJECTED) return message !== UNFIT_MESSAGE;
   return state === TaskState.COMPLETE || state === TaskState.FAILED;
 }
 
-/** Whether it was to run to its end, and has: where the policy restarts nothing that ends well. */
+/** Whether a task completed, and its policy does not restart successful tasks. */
 export function hasFinished(row: TaskRow): boolean {
   if (row.state !== TaskState.COMPLETE) return false;
   const { ANY } = RestartPolicyRestartCondition;
   return (row.shared().spec.restart?.condition ?? ANY) !== ANY;
 }
 
-/** Whether a node has, or had, it. One of a global service names its node long before. */
+/** Whether a task was ever assigned. A global service's task has a node ID before that. */
 export const wasPlaced = (row: TaskRow): boolean =>
   hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
 
-/** Whether a task was told that no node can take it. */
+/** Whether placement found no suitable node for a task. */
 export const findsNoNode = (row: TaskRow | undefined): boolean =>
   row?.state === TaskState.PENDING && row.err !== '';
 
-/** Whether it ended before it ran, or was healthy: what fails keeps the message of its last step, on every engine. */
+/**
+ * Whether a task ended before it was running and healthy. On every executor, a failed task keeps
+ * the message of its last step.
+ */
 export const neverRan = ({ state, message }: TaskRow): boolean =>
   state === TaskState.REJECTED || (state === TaskState.FAILED && message === 'starting');
 
-/** Whether it never got ready to run: for a missing image, say. */
+/** Whether a task failed to prepare, for example because its image is missing. */
 export const couldNotPrepare = (row: TaskRow): boolean =>
   row.state === TaskState.REJECTED && endedByItself(row);
 
-/** When a task last said something: by the leader's clock, if it ever said it to one. */
+/** The time of a task's last status: by the leader's clock, if a leader recorded it. */
 export const lastReportMs = (row: TaskRow): number =>
   row.appliedAtMs === 0 ? row.statusAtMs : row.appliedAtMs;
 
-/** Whether nobody can tell what runs on a node: it is gone or down. */
+/** Whether a node is removed or down, so that the state of its tasks is unknown. */
 export const isDead = (node: Node | undefined): boolean =>
   node === undefined || node.status.state === NodeStatusState.DOWN;
 
 export const isDrained = (node: Node | undefined): boolean =>
   node?.spec.availability === NodeSpecAvailability.DRAIN;
 
-/** Whether the tasks on a node must run elsewhere: it is gone, drained, or down and not held. Unknown ones are not. */
+/**
+ * Whether a node's tasks must run elsewhere: it is removed, drained, or down and not held. An
+ * UNKNOWN node is not lost.
+ */
 export const isLost = (node: Node | undefined): boolean =>
   node === undefined || isGivenUp(node) || isDrained(node);
 
 const byAge = (a: TaskRow, b: TaskRow): number =>
   b.createdAtMs - a.createdAtMs || a.desiredState - b.desiredState || b.version - a.version;
 
-/** The newest first. Of two that were made in the same millisecond, the one that is still wanted. */
+/** Sorts newest first. Within one millisecond, the task that is still wanted comes first. */
 export function newestFirst(rows: readonly TaskRow[]): TaskRow[] {
   if (rows.length > 2) return rows.toSorted(byAge);
   // Most slots have one task or two, which need no general sort.

@@ -23,7 +23,10 @@ export type VolumeWait = {
 export type SlotVolumes = {
   /** Whether a new task could not be placed now, because of where its data is. */
   readonly blocksPlacement: () => boolean;
-  /** Whether a task on a drained node keeps running, because its data is about to move or is being copied. */
+  /**
+   * Whether a task on a drained node keeps running because its data is about to move or is being
+   * copied.
+   */
   readonly outlastsDrain: (row: TaskRow) => boolean;
   /** Whether a task that has a node must end, because its data is being replaced or finally copied. */
   readonly mustStop: (row: TaskRow) => boolean;

@@ -1,6 +1,6 @@
 /**
- * What to do next about a move, failover or restore. The answer depends only on the stored operation and
- * on what the nodes report, so a new leader continues where the last one stopped.
+ * Decides the next step of a move, failover or restore. It depends only on the stored operation and
+ * the nodes' reports, so a new leader continues where the last one stopped.
  */
 import {
   type VolumeJobStatus,
@@ -18,7 +18,7 @@ const { DONE, FAILED } = VolumeJobStatusState;
 
 /** How long a node that is up may fail to report its jobs. */
 export const SILENCE_MAX_MS = 60_000;
-/** Between two attempts at a job that must succeed in the end. */
+/** Retry delay for a job that must eventually succeed. */
 export const REPEAT_MS = 15_000;
 
 export type JobState = Pick<VolumeJobStatus, 'state' | 'error'> & { readonly sinceMs: number };
@@ -104,7 +104,7 @@ function inMove({ step, error }: Operation, facts: Facts): Decision {
   const absence = absenceOf(source);
   if (absence !== undefined && source.state !== 'down') return { do: 'fail', error: absence };
   const failure = failureOf(target, source);
-  // A transfer that breaks because its source has gone away is continued when that is back.
+  // A transfer interrupted by the loss of its source resumes when the source returns.
   const isAway = source.state === 'down' || (source.silentMs > 0 && failure !== undefined);
   if (error !== '') return source.state === 'up' && source.silentMs === 0 ? { do: 'repeat' } : WAIT;
   if (isAway) return { do: 'suspend', error: `waiting for node ${source.hostname}` };

@@ -2,7 +2,7 @@
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { VolumeStandby } from '../../../../shared/wire/gen/volume_records.ts';
 
-/** A standby that gets no copy for so long is replaced. */
+/** A standby that gets no copy for this long is replaced. */
 export const REPLACE_AFTER_MS = 30 * 60_000;
 /** A failed copy is tried again after this time, unless the schedule is faster. */
 const RETRY_MS = 60_000;
@@ -15,7 +15,7 @@ export type StandbyFacts = {
 
 export type Selection = {
   readonly dropped: readonly VolumeStandby[];
-  /** Those that get copies. */
+  /** The standbys that get copies. */
   readonly served: readonly VolumeStandby[];
   /** Whether another standby is needed. */
   readonly isShort: boolean;
