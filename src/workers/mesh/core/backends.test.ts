@@ -57,7 +57,7 @@ test('[MSH11] the last routes restrict a port whose task is older than its addre
 });
 
 test('[MSH11] a mistake in a label does not widen the port', () => {
-  for (const label of ['address=127.0.0.1 hold=5m', 'address=localhost', 'address=']) {
+  for (const label of ['address=127.0.0.1 hold=soon', 'address=localhost', 'address=']) {
     assert.deepEqual(served(nodeWith('tasks', label)), ['9090 address=127.0.0.1'], label);
   }
 });
