@@ -1,4 +1,5 @@
 /** Numbers and times as the console shows them. An unknown figure is a dash, never zero. */
+import { sizeText } from '../../shared/kit/size-text.ts';
 
 export const UNKNOWN = '–';
 
@@ -7,20 +8,14 @@ type Figure = number | null | undefined;
 export const isKnown = (value: Figure): value is number => typeof value === 'number';
 
 const COUNT = new Intl.NumberFormat('en');
-const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
 
 export const count = (value: number): string => COUNT.format(value);
 
 export const plural = (value: number, noun: string): string =>
   `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
 
-export function bytes(value: Figure): string {
-  if (!isKnown(value)) return UNKNOWN;
-  let unit = 0;
-  let scaled = value;
-  for (; scaled >= 1023.5 && unit < BYTE_UNITS.length - 1; unit++) scaled /= 1024;
-  return `${Number(scaled.toFixed(scaled < 10 ? 1 : 0))} ${BYTE_UNITS[unit]}`;
-}
+export const bytes = (value: Figure): string =>
+  isKnown(value) ? sizeText(value, 'spaced') : UNKNOWN;
 
 /** A number of CPUs, in the unit of `--limit-cpu`. */
 export function cpus(value: Figure): string {

@@ -4,15 +4,15 @@ import { stackServices } from '../../shared/client/stacks.ts';
 import { readUsage, readUsageHistory } from '../../shared/client/usage.ts';
 import { USAGE } from '../../shared/model/usage.ts';
 import { SyntaxProblem } from '../../shared/spec/syntax/problem.ts';
-import { ageMsOf } from '../../shared/spec/syntax/times.ts';
 import { ClientCommand, listFlags } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { forFlag } from '../cli/flag-map.ts';
 import { NODES_VIEW, SERVICES_VIEW, TASKS_VIEW, usageListing } from '../cli/present/usage.ts';
+import { durationMsOf } from '../../shared/spec/syntax/quantities.ts';
 
 function spanMsOf(text: string): number {
-  const spanMs = ageMsOf(text);
+  const spanMs = durationMsOf(text);
   if (spanMs >= USAGE.sampleMs && spanMs <= USAGE.dayMs) return Math.round(spanMs);
   throw new SyntaxProblem(`"${text}" is out of range; use a duration from 10s to 24h`);
 }

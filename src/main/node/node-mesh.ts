@@ -31,6 +31,8 @@ import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel } from '../rpc/client.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
+import { DRAIN_LABEL } from '../../shared/model/port-options.ts';
+import { parseTimerMs } from '../../shared/model/quantities.ts';
 
 /** How a node serves published ports. */
 export type MeshSettings = {
@@ -60,18 +62,14 @@ const DRAIN_MS = 250;
 const ANSWER_MS = 2000;
 /** How long a task may take to finish the requests that came by HTTP routes. */
 const REQUESTS_MS = 30_000;
-/** The service label that replaces `DRAIN_MS` and `REQUESTS_MS`. */
-const DRAIN_LABEL = 'com.skein.drain';
 /** Ports are reported when something changes, but never more often. */
 const REPORT_PERIOD_MS = 1000;
 const AGAIN_MS = 1000;
 const REPORT_TIMEOUT_MS = 5000;
 
-function labelledDrainMs({ serviceAnnotations }: Task): number | undefined {
-  const [, amount, unit] =
-    /^(\d{1,6})(ms|s)$/.exec(serviceAnnotations.labels[DRAIN_LABEL] ?? '') ?? [];
-  return amount === undefined ? undefined : Number(amount) * (unit === 's' ? 1000 : 1);
-}
+/** Replaces `DRAIN_MS` and `REQUESTS_MS`. An invalid value, which an older leader may have stored, does not. */
+const labelledDrainMs = ({ serviceAnnotations }: Task): number | undefined =>
+  parseTimerMs(serviceAnnotations.labels[DRAIN_LABEL] ?? '');
 
 const aborted = async (signal: AbortSignal): Promise<void> => {
   if (!signal.aborted) await once(signal, 'abort');

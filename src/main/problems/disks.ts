@@ -5,13 +5,12 @@ import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import type { DiskUsage } from '../../shared/wire/gen/usage.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
+import { sizeText } from '../../shared/kit/size-text.ts';
 
 /** Free shares of a disk. The gap keeps a disk near the limit from opening one problem after another. */
 const FREE = { low: 0.1, recovered: 0.12 } as const;
 
 const freeShare = ({ freeBytes, totalBytes }: DiskUsage): number => freeBytes / totalBytes;
-
-const gibText = (bytes: number): string => `${(bytes / 2 ** 30).toFixed(1)} GiB`;
 
 function problemOf(node: Node, disks: readonly DiskUsage[], wasLow: boolean): Found | undefined {
   const [disk] = disks
@@ -19,7 +18,7 @@ function problemOf(node: Node, disks: readonly DiskUsage[], wasLow: boolean): Fo
     .toSorted((a, b) => freeShare(a) - freeShare(b));
   if (disk === undefined) return undefined;
   const what = disk.kind === 'docker' ? "Docker's data root" : 'the state directory';
-  const free = `${Math.floor(100 * freeShare(disk))}% free (${gibText(disk.freeBytes)} of ${gibText(disk.totalBytes)})`;
+  const free = `${Math.floor(100 * freeShare(disk))}% free (${sizeText(disk.freeBytes, 'fixed')} of ${sizeText(disk.totalBytes, 'fixed')})`;
   return {
     code: 'disk-low',
     kind: 'node',

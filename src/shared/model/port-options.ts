@@ -5,6 +5,7 @@
  *     com.skein.port.8080/tcp: "address=127.0.0.1 proxy-protocol balance=local"
  */
 import type { PortConfigProtocol } from '../wire/gen/types.ts';
+import { parseTimerMs } from './quantities.ts';
 
 export type PortOptions = {
   /** The address of each node on which the port is published; empty for all it publishes on. */
@@ -27,9 +28,12 @@ export const NO_PORT_OPTIONS: PortOptions = {
   holdSeconds: 0,
 };
 
+/** A service label: how long a task gets no new connections or requests before its stop signal. */
+export const DRAIN_LABEL = 'com.skein.drain';
+
 type Port = { readonly publishedPort: number; readonly protocol: PortConfigProtocol };
 
-/** Whether it is one is found out by whoever listens there. */
+/** Only the characters are checked here; the listener reports an invalid address. */
 const ADDRESS = /^[0-9a-f:.]+$/i;
 
 const LOOPBACK = '127.0.0.1';
@@ -55,9 +59,9 @@ export function parsePortOptions(label: string): PortOptions {
   const addresses: string[] = [];
   for (const word of label.split(/[\s,]+/)) {
     const address = /^address=(.*)$/.exec(word)?.[1];
-    const hold = /^hold=(\d{1,4})s$/.exec(word)?.[1];
+    const holdMs = word.startsWith('hold=') ? parseTimerMs(word.slice(5)) : undefined;
     if (address !== undefined) addresses.push(ADDRESS.test(address) ? address : LOOPBACK);
-    else if (hold !== undefined) options.holdSeconds = Number(hold);
+    else if (holdMs !== undefined) options.holdSeconds = Math.ceil(holdMs / 1000);
     else if (word === 'proxy-protocol') options.proxyProtocol = true;
     else if (word === 'balance=local') options.localFirst = true;
   }

@@ -1,6 +1,7 @@
 /** The text of an HTTP route, in flags and labels: `HOST[/PATH][:PORT][,OPTION=VALUE]...`. */
 import { goQuote } from '../kit/go-text.ts';
 import { durationOf, durationText } from './time.ts';
+import { parseBytes, parseTimerMs } from './quantities.ts';
 
 export type Route = {
   /** Lower-case ASCII without a final dot. It may begin with `*.`. */
@@ -72,22 +73,10 @@ function integerIn(text: string, min: number, max: number): number | undefined {
   return value >= min && value <= max ? value : undefined;
 }
 
-function sizeOf(text: string): number | undefined {
-  const [, digits, unit = ''] = /^(\d+(?:\.\d+)?)([kmgt]?)(?:i?b)?$/.exec(text.toLowerCase()) ?? [];
-  const bytes = Math.floor(Number(digits) * 1024 ** SIZE_UNITS.indexOf(unit));
-  return Number.isSafeInteger(bytes) ? bytes : undefined;
-}
-
-function sizeText(bytes: number): string {
+/** Exact, and in units that every version reads. */
+function maxBodyText(bytes: number): string {
   const power = SIZE_UNITS.findLastIndex((_, each) => bytes % 1024 ** each === 0);
   return `${bytes / 1024 ** power}${SIZE_UNITS[power]}`;
-}
-
-function timeoutOf(text: string): number | undefined {
-  const match = /^(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s)?(?:(\d+)ms)?$/.exec(text);
-  const parts = [3_600_000, 60_000, 1000, 1].map((ms, at) => Number(match?.[at + 1] ?? 0) * ms);
-  const ms = Math.round(parts.reduce((sum, part) => sum + part));
-  return ms > 0 && ms <= ROUTE_LIMITS.timeoutHours * 3_600_000 ? ms : undefined;
 }
 
 function redirectOf(text: string): string | undefined {
@@ -127,10 +116,10 @@ const FIELDS: ReadonlyMap<string, Field> = new Map(
       (text) => [true, false].find((each) => String(each) === text),
       'true or false',
     ),
-    'max-body': field('maxBodyBytes', sizeOf, 'a size such as 50m'),
+    'max-body': field('maxBodyBytes', parseBytes, 'a size such as 50m'),
     timeout: field(
       'timeoutMs',
-      timeoutOf,
+      (text) => parseTimerMs(text, ROUTE_LIMITS.timeoutHours * 3_600_000) || undefined,
       `a duration such as 30s or 5m, at most ${ROUTE_LIMITS.timeoutHours}h`,
     ),
     protocol: field(
@@ -200,7 +189,7 @@ export function routeText(route: Route): string {
     `${host}${path === '/' ? '' : path}${port === 0 ? '' : `:${port}`}`,
     tls !== 'auto' && `tls=${tls}`,
     route.stripPath && 'strip-path',
-    maxBodyBytes !== 0 && `max-body=${sizeText(maxBodyBytes)}`,
+    maxBodyBytes !== 0 && `max-body=${maxBodyText(maxBodyBytes)}`,
     timeoutMs !== 0 && `timeout=${durationText(durationOf(timeoutMs))}`,
     protocol !== 'http' && `protocol=${protocol}`,
     redirect !== '' && `redirect=${redirect}`,

@@ -4,6 +4,7 @@ import { type FileHandle, open, rename, rm, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { type Blob, PARTIAL } from '../../shared/lanes/images.ts';
 import { unpack } from './unpack.ts';
+import { sizeText } from '../../shared/kit/size-text.ts';
 
 /** Syncing in steps keeps one large flush from delaying the raft log, which is usually on the same disk. */
 const SYNC_BYTES = 8 * 2 ** 20;
@@ -11,14 +12,12 @@ const SYNC_BYTES = 8 * 2 ** 20;
 /** Images never take the last of the disk: a manager stops when it cannot write its raft log. */
 const RESERVE = { share: 0.05, bytesMax: 2 ** 30 } as const;
 
-const mibText = (bytes: number): string => `${Math.floor(bytes / 2 ** 20)} MiB`;
-
 async function requireRoom(directory: string, bytes: number): Promise<void> {
   const { bavail, blocks, bsize } = await statfs(directory);
   const reserve = Math.min(RESERVE.bytesMax, RESERVE.share * blocks * bsize);
   if (bavail * bsize - bytes >= reserve) return;
   throw new Error(
-    `the disk is full (${mibText(bavail * bsize)} free, and images leave ${mibText(reserve)} for the cluster's state)`,
+    `the disk is full (${sizeText(bavail * bsize, 'spaced')} free, and images leave ${sizeText(reserve, 'spaced')} for the cluster's state)`,
   );
 }
 

@@ -18,6 +18,7 @@ import { dirname, join } from 'node:path';
 import { descriptorLimit } from '../../kit/descriptors.ts';
 import { findEngine } from '../engine.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 
 export type Finding = {
   readonly check: string;
@@ -135,7 +136,7 @@ export function stateDirectory(path: string): Seen {
   }
   const { bavail, bsize } = statfsSync(there);
   const free = bavail * bsize;
-  const text = `${path}, ${(free / 1024 ** 3).toFixed(1)} GiB free`;
+  const text = `${path}, ${sizeText(free, 'fixed')} free`;
   return free < FREE_BYTES_MIN
     ? weak(text, 'free up disk space: a manager needs it for the raft log')
     : good(text);

@@ -3,7 +3,7 @@ import { millisOf } from '../../../shared/model/time.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import { ImageRecord, type StoredImage } from '../../../shared/wire/gen/images.ts';
 import { ageText } from '../present/age.ts';
-import { sizeText } from '../present/size.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 import type { Column } from '../present/table.ts';
 import { platformsText, platformText } from './platforms.ts';
 

@@ -6,7 +6,7 @@ import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { IMAGE_STORE, storedImageReference } from '../../../shared/model/stored-images.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { CommandError } from '../command-error.ts';
-import { sizeText } from '../present/size.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 import type { Terminal } from '../terminal.ts';
 import { type DockerCli, explained, type LocalImage } from './docker-cli.ts';
 import { type ImagePlatform, platformText } from './platforms.ts';

@@ -1,6 +1,5 @@
 /** What one manager and its peers tell, as `skein cluster status` shows it. */
 import type { ManagerReport } from '../../../shared/wire/gen/operations.ts';
-import { bytesText } from '../../../shared/spec/syntax/quantities.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import { type Column, tableOf } from './table.ts';
 import {
@@ -9,6 +8,7 @@ import {
   isEngine,
   memberState,
 } from '../../../shared/client/cluster-status.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 
 const count = (value: number | undefined): string => (value === undefined ? '-' : String(value));
 
@@ -21,7 +21,7 @@ const columns: readonly Column<MemberRow>[] = [
   { title: 'applied', cell: ({ report }) => count(report?.appliedIndex) },
   { title: 'last', cell: ({ report }) => count(report?.lastIndex) },
   { title: 'lag', cell: ({ lag }) => count(lag) },
-  { title: 'log', cell: ({ report }) => (report ? bytesText(report.logBytes) : '-') },
+  { title: 'log', cell: ({ report }) => (report ? sizeText(report.logBytes, 'spaced') : '-') },
   { title: 'snapshot', cell: ({ report }) => snapshotText(report) },
   { title: 'problem', wraps: 'below', cell: ({ error }) => error },
 ];
@@ -29,7 +29,7 @@ const columns: readonly Column<MemberRow>[] = [
 function snapshotText(report: ManagerReport | undefined): string {
   if (report === undefined) return '-';
   const { snapshotIndex, snapshotBytes } = report;
-  return snapshotIndex === 0 ? 'none' : `${snapshotIndex} (${bytesText(snapshotBytes)})`;
+  return snapshotIndex === 0 ? 'none' : `${snapshotIndex} (${sizeText(snapshotBytes, 'spaced')})`;
 }
 
 /** For people, without the problems. `width` is that of the terminal, if there is one. */

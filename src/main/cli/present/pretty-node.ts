@@ -4,7 +4,8 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
 import { timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import { availabilityWord, statusMessage, statusWord } from '../../../shared/client/node-text.ts';
-import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';
+import { capitalized, entry, labelLines, section } from './pretty.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 
 function managerLines({ managerStatus }: Node): readonly string[] {
   if (managerStatus === undefined) return [];
@@ -37,7 +38,7 @@ export function prettyNode(node: Node): string {
     ]),
     ...section('Resources', [
       ...entry(1, 'CPUs', resources && resources.nanoCpus / 1e9),
-      ...entry(1, 'Memory', resources && sizeText(resources.memoryBytes)),
+      ...entry(1, 'Memory', resources && sizeText(resources.memoryBytes, 'docker')),
     ]),
     ...section(
       'Plugins',

@@ -20,8 +20,9 @@ import { portsOfService } from '../../../shared/client/published-ports.ts';
 import { ageText } from './age.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
 import { hostAccessLines } from './pretty-host-access.ts';
-import { capitalized, entry, labelLines, section, sizeText } from './pretty.ts';
+import { capitalized, entry, labelLines, section } from './pretty.ts';
 import { modeWord } from '../../../shared/client/service-text.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 
 function modeLines(service: Service): readonly string[] {
   const { mode } = service.spec;
@@ -119,7 +120,7 @@ function resourceLines(title: string, resources: Resources | undefined): readonl
   const { nanoCpus = 0, memoryBytes = 0 } = resources ?? {};
   return section(title, [
     ...entry(2, 'CPU', nanoCpus === 0 ? '' : nanoCpus / 1e9),
-    ...entry(2, 'Memory', memoryBytes === 0 ? '' : sizeText(memoryBytes)),
+    ...entry(2, 'Memory', memoryBytes === 0 ? '' : sizeText(memoryBytes, 'docker')),
   ]);
 }
 

@@ -33,10 +33,3 @@ export const labelLines = (
 
 /** `on-failure` as `On-failure`. */
 export const capitalized = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);
-
-/** As Docker writes sizes: `1.5GiB`. */
-export function sizeText(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
-  const at = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${Number((bytes / 1024 ** at).toPrecision(4))}${units[at]}`;
-}

@@ -9,7 +9,7 @@ import type {
   TaskUsage,
   UsagePoint,
 } from '../../../shared/wire/gen/usage.ts';
-import { sizeText } from './size.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 import type { Column } from './table.ts';
 
 const UNKNOWN = '?';

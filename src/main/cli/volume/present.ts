@@ -16,7 +16,7 @@ import {
 import { NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { type Json, messageJson, timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import { ageText } from '../present/age.ts';
-import { sizeText } from '../present/size.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 import type { Column } from '../present/table.ts';
 
 /** A volume, or with `kept` one of its directories on other nodes. */

@@ -4,7 +4,6 @@ import { Flags } from '@oclif/core';
 import { addAlert } from '../../../shared/client/alerts.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { ALERT_TYPES, ALERT_URL_LENGTH_MAX, isAlertType } from '../../../shared/model/alerts.ts';
-import { ageMsOf } from '../../../shared/spec/syntax/times.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
@@ -12,6 +11,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { forFlag } from '../../cli/flag-map.ts';
 import { alertJson } from '../../cli/present/alerts.ts';
 import { realEnv } from '../../env.ts';
+import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 
 async function readUrl(path: string): Promise<string> {
   if (/^https?:/i.test(path)) {
@@ -32,7 +32,7 @@ async function readUrl(path: string): Promise<string> {
 }
 
 const msOf = (flag: string, text: string | undefined): number | undefined =>
-  text === undefined ? undefined : forFlag(flag, () => ageMsOf(text));
+  text === undefined ? undefined : forFlag(flag, () => durationMsOf(text));
 
 export class AlertAddCommand extends ClientCommand {
   static override summary = "Send the cluster's problems to a webhook";

@@ -2,12 +2,12 @@
 import { Flags } from '@oclif/core';
 import { muteAlert } from '../../../shared/client/alerts.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
-import { ageMsOf } from '../../../shared/spec/syntax/times.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { forFlag } from '../../cli/flag-map.ts';
 import { textOrJsonFlag } from '../../cli/present/alerts.ts';
+import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 
 export class AlertMuteCommand extends ClientCommand {
   static override summary = 'Pause the messages of an alert';
@@ -27,7 +27,7 @@ export class AlertMuteCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(AlertMuteCommand);
-    const ms = forFlag('for', () => ageMsOf(flags.for));
+    const ms = forFlag('for', () => durationMsOf(flags.for));
     const alert = await withCluster(flags.socket, (cluster) => muteAlert(cluster, args.name, ms));
     const [name, mutedUntil] = [alert.name, alert.mutedUntil && timeText(alert.mutedUntil)];
     if (flags.format === 'json') this.print(JSON.stringify({ name, mutedUntil }));

@@ -5,7 +5,7 @@ import { backupJson } from '../../cli/backup/present.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { sizeText } from '../../cli/present/size.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 import { backupDataNotes } from '../../cli/volume/node-data.ts';
 

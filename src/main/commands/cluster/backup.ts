@@ -8,7 +8,7 @@ import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { passphraseFlag, passphraseOf } from '../../cli/passphrase.ts';
-import { bytesText } from '../../../shared/spec/syntax/quantities.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 
 const WITHOUT_IMAGES =
   'Warning: services use stored images, which the backup does not contain. Copy "images" from a ' +
@@ -68,7 +68,9 @@ export class ClusterBackupCommand extends ClientCommand {
       return;
     }
     const { file, bytes, sealed: encrypted } = written;
-    this.print(`Wrote ${file}: cluster ${clusterId} at index ${index}, ${bytesText(bytes)}.`);
+    this.print(
+      `Wrote ${file}: cluster ${clusterId} at index ${index}, ${sizeText(bytes, 'spaced')}.`,
+    );
     if (!led) {
       this.terminal.err(
         'Warning: this manager has no leader, so the backup may lack the latest changes.\n',

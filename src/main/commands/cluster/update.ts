@@ -12,11 +12,10 @@ import { EXTERNAL_CA, externalCasOf } from '../../cli/external-cas.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { mapOf } from '../../../shared/spec/syntax/fields.ts';
 import { integerOf, SyntaxProblem, wordOf } from '../../../shared/spec/syntax/problem.ts';
-import { durationOf } from '../../../shared/spec/syntax/quantities.ts';
+import { durationOf, durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 import { isValidKeep, LOG_KEEP_LABEL } from '../../../shared/model/log-store.ts';
 import { IMAGE_UNUSED_LABEL, isValidImageUnused } from '../../../shared/model/registries.ts';
 import { IMAGE_KEEP_LABEL } from '../../../shared/model/stored-images.ts';
-import { ageMsOf } from '../../../shared/spec/syntax/times.ts';
 import { setExternalAccount } from '../../../shared/client/certificates.ts';
 import { externalAccountIn, HTTPS_EDITS, withAcmeCaFile } from '../../cli/https/settings.ts';
 
@@ -24,14 +23,14 @@ const ON_OR_OFF = { true: true, false: false };
 const PERMISSION = { allowed: true, refused: false };
 
 function keepMsOf(text: string): number {
-  const ms = ageMsOf(text);
+  const ms = durationMsOf(text);
   if (isValidKeep(ms)) return ms;
   throw new SyntaxProblem(`"${text}" is out of range; use a duration from 1m to 3650d`);
 }
 
 function imageUnusedOf(text: string): string {
   if (text === 'never') return text;
-  const ms = ageMsOf(text);
+  const ms = durationMsOf(text);
   if (isValidImageUnused(ms)) return String(ms / 1000);
   throw new SyntaxProblem(`"${text}" is out of range; use a duration from 1h to 3650d, or never`);
 }

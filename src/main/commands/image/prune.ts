@@ -4,7 +4,7 @@ import { requireFeature } from '../../../shared/client/features.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { imageRow } from '../../cli/images/present.ts';
-import { sizeText } from '../../cli/present/size.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
 
 export class ImagePruneCommand extends ClientCommand {
   static override summary = "Remove unused images from the cluster's store";

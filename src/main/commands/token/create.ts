@@ -2,13 +2,13 @@
 import { Flags } from '@oclif/core';
 import { createToken } from '../../../shared/client/tokens.ts';
 import { TOKEN_PERMISSIONS, TOKEN_ROLES } from '../../../shared/model/tokens.ts';
-import { ageMsOf } from '../../../shared/spec/syntax/times.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { forFlag } from '../../cli/flag-map.ts';
 import { tokenJson } from '../../cli/present/tokens.ts';
+import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 
 export class TokenCreateCommand extends ClientCommand {
   static override summary = "Create a token for the managers' HTTP API";
@@ -54,7 +54,7 @@ export class TokenCreateCommand extends ClientCommand {
     // An unset shell variable must not yield a token for the whole cluster.
     if (stack === '') throw new CommandError('--stack: expected a stack name', ExitCode.USAGE);
     const lifetimeMs =
-      expires === undefined ? undefined : forFlag('expires', () => ageMsOf(expires));
+      expires === undefined ? undefined : forFlag('expires', () => durationMsOf(expires));
     const { token, bearer } = await withCluster(flags.socket, (cluster) =>
       createToken(cluster, { name: args.name, role, allow, stack, lifetimeMs }),
     );

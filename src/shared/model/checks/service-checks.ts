@@ -13,6 +13,8 @@ import { socketProblems } from './socket-checks.ts';
 import { taskProblems } from './task-checks.ts';
 import { changesRouting, routeProblems } from './route-checks.ts';
 import { BIND_LABEL, BIND_MODES, bindModeOf } from '../node-data.ts';
+import { DRAIN_LABEL } from '../port-options.ts';
+import { parseTimerMs } from '../quantities.ts';
 
 /** First count that a signed 64-bit integer cannot hold. */
 const COUNT_LIMIT = 1n << 63n;
@@ -72,6 +74,19 @@ function* durationProblems(spec: ServiceSpec, stored: Stored | undefined): Probl
     if (known.some((each) => deepEqual(of(each), of(spec)))) continue;
     yield* notNegative(path, of(spec), `TaskSpec: ${name} cannot be negative`);
   }
+  for (const [key, value] of Object.entries(spec.annotations.labels)) {
+    if (known.some(({ annotations }) => annotations.labels[key] === value)) continue;
+    for (const text of durationsInLabel(key, value)) {
+      if (parseTimerMs(text) !== undefined) continue;
+      const problem = `label ${key}: ${JSON.stringify(text)} is not a duration from 0s to 24d`;
+      yield invalid(['annotations', 'labels'], `${problem}; for example: 500ms, 10s or 2m`);
+    }
+  }
+}
+
+function durationsInLabel(key: string, value: string): readonly string[] {
+  if (key === DRAIN_LABEL) return [value];
+  return (key.startsWith('com.skein.port.') && value.match(/(?<=(?:^|[\s,])hold=)[^\s,]*/g)) || [];
 }
 
 function* sizeProblems(spec: ServiceSpec): Problems {

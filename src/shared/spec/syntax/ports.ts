@@ -3,12 +3,11 @@
  * `published=8080,target=80,mode=host`.
  */
 import { isIP } from 'node:net';
-import { durationMs } from '../../model/time.ts';
 import { NO_PORT_OPTIONS, type PortOptions, protocolWord } from '../../model/port-options.ts';
 import { PortConfig, PortConfigProtocol, PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { readFields } from './fields.ts';
-import { durationOf } from './quantities.ts';
+import { durationMsOf } from './quantities.ts';
 import { booleanOf, integerOf, notA, SyntaxProblem, wordOf } from './problem.ts';
 
 export const PROTOCOLS = {
@@ -35,7 +34,7 @@ export const PORT_PARTS = {
   address: checkedAddress,
   isLocalFirst: (text: string) =>
     wordOf({ all: false, local: true }, text, 'a load-balancing mode'),
-  holdSeconds: (text: string) => Math.ceil(durationMs(durationOf(text)) / 1000),
+  holdSeconds: (text: string) => Math.ceil(durationMsOf(text) / 1000),
 } as const;
 
 type Range = { readonly first: number; readonly count: number };

@@ -16,17 +16,21 @@ import { mapOf, pairOf, splitFields } from './fields.ts';
 import { mountOf, shortMountOf } from './mounts.ts';
 import { namesPort, portsOf, portText } from './ports.ts';
 import { booleanOf, integerOf, SyntaxProblem } from './problem.ts';
-import { bytesOf, bytesText, durationOf, nanoCpusOf } from './quantities.ts';
+import { bytesOf, durationOf, nanoCpusOf } from './quantities.ts';
 import { durationText } from '../../model/time.ts';
 import { configReferenceOf, networkReferenceOf, secretReferenceOf } from './references.ts';
 import { editDistance, nearest, shellWords } from './words.ts';
+import { sizeText } from '../../kit/size-text.ts';
 
-test('durations read as Go reads them', () => {
+test('durations read as Go reads them, and may have days', () => {
   for (const [text, seconds, nanos] of [
     ['0', 0, 0],
     ['10s', 10, 0],
     ['1m30s', 90, 0],
     ['1h', 3600, 0],
+    ['1d', 86_400, 0],
+    ['1.5d12h', 172_800, 0],
+    ['1.s', 1, 0],
     ['500ms', 0, 500_000_000],
     ['1.5s', 1, 500_000_000],
     ['.5m', 30, 0],
@@ -36,7 +40,7 @@ test('durations read as Go reads them', () => {
   ] as const) {
     assert.deepEqual(durationOf(text), { seconds, nanos }, text);
   }
-  for (const bad of ['', '10', 's', '1 s', '1d', '1s2', '9999999999999h', '1..5s']) {
+  for (const bad of ['', '10', 's', '1 s', '1w', '.s', '-', '1s2', '9999999999999h', '1..5s']) {
     assert.throws(() => durationOf(bad), /is not a duration; for example: 10s/, bad);
   }
 });
@@ -73,8 +77,8 @@ test('sizes and processors', () => {
   for (const bad of ['', 'm', '-1', '1e3', '5x', '99999999p']) {
     assert.throws(() => bytesOf(bad), /is not a size; for example: 64m/, bad);
   }
-  assert.equal(bytesText(67_108_864), '64 MiB');
-  assert.equal(bytesText(1_610_612_736), '1.5 GiB');
+  assert.equal(sizeText(67_108_864, 'spaced'), '64 MiB');
+  assert.equal(sizeText(1_610_612_736, 'spaced'), '1.5 GiB');
   for (const [text, nanos] of [
     ['1', 1e9],
     ['0.5', 5e8],

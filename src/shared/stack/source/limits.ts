@@ -1,6 +1,7 @@
 /** Limits that keep a file from exhausting the client that reads it. `docs/limits.md` lists them. */
 import { ConfigError } from '../problems.ts';
 import type { SourcePosition, Tree } from './tree.ts';
+import { sizeText } from '../../kit/size-text.ts';
 
 const MIB = 2 ** 20;
 
@@ -16,9 +17,7 @@ export const TEXT_MAX = 100 * MIB;
 
 export const countText = (count: number): string =>
   String(count).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
-export const mibText = (bytes: number): string => `${bytes / MIB} MiB`;
-
-export const FILE_TOO_LARGE = `the file is larger than the limit of ${mibText(FILE_BYTES_MAX)}`;
+export const FILE_TOO_LARGE = `the file is larger than the limit of ${sizeText(FILE_BYTES_MAX, 'spaced')}`;
 
 export type Size = { readonly values: number; readonly text: number };
 
@@ -51,7 +50,7 @@ export class Budget {
     this.#values += values;
     this.#text += text;
     if (this.#values > VALUES_MAX) exceeded(place, `${countText(VALUES_MAX)} values`);
-    if (this.#text > TEXT_MAX) exceeded(place, `${mibText(TEXT_MAX)} of text`);
+    if (this.#text > TEXT_MAX) exceeded(place, `${sizeText(TEXT_MAX, 'spaced')} of text`);
   }
 
   /** Counts one use of a file that another file names. @throws ConfigError */

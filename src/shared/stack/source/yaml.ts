@@ -19,13 +19,13 @@ import {
   FILE_BYTES_MAX,
   FILE_TOKENS_MAX,
   FILE_TOO_LARGE,
-  mibText,
   NESTING_MAX,
   TEXT_MAX,
   VALUES_MAX,
 } from './limits.ts';
 import { needsQuotes, syntaxProblems, taken } from './syntax.ts';
 import type { Entry, MergeTag, SourcePosition, Problem, Tree } from './tree.ts';
+import { sizeText } from '../../kit/size-text.ts';
 
 /** Tags that only say what the value is anyway. */
 const HARMLESS_TAGS = ['str', 'int', 'float', 'bool', 'null', 'map', 'seq'].map(
@@ -182,7 +182,7 @@ class Planting {
     this.#deepest = Math.max(this.#deepest, this.#depth + height);
     let limit: string;
     if (this.#count > VALUES_MAX) limit = `${countText(VALUES_MAX)} values`;
-    else if (this.#length > TEXT_MAX) limit = `${mibText(TEXT_MAX)} of text`;
+    else if (this.#length > TEXT_MAX) limit = `${sizeText(TEXT_MAX, 'spaced')} of text`;
     else if (this.#deepest > NESTING_MAX) limit = `${NESTING_MAX} levels of nesting`;
     else return true;
     const text = `the file exceeds the limit of ${limit} here, with its aliases expanded`;

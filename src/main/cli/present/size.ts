@@ -1,2 +1,0 @@
-/** Measured sizes in tables. */
-export { sizeText } from '../../../shared/kit/size-text.ts';
