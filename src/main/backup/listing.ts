@@ -1,8 +1,7 @@
 /** Finds the repositories of volumes in a target. Restic cannot list anything but one repository. */
-import { spawn } from 'node:child_process';
+import { run, RunError } from '../../shared/host/run.ts';
 import { isS3, volumeOfRepository, VOLUMES_DIRECTORY } from '../../shared/model/backups.ts';
 import { printable } from '../../shared/restic/output.ts';
-import { runProgram } from '../../shared/restic/program.ts';
 import type { StoredBackupTarget } from '../../shared/wire/gen/backups.ts';
 import { listS3Directories } from './s3-listing.ts';
 
@@ -10,16 +9,15 @@ const TIMEOUT_MS = 60_000;
 
 /** With `ls`, because a dead NFS server would block one of this process's I/O threads. */
 async function listDirectory(path: string, signal: AbortSignal): Promise<string[]> {
-  const entries: string[] = [];
-  let error = '';
-  const exit = await runProgram(spawn, ['ls', '--', `${path}/`], {
-    env: { PATH: process.env['PATH'], LC_ALL: 'C' },
-    signal,
-    onOutput: (line) => void entries.push(line),
-    onError: (line) => void (error ||= line),
-  });
-  if (exit === 0 || error.endsWith('No such file or directory')) return entries;
-  throw new Error(printable(error || `ls ended with ${exit}`));
+  const env = { PATH: process.env['PATH'], LC_ALL: 'C' };
+  try {
+    const output = await run('ls', ['--', `${path}/`], { env, signal, timeoutMs: TIMEOUT_MS });
+    return output.split('\n');
+  } catch (cause) {
+    if (!(cause instanceof RunError)) throw cause;
+    if (cause.stderr.endsWith('No such file or directory')) return [];
+    throw new Error(printable(cause.message.split('\n')[0] ?? ''), { cause });
+  }
 }
 
 /** A directory that is not mounted looks empty, so verify the target first. */

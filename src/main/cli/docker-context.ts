@@ -1,6 +1,5 @@
 /** The Docker CLI's context for a socket of Skein's. The Docker CLI writes its own files. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { run, RunError } from '../../shared/host/run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { pingEngine } from '../kit/ping-engine.ts';
 import { CommandError } from './command-error.ts';
@@ -22,14 +21,12 @@ async function docker(...words: readonly string[]): Promise<string> {
   // With these, the Docker CLI needs no context of its own and does not save the choice of one.
   const { DOCKER_HOST: _host, DOCKER_CONTEXT: _context, ...env } = process.env;
   try {
-    return (await promisify(execFile)('docker', ['context', ...words], { env })).stdout;
+    return await run('docker', ['context', ...words], { env, timeoutMs: 60_000 });
   } catch (error) {
-    const stderr = error instanceof Error && 'stderr' in error ? String(error.stderr).trim() : '';
-    const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
     throw new CommandError(
-      isMissing
+      error instanceof RunError && error.failure === 'missing'
         ? 'cannot create the context: the Docker CLI is not installed. For other clients, use --env'
-        : `cannot run "docker context ${words[0]}": ${stderr || whyOf(error)}`,
+        : `cannot run "docker context ${words[0]}": ${whyOf(error)}`,
     );
   }
 }

@@ -36,7 +36,7 @@ async function offersTerminal(control: Control, nodeId: string): Promise<boolean
 function rawMode(): Disposable {
   process.stdin.setRawMode(true);
   // Node's raw mode still turns LF into CR LF, which misplaces the cursor of full-screen programs.
-  spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
+  spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'], timeout: 10_000 });
   return { [Symbol.dispose]: () => void process.stdin.setRawMode(false) };
 }
 

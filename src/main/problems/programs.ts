@@ -1,7 +1,7 @@
 /** Nodes that cannot write their nftables rules, or cannot use a program that a volume's settings need. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { portsOfService } from '../../shared/client/published-ports.ts';
-import { NFT_NEEDS_ROOT } from '../../shared/kit/nft.ts';
+import { NFT_NEEDS_ROOT } from '../../shared/host/nft.ts';
 import { nftablesErrorOf, servesVirtualIps } from '../../shared/model/engines.ts';
 import { reportedProblem } from '../../shared/model/programs.ts';
 import { printable } from '../../shared/restic/output.ts';

@@ -1,6 +1,6 @@
 /** Docker's credential helpers, which the leader runs for registries whose passwords expire. */
-import { execFile } from 'node:child_process';
 import * as v from 'valibot';
+import { run, RunError } from '../../shared/host/run.ts';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { type Credentials, serverAddressOf } from '../../shared/model/registries.ts';
@@ -25,27 +25,25 @@ const Output = v.pipe(
 
 /** @throws Error whose message has none of the helper's output, which may hold a secret */
 export async function runHelper(
-  { variables: env, log }: Pick<RegistriesContext, 'variables' | 'log'>,
+  { variables: env }: Pick<RegistriesContext, 'variables'>,
   { host, helper }: Pick<RegistryLogin, 'host' | 'helper'>,
   signal: AbortSignal,
 ): Promise<Credentials> {
   const program = `docker-credential-${helper}`;
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const limits = { timeout: TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: 1 << 16 } as const;
-  const child = execFile(program, ['get'], { env, signal, ...limits }, (error, stdout) => {
-    if (error === null) return resolve(stdout);
-    const { code, killed } = error;
-    let cause = `failed (${code ?? error.signal})`;
-    if (code === 'ENOENT') cause = "is not in the leader's PATH; install it on every manager";
-    else if (typeof code === 'number') {
-      cause = `exited with status ${code}; to see why, run "echo ${serverAddressOf(host)} | ${program} get" on the leader`;
-    } else if (killed === true) cause = `did not finish within ${TIMEOUT_MS / 1000} s`;
-    reject(new Error(`${program} ${cause}`));
+  const input = serverAddressOf(host);
+  const options = { env, signal, input, timeoutMs: TIMEOUT_MS, outputBytesMax: 1 << 16 };
+  const stdout = await run(program, ['get'], options).catch((error: unknown) => {
+    if (!(error instanceof RunError)) throw error;
+    const { failure, exitCode, message } = error;
+    if (failure === 'missing')
+      throw new Error(`${program} is not in the leader's PATH; install it on every manager`);
+    if (failure !== 'exit') throw new Error(message);
+    const how = exitCode === undefined ? 'was killed' : `exited with status ${exitCode}`;
+    throw new Error(
+      `${program} ${how}; to see why, run "echo ${input} | ${program} get" on the leader`,
+    );
   });
-  child.stdin
-    ?.on('error', (error) => log.debug({ error, program }, 'a helper did not read its input'))
-    .end(serverAddressOf(host));
-  const output = v.safeParse(Output, await promise);
+  const output = v.safeParse(Output, stdout);
   if (!output.success) throw new Error(`${program} did not print a user name and a secret as JSON`);
   return { username: output.output.Username, password: output.output.Secret };
 }

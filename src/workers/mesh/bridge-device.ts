@@ -1,29 +1,15 @@
 /** What virtual IPs need from the kernel besides nftables: addresses on the bridge, hairpin ports and conntrack. */
-import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
+import { run } from '../../shared/host/run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
-const COMMAND_TIMEOUT_MS = 30_000;
-
-function run(command: string, args: readonly string[], lines: readonly string[] = []) {
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const options = { maxBuffer: Infinity, timeout: COMMAND_TIMEOUT_MS };
-  const child = execFile(command, args, options, (error, stdout, stderr) => {
-    if (error === null) resolve(stdout);
-    else if (error.code === 'ENOENT') reject(new Error(`${command} is not installed`));
-    else reject(new Error(stderr.trim() || error.message));
-  });
-  // If the command exits before it has read its input, the callback above reports why.
-  child.stdin?.on('error', () => undefined);
-  child.stdin?.end(lines.map((line) => `${line}\n`).join(''));
-  return promise;
-}
+const LIMITS = { timeoutMs: 60_000 };
 
 /** Runs `ip` commands. An address or port that has gone in the meantime is not an error. */
 async function ipBatch(lines: readonly string[]): Promise<void> {
   if (lines.length === 0) return;
   try {
-    await run('ip', ['-force', '-batch', '-'], lines);
+    await run('ip', ['-force', '-batch', '-'], { ...LIMITS, input: `${lines.join('\n')}\n` });
   } catch (error) {
     const harmless =
       /^Command failed -|Address not found|Cannot assign|Cannot find device|No such d/;
@@ -50,7 +36,7 @@ export const kernel = {
 
   /** The /32 addresses of a bridge. Docker's gateway address has the prefix of its subnet. */
   async addresses(device: string): Promise<ReadonlySet<string>> {
-    const text = await run('ip', ['-4', '-o', 'address', 'show', 'dev', device]);
+    const text = await run('ip', ['-4', '-o', 'address', 'show', 'dev', device], LIMITS);
     return new Set(Array.from(text.matchAll(/ inet ([\d.]+)\/32 /g), ([, found = '']) => found));
   },
 
@@ -62,18 +48,22 @@ export const kernel = {
 
   /** Resolves with why running containers could not be notified of a new MAC address, or with ''. */
   async setMac(device: string, mac: string): Promise<string> {
-    const text = await run('ip', ['-o', 'link', 'show', 'dev', device]);
+    const text = await run('ip', ['-o', 'link', 'show', 'dev', device], LIMITS);
     // Until its address has been set, a bridge takes that of a port, so an equal one is set too.
     const isNew = !text.includes(`link/ether ${mac} `);
     const setting = `/proc/sys/net/ipv4/conf/${device}/arp_notify`;
     const problem = isNew ? await writeFile(setting, '1').then(() => '', whyOf) : '';
-    await run('ip', ['link', 'set', 'dev', device, 'address', mac]);
+    await run('ip', ['link', 'set', 'dev', device, 'address', mac], LIMITS);
     return problem;
   },
 
   /** With br_netfilter, a task that gets its own connection gets it through the port that it left by. */
   async enableHairpin(device: string): Promise<void> {
-    const text = await run('ip', ['-o', '-d', 'link', 'show', 'master', device, 'type', 'veth']);
+    const text = await run(
+      'ip',
+      ['-o', '-d', 'link', 'show', 'master', device, 'type', 'veth'],
+      LIMITS,
+    );
     const ports = Array.from(
       text.matchAll(/^\d+: ([^@:\s]+).* hairpin off /gm),
       ([, name]) => name,
@@ -87,7 +77,7 @@ export const kernel = {
     withUntranslated: boolean,
   ): Promise<readonly Flow[]> {
     const filter = [...MOVABLE[protocol], ...(withUntranslated ? [] : ['--dst-nat'])];
-    const text = await run('conntrack', ['-L', '-f', 'ipv4', ...filter]);
+    const text = await run('conntrack', ['-L', '-f', 'ipv4', ...filter], LIMITS);
     const rows = text.matchAll(/ dst=([\d.]+) .*? src=([\d.]+) /g);
     return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
   },
@@ -95,7 +85,7 @@ export const kernel = {
   async deleteFlows({ protocol, virtualIp, task }: Flow): Promise<void> {
     const between = ['--orig-dst', virtualIp, '--reply-src', task];
     try {
-      await run('conntrack', ['-D', ...MOVABLE[protocol], ...between]);
+      await run('conntrack', ['-D', ...MOVABLE[protocol], ...between], LIMITS);
     } catch (error) {
       if (!whyOf(error).includes(' 0 flow entries')) throw error;
     }

@@ -1,6 +1,7 @@
 /** The mesh of one node: what it is told becomes ports that are served, and connections that find a task. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
+import { runNft } from '../../shared/host/nft.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import {
   type FromMesh,
@@ -17,7 +18,7 @@ import { Backends } from './core/backends.ts';
 import { Dialler } from './dial.ts';
 import { HostRules } from './host-rules.ts';
 import { NameServer } from './names.ts';
-import { Nftables, runNft } from './nftables.ts';
+import { Nftables } from './nftables.ts';
 import { PeerRequests } from './peer-requests.ts';
 import { PeerServer, type ShownIdentity } from './peer-server.ts';
 import { type PeerIdentity, Peers } from './peers.ts';

@@ -10,7 +10,8 @@ const whyNot =
 const from = (path: string): string => JSON.stringify(import.meta.resolve(path));
 
 const SCRIPT = `
-  import { Nftables, runNft } from ${from('./nftables.ts')};
+  import { runNft } from ${from('../../shared/host/nft.ts')};
+  import { Nftables } from ${from('./nftables.ts')};
   import { guardTable } from ${from('./core/guard-rules.ts')};
   import { restartTable } from ${from('./core/restart-rules.ts')};
   import { tableChanges, tableContent } from ${from('./core/virtual-ip-rules.ts')};

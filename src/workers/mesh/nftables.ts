@@ -2,16 +2,13 @@
  * Skein's nftables tables. Each is written by `nft -f -`, which applies a batch atomically, and is
  * written again when something else has deleted it, as a firewall reload does (SPEC.md, rules NFT1 to NFT3).
  */
-import { execFile } from 'node:child_process';
-import { NFT_NEEDS_ROOT, nftProblem, nftRunner, type RunNft } from '../../shared/kit/nft.ts';
+import { NFT_NEEDS_ROOT, nftProblem, type RunNft, runNft } from '../../shared/host/nft.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
 /** How often the kernel is checked for missing tables, and failed writes are retried. */
 const CHECK_PERIOD_MS = 3000;
 /** A failed probe is repeated with every fifth check, so that installing nft needs no restart. */
 const CHECKS_PER_PROBE = 5;
-
-export const runNft = nftRunner(execFile);
 
 /**
  * A table's family and name, as nft commands take them. `ownerId` is a node or network ID, so that nodes

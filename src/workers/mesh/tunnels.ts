@@ -1,9 +1,9 @@
 /**
- * Carries packets between the containers of Skein's workers on several machines (SPEC.md, rules TUN1 to
- * TUN4): the kernel does, by VXLAN; here it is told which container is on which machine. Nothing is
- * learned from packets, and no question goes to all: the leader has told everything.
+ * Programs the kernel's VXLAN tunnels with the host of each container (SPEC.md, rules TUN1 to TUN4). The leader
+ * sends all entries, so the kernel learns nothing from packets and broadcasts nothing.
  */
-import { execFile } from 'node:child_process';
+import { run, RunError } from '../../shared/host/run.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 import type { WireGuardKeys } from '../../shared/lanes/mesh.ts';
 import type { NamedTask } from '../../shared/model/named-tasks.ts';
 import { MachineTable } from '../../shared/model/machine-table.ts';
@@ -11,15 +11,18 @@ import { NetworkChanges, type NeighbourTask } from '../../shared/wire/gen/routes
 import { changesOf, type TunnelRoutes, routesTo, withMissing } from './core/tunnel-routes.ts';
 import { WireGuard } from './wireguard.ts';
 
+/** A batch may have an entry for each container of a large network. */
+const TIMEOUT_MS = 120_000;
+
 type Tunnel = {
   readonly device: string;
-  /** What the kernel is to be told next comes after what it is being told. */
+  /** The running update. The next one waits for it. */
   settled: Promise<void>;
   isWaiting: boolean;
 };
 
 export type TunnelsOptions = {
-  /** Something could not be told to the kernel. */
+  /** Called when the kernel cannot be programmed. */
   readonly onProblem: (device: string, problem: string) => void;
 };
 
@@ -59,7 +62,7 @@ export class Tunnels {
     void this.#wireGuard.update();
   }
 
-  /** The network's bridge has this way to other machines. */
+  /** Sets the tunnel device of the network's bridge; empty if it has none. */
   join(networkId: string, device: string): void {
     // An update that is under way must finish first, or it could undo a later one.
     const settled = this.#tunnels.get(networkId)?.settled ?? Promise.resolve();
@@ -69,13 +72,13 @@ export class Tunnels {
     void this.#wireGuard.check();
   }
 
-  /** Those that containers of this machine reach. */
+  /** The tasks that this host's containers can reach. */
   tasks(): readonly NamedTask[] {
     const machines = [...this.#tunnels.keys()].flatMap((id) => this.#table.machines(id));
     return machines.flatMap(({ tasks }) => tasks.map(named));
   }
 
-  /** However much comes meanwhile, the kernel is told of it once. */
+  /** Changes that arrive during an update are combined into one further update. */
   #settle(networkId: string): void {
     const tunnel = this.#tunnels.get(networkId);
     if (tunnel === undefined || tunnel.isWaiting) return;
@@ -90,8 +93,8 @@ export class Tunnels {
     try {
       await program(tunnel.device, routesTo(this.#table.machines(networkId)), this.#isRestored);
     } catch (error) {
-      const problem = error instanceof Error ? error.message : String(error);
-      // It went with its bridge; whoever makes that again says so.
+      const problem = whyOf(error);
+      // The device was removed with its bridge. `join` is called when the bridge is created again.
       if (/Cannot find device/.test(problem)) this.#forget(networkId, tunnel);
       else this.#options.onProblem(tunnel.device, problem);
     }
@@ -108,18 +111,18 @@ const named = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
   places,
 });
 
-/** Other workers of this engine do the same, and earlier ones did: what the kernel knows is read anew. */
+/** Reads the kernel's entries each time, because other workers of this engine also change them. */
 async function program(device: string, table: TunnelRoutes, onlyAdds: boolean): Promise<void> {
   const known = await knownOf(device);
   const { bridge, ip } = changesOf(device, known, onlyAdds ? withMissing(known, table) : table);
-  if (bridge.length > 0) await run('bridge', ['-force', '-batch', '-'], bridge);
-  if (ip.length > 0) await run('ip', ['-force', '-batch', '-'], ip);
+  if (bridge.length > 0) await execute('bridge', ['-force', '-batch', '-'], bridge);
+  if (ip.length > 0) await execute('ip', ['-force', '-batch', '-'], ip);
 }
 
 async function knownOf(device: string): Promise<TunnelRoutes> {
   const [forwarding, neighbours] = await Promise.all([
-    run('bridge', ['fdb', 'show', 'dev', device]),
-    run('ip', ['neigh', 'show', 'dev', device, 'nud', 'permanent']),
+    execute('bridge', ['fdb', 'show', 'dev', device]),
+    execute('ip', ['neigh', 'show', 'dev', device, 'nud', 'permanent']),
   ]);
   return {
     machines: pairs(forwarding, /^(\S+) dst (\S+) /gm),
@@ -130,19 +133,19 @@ async function knownOf(device: string): Promise<TunnelRoutes> {
 const pairs = (text: string, row: RegExp): ReadonlyMap<string, string> =>
   new Map(Array.from(text.matchAll(row), ([, key = '', value = '']) => [key, value]));
 
-function run(
+async function execute(
   command: string,
-  words: readonly string[],
+  args: readonly string[],
   lines: readonly string[] = [],
 ): Promise<string> {
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const child = execFile(command, words, { maxBuffer: Infinity }, (error, stdout, stderr) => {
-    // Of what is gone already, another worker has said so.
-    if (error !== null && !/No such file or directory|No such process/.test(stderr)) {
-      reject(new Error(stderr.trim() || error.message));
-    } else resolve(stdout);
-  });
-  child.stdin?.on('error', () => undefined);
-  child.stdin?.end(lines.map((line) => `${line}\n`).join(''));
-  return promise;
+  const input = lines.map((line) => `${line}\n`).join('');
+  try {
+    return await run(command, args, { input, timeoutMs: TIMEOUT_MS });
+  } catch (error) {
+    // Another worker has already removed the entry.
+    const isGone =
+      error instanceof RunError && /No such file or directory|No such process/.test(error.stderr);
+    if (isGone) return error.stdout;
+    throw error;
+  }
 }

@@ -2,9 +2,10 @@
  * The host's WireGuard interface. It is created on the host, where its UDP socket stays, and then moved into the
  * network namespace that holds the VXLAN sockets of encrypted networks. It is that namespace's only route.
  */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readlinkSync, statSync } from 'node:fs';
+import { run } from '../../shared/host/run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { wireGuardNames } from '../../shared/model/tunnels.ts';
 
@@ -22,16 +23,8 @@ export type WireGuardDevice = {
   remove(): Promise<void>;
 };
 
-function run([command = '', ...args]: readonly string[], input = ''): Promise<string> {
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const child = execFile(command, args, { timeout: TIMEOUT_MS }, (error, stdout, stderr) => {
-    if (error === null) resolve(stdout);
-    else reject(new Error(stderr.trim() || error.message));
-  });
-  // The exit status reports a program that did not read its input.
-  child.stdin?.on('error', () => undefined).end(input);
-  return promise;
-}
+const execute = ([command = '', ...args]: readonly string[], input = ''): Promise<string> =>
+  run(command, args, { input, timeoutMs: TIMEOUT_MS });
 
 export class HostWireGuardDevice implements WireGuardDevice {
   readonly #names = wireGuardNames(readlinkSync('/proc/self/ns/net'));
@@ -49,11 +42,11 @@ export class HostWireGuardDevice implements WireGuardDevice {
   async create(): Promise<void> {
     const { device, namespace } = this.#names;
     // A worker that was killed may have left it on the host.
-    if (!this.#isIn(await run(['ip', '-o', 'link']))) await this.#add();
+    if (!this.#isIn(await execute(['ip', '-o', 'link']))) await this.#add();
     try {
-      await run(['ip', 'link', 'set', device, 'mtu', DEVICE_MTU, 'netns', namespace]);
+      await execute(['ip', 'link', 'set', device, 'mtu', DEVICE_MTU, 'netns', namespace]);
     } catch (error) {
-      await run(['ip', 'link', 'del', device]);
+      await execute(['ip', 'link', 'del', device]);
       throw error;
     }
   }
@@ -81,17 +74,21 @@ export class HostWireGuardDevice implements WireGuardDevice {
   }
 
   #inside(command: readonly string[], input?: string): Promise<string> {
-    return run(['nsenter', `--net=${this.#names.path}`, ...command], input);
+    return execute(['nsenter', `--net=${this.#names.path}`, ...command], input);
   }
 
   /** Uses the kernel's WireGuard, or else wireguard-go, as wg-quick does. */
   async #add(): Promise<void> {
     const { device } = this.#names;
     try {
-      await run(['ip', 'link', 'add', device, 'type', 'wireguard']);
+      await execute(['ip', 'link', 'add', device, 'type', 'wireguard']);
     } catch (kernelError) {
       // Its daemon outlives this process, and exits when the interface is deleted.
-      const child = spawn('wireguard-go', [device], { detached: true, stdio: 'ignore' });
+      const child = spawn('wireguard-go', [device], {
+        detached: true,
+        stdio: 'ignore',
+        timeout: TIMEOUT_MS,
+      });
       const outcome = await once(child, 'exit').then(([code]) => `exit status ${code}`, whyOf);
       if (child.exitCode === 0) return;
       throw new Error(`kernel: ${whyOf(kernelError)}; wireguard-go: ${outcome}`, {

@@ -2,8 +2,8 @@
  * Checks the ports between this node and others. VXLAN and WireGuard answer no probe, so their UDP ports are
  * checked by connecting to remote containers through this host's tunnels: a refusal proves both directions.
  */
-import { spawnSync } from 'node:child_process';
 import { connect, type TcpNetConnectOpts } from 'node:net';
+import { runSync } from '../../../shared/host/run.ts';
 import { COMPANION } from '../../../shared/model/companion.ts';
 import {
   addressOfMac,
@@ -31,8 +31,10 @@ export type Probes = {
 };
 
 export const realProbes: Probes = {
-  output: (command, ...args) =>
-    spawnSync(command, args, { encoding: 'utf8', maxBuffer: Infinity }).stdout ?? '',
+  output: (command, ...args) => {
+    const output = runSync(command, args, { timeoutMs: 30_000 });
+    return typeof output === 'string' ? output : '';
+  },
   dial: (target) =>
     new Promise((resolve) => {
       const socket = connect({ ...target, timeout: PROBE_TIMEOUT_MS });

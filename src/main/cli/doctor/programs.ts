@@ -1,5 +1,5 @@
 /** Checks for the programs that overlay networks and volumes need. A node runs without them, but loses features. */
-import { spawnSync } from 'node:child_process';
+import { runSync } from '../../../shared/host/run.ts';
 import { notInstalled, reportedProblem } from '../../../shared/model/programs.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import type { ProgramStatus } from '../../../shared/wire/gen/volume_jobs.ts';
@@ -14,7 +14,8 @@ export type Host = {
 
 export const thisHost = (): Host => ({
   isRoot: process.getuid?.() === 0,
-  hasProgram: (name) => spawnSync('sh', ['-c', 'command -v "$0"', name]).status === 0,
+  hasProgram: (name) =>
+    typeof runSync('sh', ['-c', 'command -v "$0"', name], { timeoutMs: 30_000 }) === 'string',
   hasModule,
 });
 

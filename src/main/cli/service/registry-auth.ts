@@ -1,5 +1,5 @@
 /** The credentials that `docker login` stored, encoded as Docker's API expects them. */
-import { spawnSync } from 'node:child_process';
+import { runSync } from '../../../shared/host/run.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { dockerFile, field } from '../docker-config.ts';
@@ -27,16 +27,17 @@ function credentials(username: string, secret: string, server: string): object {
     : { username, password: secret, serveraddress: server };
 }
 
-/** Of the program that keeps them, as `docker-credential-pass get`. */
+/** A credential helper may ask the user for a passphrase. */
+const HELPER_TIMEOUT_MS = 10 * 60_000;
+
+/** Asks a credential helper, as with `docker-credential-pass get`. */
 function fromHelper(helper: string, server: string, env: Environment): object | undefined {
   const program = `docker-credential-${helper}`;
-  const { error, status, stdout } = spawnSync(program, ['get'], {
-    input: server,
-    encoding: 'utf8',
-    env: { ...env },
-  });
-  if (error !== undefined) throw error;
-  if (status !== 0) return undefined;
+  const stdout = runSync(program, ['get'], { input: server, env, timeoutMs: HELPER_TIMEOUT_MS });
+  if (typeof stdout !== 'string') {
+    if (stdout.failure === 'exit') return undefined;
+    throw stdout;
+  }
   const found: unknown = JSON.parse(stdout);
   return credentials(textOf(field(found, 'Username')), textOf(field(found, 'Secret')), server);
 }

@@ -1,7 +1,6 @@
 /** Tests TCP ports from one host to others. It needs only bash there, so it works before Skein is installed. */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import { hasClientCode } from '../../../shared/client/errors.ts';
+import { run } from '../../../shared/host/run.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 import { runScript } from '../../ssh/script.ts';
 
@@ -32,7 +31,7 @@ ${endpoints.map(({ host, port }, at) => `try ${at} ${host} ${port} &`).join('\n'
 wait`;
 
 async function outputOf(from: SshAddress | undefined, text: string): Promise<string> {
-  if (from === undefined) return (await promisify(execFile)('/bin/sh', ['-c', text])).stdout;
+  if (from === undefined) return run('/bin/sh', ['-c', text], { timeoutMs: 60_000 });
   try {
     return await runScript(from, text, { action: 'test ports', asRoot: false });
   } catch (error) {

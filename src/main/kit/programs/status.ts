@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
-import { NFT_NEEDS_ROOT, nftProblem } from '../../../shared/kit/nft.ts';
+import { NFT_NEEDS_ROOT, nftProblem } from '../../../shared/host/nft.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import {
   notInstalled,

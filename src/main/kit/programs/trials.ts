@@ -1,5 +1,4 @@
 /** A small real operation with each outside program. A trial rejects unless the result is right. */
-import { execFile } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import {
   link,
@@ -14,24 +13,25 @@ import {
 } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { nftRunner } from '../../../shared/kit/nft.ts';
+import { runNft } from '../../../shared/host/nft.ts';
+import { run } from '../../../shared/host/run.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 import type { ProgramName } from '../../../shared/model/programs.ts';
 
 const TIMEOUT_MS = 30_000;
 
 /** Resolves with the output. Rejects with the first line of the errors. */
-export function execute(program: string, args: readonly string[], cwd = '/'): Promise<string> {
-  const { promise, resolve, reject } = Promise.withResolvers<string>();
+export async function execute(
+  program: string,
+  args: readonly string[],
+  cwd = '/',
+): Promise<string> {
   const env = { PATH: process.env['PATH'], TMPDIR: tmpdir(), RESTIC_PASSWORD: 'trial' };
-  const options = { env, cwd, timeout: TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
-  execFile(program, args, options, (error, stdout, stderr) => {
-    if (error === null) return resolve(stdout);
-    const cause = error.killed
-      ? `it did not finish within ${TIMEOUT_MS / 1000} s`
-      : stderr.trim().split('\n')[0] || `it failed with ${error.signal ?? `code ${error.code}`}`;
-    reject(new Error(cause));
-  }).stdin?.end();
-  return promise;
+  try {
+    return await run(program, args, { env, cwd, timeoutMs: TIMEOUT_MS });
+  } catch (cause) {
+    throw new Error(whyOf(cause).split('\n')[0], { cause });
+  }
 }
 
 const scratch = () => mkdtempDisposable(join(tmpdir(), 'skein-trial-'));
@@ -108,14 +108,16 @@ async function tryRestic(): Promise<void> {
 
 /** The table's chain has no hook, so no packet passes through it. */
 async function tryNft(): Promise<void> {
-  const nft = nftRunner(execFile);
   const table = ['inet', `skein_trial_${randomBytes(6).toString('hex')}`];
-  await nft(['-f', '-'], `table ${table.join(' ')} {\nchain trial { udp dport 7947 drop; }\n}\n`);
+  await runNft(
+    ['-f', '-'],
+    `table ${table.join(' ')} {\nchain trial { udp dport 7947 drop; }\n}\n`,
+  );
   try {
-    const listed = await nft(['list', 'table', ...table]);
+    const listed = await runNft(['list', 'table', ...table]);
     if (!listed.includes('dport 7947 drop')) throw new Error('its rule is not in the kernel');
   } finally {
-    await nft(['delete', 'table', ...table]);
+    await runNft(['delete', 'table', ...table]);
   }
 }
 

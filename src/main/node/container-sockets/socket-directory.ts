@@ -6,13 +6,12 @@
  * mounted there holds that socket's file instead: the file is kept for as long as a container holds it, and the
  * current socket is mounted on it too. Each file carries at most one mount.
  */
-import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { chmod, chown, link, mkdir, readdir, realpath, rm, stat } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
-import { promisify } from 'node:util';
+import { run } from '../../../shared/host/run.ts';
 import { type ApiSocketMode, socketFile } from '../../../shared/model/docker-socket.ts';
 import { allMounts, ownMounts } from './mount-table.ts';
 
@@ -29,13 +28,9 @@ export type SocketDirectoryOptions = {
   readonly engineSocket: string;
 };
 
-const COMMAND_TIMEOUT_MS = 10_000;
+const LIMITS = { timeoutMs: 30_000 };
 /** An engine with `--userns-remap` resolves mount sources as another user. */
 const DIRECTORY_MODE = 0o711;
-
-async function run(program: 'mount' | 'umount', ...args: readonly string[]): Promise<void> {
-  await promisify(execFile)(program, args, { timeout: COMMAND_TIMEOUT_MS });
-}
 
 /** Gives a socket the owner and permissions of the engine's. Changes nothing while the engine has no socket. */
 export async function copyAccess(engineSocket: string, path: string): Promise<void> {
@@ -96,8 +91,9 @@ export class SocketDirectory {
       .toSorted((a, b) => a.mountPoint.length - b.mountPoint.length)
       .at(-1);
     if (above?.isShared === true) return;
-    if (above?.mountPoint !== this.path) await run('mount', '--bind', this.path, this.path);
-    await run('mount', '--make-shared', this.path);
+    if (above?.mountPoint !== this.path)
+      await run('mount', ['--bind', this.path, this.path], LIMITS);
+    await run('mount', ['--make-shared', this.path], LIMITS);
   }
 
   async #serve(mode: ApiSocketMode, held: readonly string[]): Promise<void> {
@@ -114,7 +110,7 @@ export class SocketDirectory {
     await copyAccess(engineSocket, listening);
     await link(listening, current);
     for (const target of new Set([file, ...held.filter((each) => dirname(each) === directory)])) {
-      await run('mount', '--bind', current, target);
+      await run('mount', ['--bind', current, target], LIMITS);
     }
   }
 }
@@ -122,7 +118,7 @@ export class SocketDirectory {
 /** Unmounts all sockets, and removes the old ones that no container holds. Returns the files that one holds. */
 async function releaseFiles(path: string): Promise<readonly string[]> {
   for (const { mountPoint } of (await ownMounts()).toReversed()) {
-    if (mountPoint.startsWith(`${path}/`)) await run('umount', '-l', mountPoint);
+    if (mountPoint.startsWith(`${path}/`)) await run('umount', ['-l', mountPoint], LIMITS);
   }
   const marker = `/${basename(path)}/`;
   const held = new Set<string>();
@@ -146,7 +142,7 @@ async function releaseFiles(path: string): Promise<readonly string[]> {
 async function unmountDirectory(path: string): Promise<boolean> {
   if ((await releaseFiles(path)).length > 0) return false;
   const isMounted = (await ownMounts()).some(({ mountPoint }) => mountPoint === path);
-  if (isMounted) await run('umount', '-l', path);
+  if (isMounted) await run('umount', ['-l', path], LIMITS);
   return true;
 }
 

@@ -1,7 +1,6 @@
 /** Measures volumes of any size with `du`: one at a time, at low priority, and more rarely the longer that takes. */
-import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
+import { run, RunError } from '../../../shared/host/run.ts';
 import type { MeasuredVolume } from '../../../shared/wire/gen/volume_jobs.ts';
 
 const EVERY_MS = 10 * 60_000;
@@ -9,15 +8,16 @@ const EVERY_MS = 10 * 60_000;
 const FIRST_AGAIN_MS = 60_000;
 /** The pause after a measurement is at least this multiple of its duration. */
 const IDLE_FACTOR = 100;
+const TIMEOUT_MS = 24 * 60 * 60_000;
 
 type Size = { readonly bytes: number | undefined; readonly dueMs: number };
 
 /** Undefined if the directory is missing. A file that vanishes meanwhile is an error of `du`, but leaves a total. */
 async function diskUsage(path: string, signal: AbortSignal): Promise<number | undefined> {
   const args = ['-c', 'exec nice -n 19 du -skx -- "$1" 2>/dev/null', 'sh', path];
-  const { stdout } = await promisify(execFile)('sh', args, { signal }).catch((error: unknown) => ({
-    stdout: error instanceof Error && 'stdout' in error ? String(error.stdout) : '',
-  }));
+  const stdout = await run('sh', args, { signal, timeoutMs: TIMEOUT_MS }).catch((error: unknown) =>
+    error instanceof RunError ? error.stdout : '',
+  );
   const kib = /^\d+/.exec(stdout)?.[0];
   return kib === undefined ? undefined : Number(kib) * 1024;
 }

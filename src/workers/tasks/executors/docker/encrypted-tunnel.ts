@@ -3,15 +3,14 @@
  * created. These are created in a namespace whose only route is the WireGuard interface that the mesh puts there,
  * so their packets leave the host encrypted or not at all, and packets in the clear cannot reach them.
  */
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readlinkSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { promisify } from 'node:util';
+import { run } from '../../../../shared/host/run.ts';
 import { TUNNEL_PREFIX, wireGuardNames } from '../../../../shared/model/tunnels.ts';
 
-const run = promisify(execFile);
+const LIMITS = { timeoutMs: 60_000 };
 
 /** An abstract socket: there is one for each network namespace, and it is released when its process dies. */
 const LOCK = { path: '\0skein-encrypted-tunnels', tries: 600, periodMs: 50 } as const;
@@ -20,7 +19,7 @@ const OWN_NAMESPACE = '/proc/self/ns/net';
 const names = (): ReturnType<typeof wireGuardNames> => wireGuardNames(readlinkSync(OWN_NAMESPACE));
 
 const succeeds = (command: string, ...args: readonly string[]): Promise<boolean> =>
-  run(command, args).then(
+  run(command, args, LIMITS).then(
     () => true,
     () => false,
   );
@@ -60,7 +59,7 @@ async function lock(): Promise<Server> {
 
 /** The tunnels whose socket is in another network namespace. */
 async function encryptedTunnels(): Promise<readonly string[]> {
-  const { stdout } = await run('ip', ['-o', 'link', 'show', 'type', 'vxlan']);
+  const stdout = await run('ip', ['-o', 'link', 'show', 'type', 'vxlan'], LIMITS);
   const tunnel = new RegExp(`^\\d+: (${TUNNEL_PREFIX}\\w+).* link-netns`, 'gm');
   return Array.from(stdout.matchAll(tunnel), ([, name = '']) => name);
 }
@@ -77,12 +76,12 @@ export async function addEncryptedTunnel(name: string, type: readonly string[]):
   if (!(await succeeds('nsenter', `--net=${path}`, 'true'))) {
     // An earlier worker with a mount namespace of its own, as in a container, has left a namespace that is out of reach.
     for (const tunnel of await encryptedTunnels()) await succeeds('ip', 'link', 'del', tunnel);
-    if (existsSync(path)) await run('ip', ['netns', 'del', namespace]);
-    await run('ip', ['netns', 'add', namespace]);
+    if (existsSync(path)) await run('ip', ['netns', 'del', namespace], LIMITS);
+    await run('ip', ['netns', 'add', namespace], LIMITS);
   }
   if (await succeeds('ip', 'link', 'show', name)) return;
   const add = ['ip', 'link', 'add', name, 'netns', String(process.pid), ...type];
-  await run('nsenter', [`--net=${path}`, ...add]);
+  await run('nsenter', [`--net=${path}`, ...add], LIMITS);
 }
 
 /** Deletes the namespace, and the WireGuard interface with it, once no tunnel uses it. */
@@ -94,5 +93,5 @@ export async function removeUnusedNamespace(): Promise<void> {
   if ((await encryptedTunnels()).length > 0 || !existsSync(path)) return;
   // Frees the UDP port at once. A host without peers has no such interface.
   await succeeds('nsenter', `--net=${path}`, 'ip', 'link', 'del', device);
-  await run('ip', ['netns', 'del', namespace]);
+  await run('ip', ['netns', 'del', namespace], LIMITS);
 }

@@ -2,7 +2,7 @@
  * Opens DNS in the host's native nftables tables. A drop in any table is final, so an accept rule in a
  * table of Skein's own would have no effect: the rule goes into each input chain that can drop packets.
  */
-import { runNft } from '../../../mesh/nftables.ts';
+import { runNft } from '../../../../shared/host/nft.ts';
 
 /** A bridge's subnet, and the gateway to which its containers send DNS queries. */
 export type Door = { readonly subnet: string; readonly gateway: string };

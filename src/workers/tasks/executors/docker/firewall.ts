@@ -2,11 +2,9 @@
  * Opens port 53 of a bridge's gateway to that bridge's containers where the host's firewall would drop
  * their DNS queries, as libvirt does for its bridges. The rules are removed with the bridge.
  */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
+import { run } from '../../../../shared/host/run.ts';
+import { whyOf } from '../../../../shared/kit/why.ts';
 import { closeNftables, type Door, nftRuleText, openNftables } from './firewall-nftables.ts';
-
-const run = promisify(execFile);
 
 const PROTOCOLS = ['udp', 'tcp'];
 const COMMENT = 'skein: names';
@@ -23,7 +21,7 @@ function ruleOf(door: Door, protocol: string): readonly string[] {
 
 async function iptables(...words: readonly string[]): Promise<string | undefined> {
   try {
-    return (await run('iptables', ['-w', '5', ...words])).stdout;
+    return await run('iptables', ['-w', '5', ...words], { timeoutMs: 60_000 });
   } catch {
     return undefined;
   }
@@ -46,15 +44,12 @@ export async function letIn(...doors: readonly Door[]): Promise<string> {
     await openNftables(doors, version?.includes('nf_tables') === true);
     return '';
   } catch (error) {
-    return `${messageOf(error)}; add to the input chain: ${doors.map(nftRuleText).join('; ')}`;
+    return `${whyOf(error)}; add to the input chain: ${doors.map(nftRuleText).join('; ')}`;
   }
 }
 
 /** Resolves with why a rule may be left, or with an empty string. */
 export async function shutOut(door: Door): Promise<string> {
   for (const protocol of PROTOCOLS) await iptables('-D', ...ruleOf(door, protocol));
-  return closeNftables(door).then(() => '', messageOf);
+  return closeNftables(door).then(() => '', whyOf);
 }
-
-const messageOf = (error: unknown): string =>
-  error instanceof Error ? error.message : String(error);

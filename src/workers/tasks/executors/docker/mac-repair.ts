@@ -2,9 +2,8 @@
  * Corrects the MAC addresses of a running container (rule DOC22). Older workers attached a container's
  * further networks with a call whose MAC address Docker 28 ignores, so other hosts cannot reach it there.
  */
-import { execFile } from 'node:child_process';
-import { promisify } from 'node:util';
 import type Docker from 'dockerode';
+import { run } from '../../../../shared/host/run.ts';
 import { taskName } from '../../../../shared/model/names.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Cancellation } from '../cancellation.ts';
@@ -12,7 +11,7 @@ import type { ExecutorLog } from '../executor.ts';
 import { callOptional } from './calls.ts';
 import { bridgeName, endpointSettings, networkSettings } from './network-settings.ts';
 
-const run = promisify(execFile);
+const LIMITS = { timeoutMs: 60_000 };
 
 /** With `arp_notify`, the kernel announces the new address to the containers on the same bridge. */
 const SET_ADDRESS =
@@ -50,8 +49,9 @@ export async function repairMacAddresses(
 
 /** False if no interface has the old address: the engine still reports it after a repair. */
 async function replaceAddress(namespace: string, old: string, wanted: string): Promise<boolean> {
-  const inside = (...words: readonly string[]) => run('nsenter', [`--net=${namespace}`, ...words]);
-  const { stdout } = await inside('ip', '-o', 'link');
+  const inside = (...words: readonly string[]) =>
+    run('nsenter', [`--net=${namespace}`, ...words], LIMITS);
+  const stdout = await inside('ip', '-o', 'link');
   const line = stdout.split('\n').find((each) => each.includes(`link/ether ${old} `));
   const device = /^\d+: ([^:@]+)/.exec(line ?? '')?.[1];
   if (device === undefined) return false;

@@ -2,9 +2,10 @@
  * Limits TCP segments on a network whose MTU is too large for this host, as when the host joined after the network
  * was created. TCP then depends neither on fragments nor on path MTU discovery, to other hosts or to the internet.
  */
+import { runNft } from '../../../../shared/host/nft.ts';
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
 import { parseSubnet, formatSubnet } from '../../../../shared/model/addresses.ts';
-import { deletion, runNft, tableName } from '../../../mesh/nftables.ts';
+import { deletion, tableName } from '../../../mesh/nftables.ts';
 
 /** IP and TCP headers, by address family. */
 const HEADER_BYTES = { 4: 40, 6: 60 } as const;

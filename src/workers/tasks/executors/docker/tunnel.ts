@@ -1,8 +1,8 @@
 /**
- * The way from a bridge of this engine to the same network on other machines: a VXLAN interface, which the
- * mesh tells where each container is. It stands as long as its bridge, whether a worker runs or not.
+ * The VXLAN interface that connects a bridge of this engine to the same network on other hosts. The mesh programs
+ * its entries. It exists as long as its bridge, also while no worker runs.
  */
-import { execFile } from 'node:child_process';
+import { run } from '../../../../shared/host/run.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import type { Plugin } from '../../../../shared/model/plugins.ts';
 import { TUNNEL_PLUGIN, WIREGUARD_TUNNEL } from '../../../../shared/model/engines.ts';
@@ -19,27 +19,25 @@ import type { ExecutorLog } from '../executor.ts';
 import { addEncryptedTunnel, canEncrypt, removeUnusedNamespace } from './encrypted-tunnel.ts';
 import { clampMss, removeMssClamp } from './mss-clamp.ts';
 
-/** Below all that networks are given. */
+/** Lower than every VXLAN ID that is allocated to a network. */
 const PROBE_ID = 4095;
 
-/** What it says, or why it failed. */
-async function ip(...words: readonly string[]): Promise<{ output: string; problem: string }> {
-  const { promise, resolve } = Promise.withResolvers<{ output: string; problem: string }>();
-  execFile('ip', words, (error, output, stderr) => {
-    resolve({ output, problem: error === null ? '' : stderr.trim() || error.message });
-  });
-  return promise;
-}
+/** Runs `ip`. Resolves with its output, or with why it failed. */
+const ip = (...words: readonly string[]): Promise<{ output: string; problem: string }> =>
+  run('ip', words, { timeoutMs: 60_000 }).then(
+    (output) => ({ output, problem: '' }),
+    (error: unknown) => ({ output: '', problem: whyOf(error) }),
+  );
 
 const vxlan = (id: string | number): readonly string[] =>
   `type vxlan id ${id} dstport ${TUNNEL_PORT} nolearning proxy`.split(' ');
 
-/** Whether this machine can have tunnels: that takes root, the command `ip`, and the kernel's part. */
+/** Tunnels need root, the `ip` command and a kernel with VXLAN. */
 export async function canTunnel(): Promise<boolean> {
   const name = `${TUNNEL_PREFIX}-probe`;
   const { problem } = await ip('link', 'add', name, ...vxlan(PROBE_ID));
   if (problem === '') await ip('link', 'del', name);
-  // Another thread or worker is at it too.
+  // Another thread or worker is probing at the same time.
   return problem === '' || /exists/.test(problem);
 }
 

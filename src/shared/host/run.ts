@@ -1,0 +1,132 @@
+/** Runs an outside program to its end, with a timeout. */
+import { spawn, spawnSync } from 'node:child_process';
+import { whyOf } from '../kit/why.ts';
+
+const OUTPUT_BYTES_MAX = 256 << 20;
+
+type SyncOptions = {
+  /** After this time the program is killed with SIGKILL. */
+  readonly timeoutMs: number;
+  readonly input?: string;
+  /** Default: the variables of this process. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
+};
+
+type RunOptions = SyncOptions & {
+  readonly cwd?: string;
+  readonly signal?: AbortSignal;
+  /** For standard output and standard error together. Default: 256 MiB. */
+  readonly outputBytesMax?: number;
+};
+
+/** `exit`: the program ended by itself, or by another process's signal. `other`: it cannot be started, or prints too much. */
+type Failure = 'missing' | 'timeout' | 'exit' | 'other';
+type Result = {
+  readonly exitCode?: number | null;
+  readonly stdout?: string;
+  readonly stderr?: string;
+};
+
+/** The message is the program's standard error if it ended by itself and printed any. */
+export class RunError extends Error {
+  override readonly name = 'RunError';
+  readonly failure: Failure;
+  readonly exitCode: number | undefined;
+  readonly stderr: string;
+  readonly #stdout: string;
+
+  constructor(failure: Failure, message: string, result: Result = {}) {
+    super(message);
+    this.failure = failure;
+    this.exitCode = result.exitCode ?? undefined;
+    this.stderr = result.stderr?.trim() ?? '';
+    this.#stdout = result.stdout ?? '';
+  }
+
+  /** A getter, so that a logged error does not contain the output, which may be a secret. */
+  get stdout(): string {
+    return this.#stdout;
+  }
+}
+
+const timeoutError = (program: string, ms: number): RunError =>
+  new RunError('timeout', `${program} did not finish within ${ms / 1000} s`);
+
+const startError = (program: string, error: NodeJS.ErrnoException): RunError =>
+  error.code === 'ENOENT'
+    ? new RunError('missing', `${program} is not installed`)
+    : new RunError('other', `cannot run ${program}: ${whyOf(error)}`);
+
+function exitError(program: string, signal: string | null, result: Result): RunError {
+  const message = `${program} failed with ${signal ?? `exit code ${result.exitCode}`}`;
+  return new RunError('exit', result.stderr?.trim() || message, result);
+}
+
+/**
+ * Resolves with the standard output. It does not wait for a program that it kills, which may hang in the kernel.
+ * @throws RunError, or the signal's reason
+ */
+export async function run(
+  program: string,
+  args: readonly string[],
+  options: RunOptions,
+): Promise<string> {
+  const { timeoutMs, input, env, cwd, signal, outputBytesMax = OUTPUT_BYTES_MAX } = options;
+  signal?.throwIfAborted();
+  const { promise, resolve, reject } = Promise.withResolvers<string>();
+  const child = spawn(program, args, { env, cwd });
+  child.on('error', (error) => reject(startError(program, error)));
+  // It has not started, and may have no streams.
+  if (child.pid === undefined) return promise;
+  const stop = (reason: unknown): void => {
+    reject(reason);
+    child.kill('SIGKILL');
+    for (const stream of child.stdio) stream?.destroy();
+    child.unref();
+  };
+  const output = { stdout: '', stderr: '' };
+  let bytes = 0;
+  for (const name of ['stdout', 'stderr'] as const) {
+    child[name].setEncoding('utf8').on('data', (text: string) => {
+      bytes += Buffer.byteLength(text);
+      if (bytes <= outputBytesMax) output[name] += text;
+      else stop(new RunError('other', `${program} printed more than ${outputBytesMax} bytes`));
+    });
+  }
+  child.once('close', (exitCode, name) =>
+    exitCode === 0
+      ? resolve(output.stdout)
+      : reject(exitError(program, name, { exitCode, ...output })),
+  );
+  // The exit code reports why a program did not read its input.
+  child.stdin.on('error', () => undefined).end(input);
+  const timer = setTimeout(() => stop(timeoutError(program, timeoutMs)), timeoutMs);
+  const abort = (): void => stop(signal?.reason);
+  signal?.addEventListener('abort', abort);
+  return promise.finally(() => {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', abort);
+  });
+}
+
+/** Returns the standard output or the error. It blocks the thread, so it is only for the CLI. */
+export function runSync(
+  program: string,
+  args: readonly string[],
+  { timeoutMs, ...options }: SyncOptions,
+): string | RunError {
+  const limits = {
+    timeout: timeoutMs,
+    killSignal: 'SIGKILL',
+    maxBuffer: OUTPUT_BYTES_MAX,
+  } as const;
+  const { error, status, signal, stdout, stderr } = spawnSync(program, args, {
+    ...options,
+    ...limits,
+    encoding: 'utf8',
+  });
+  if (error === undefined)
+    return status === 0 ? stdout : exitError(program, signal, { exitCode: status, stdout, stderr });
+  const isLate = 'code' in error && error.code === 'ETIMEDOUT';
+  return isLate ? timeoutError(program, timeoutMs) : startError(program, error);
+}
