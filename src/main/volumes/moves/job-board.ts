@@ -27,7 +27,7 @@ export type KnownStatus = VolumeJobStatus & { readonly sinceMs: number };
 export type JobReports = {
   /** Undefined unless the node is connected and has reported. */
   readonly abilitiesOf: (nodeId: string) => VolumeAbilities | undefined;
-  /** For how long the node has been without abilities, at most the time since this leader began. */
+  /** For how long the node has been without abilities since it connected or disconnected, or this leader began. */
   readonly silentMs: (nodeId: string) => number;
   /** In bytes. The node's inventory has newer sizes, but only of small volumes on Skein workers. */
   readonly sizeOf: (nodeId: string, name: string) => number | undefined;
@@ -65,7 +65,7 @@ export class JobBoard implements JobReports {
   readonly #options: JobBoardOptions;
   readonly #streams = new Map<string, WakeFlag>();
   readonly #reports = new Map<string, Report>();
-  readonly #closedAtMs = new Map<string, number>();
+  readonly #silentSinceMs = new Map<string, number>();
   readonly #listeners = new Set<() => void>();
   /** By node; undefined when the store has changed since they were listed. */
   #jobs: ReadonlyMap<string, readonly NodeJob[]> | undefined;
@@ -99,7 +99,7 @@ export class JobBoard implements JobReports {
     for (const flag of this.#streams.values()) flag.fail(notLeader());
     this.#streams.clear();
     this.#reports.clear();
-    this.#closedAtMs.clear();
+    this.#silentSinceMs.clear();
   }
 
   readonly abilitiesOf = (nodeId: string): VolumeAbilities | undefined =>
@@ -110,7 +110,7 @@ export class JobBoard implements JobReports {
 
   readonly silentMs = (nodeId: string): number => {
     if (this.#term === undefined || this.abilitiesOf(nodeId) !== undefined) return 0;
-    return this.#options.env.nowMs() - (this.#closedAtMs.get(nodeId) ?? this.#term.sinceMs);
+    return this.#options.env.nowMs() - (this.#silentSinceMs.get(nodeId) ?? this.#term.sinceMs);
   };
 
   readonly statusOf = (nodeId: string, id: string): KnownStatus | undefined => {
@@ -135,7 +135,7 @@ export class JobBoard implements JobReports {
     for (const { kind, action, object } of changes) {
       if (kind !== 'node' || action !== 'remove') continue;
       this.#reports.delete(object.id);
-      this.#closedAtMs.delete(object.id);
+      this.#silentSinceMs.delete(object.id);
     }
     if (!changes.some((change) => volumeRecords.of(change) ?? volumeDiscards.of(change))) return;
     this.#jobs = undefined;
@@ -189,6 +189,8 @@ export class JobBoard implements JobReports {
       .get(nodeId)
       ?.fail(new RpcError(Code.ABORTED, 'the node has opened another stream'));
     this.#streams.set(nodeId, flag);
+    // The node tries its programs before its first report, and a move should wait for that.
+    this.#silentSinceMs.set(nodeId, this.#options.env.nowMs());
     this.#notify();
     try {
       for (let sent: VolumeJobList | undefined; ; await flag.next(sink.signal)) {
@@ -201,7 +203,7 @@ export class JobBoard implements JobReports {
     } finally {
       if (this.#streams.get(nodeId) === flag) {
         this.#streams.delete(nodeId);
-        this.#closedAtMs.set(nodeId, this.#options.env.nowMs());
+        this.#silentSinceMs.set(nodeId, this.#options.env.nowMs());
       }
     }
   }
