@@ -335,7 +335,8 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
       const { engine, node } = hostEntry();
       const folder = lab.folder('mounted');
       writeFileSync(join(folder, 'given'), 'from outside');
-      const spec = serviceSpec('mounts', {
+      // A service that is created again returns to the node that has its directory (BIND1).
+      const spec = serviceSpec(`mounts-${node.id}`, {
         mounts: [
           { type: MountType.BIND, source: folder, target: '/bound' },
           { type: MountType.BIND, source: folder, target: '/read-only', readonly: true },
