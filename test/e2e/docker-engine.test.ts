@@ -541,6 +541,8 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.startManager();
     for (const node of [engineNode, workerNode]) {
       await lab.swarm.nodeIs(node.id, NodeStatusState.READY, 15_000);
+      // READY may still be the stored state. Only a task that starts shows that the node is back.
+      await withTask(onNode(node, serviceSpec('probe')), () => Promise.resolve());
     }
     // What the manager decides from now on reaches both, and what ran still runs.
     await scale(service, 6);
