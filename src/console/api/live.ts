@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { applyPatch } from '../../shared/console/patch.ts';
 import type { LiveFrame, ViewQuery, Views } from '../../shared/console/protocol.ts';
 import type { ClusterView } from '../../shared/console/views.ts';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import { messageOf } from '../lib/format.ts';
 import { hasCode, serverNow, stream } from './client.ts';
 import { Store } from './store.ts';
@@ -19,7 +20,7 @@ export const connection = new Store<{
   paused: boolean;
 }>({ cluster: undefined, cut: undefined, stale: undefined, paused: false });
 
-const RETRY_MS = [500, 1000, 2000, 4000];
+const RETRY = { firstMs: 500, maxMs: 4000 };
 
 /** Asking again would give the same answer. */
 const FINAL = [
@@ -81,7 +82,7 @@ export function follow<View>(wanted: ViewQuery, follower: Follower<View>): () =>
     if (signal.aborted) return;
     const since = connection.state.cut?.since ?? lastFrameAt ?? serverNow();
     connection.update({ cut: { since, reason } });
-    timer = setTimeout(open, RETRY_MS[Math.min(failures++, RETRY_MS.length - 1)]);
+    timer = setTimeout(open, backoffMs(RETRY, failures++));
   };
   function open(): void {
     close();

@@ -3,6 +3,7 @@
  * certificate for a key that never leaves the node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import { IssuanceStatusState } from '../../shared/wire/gen/types.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import type { Log } from '../log.ts';
@@ -16,8 +17,7 @@ const JOIN_LIMITS = {
   attemptsMax: 5,
   attemptPauseMs: 2000,
   rpcTimeoutMs: 5000,
-  pollBaseMs: 1000,
-  pollCapMs: 30_000,
+  poll: { firstMs: 1000, maxMs: 30_000 },
 } as const;
 
 /** What an attempt may change between tries, shared by both calls below. */
@@ -127,7 +127,7 @@ async function untilIssued(
 ): Promise<string> {
   const { NodeCertificateStatus } = channel.service('NodeCA');
   const call = { signal, timeoutMs: JOIN_LIMITS.rpcTimeoutMs };
-  for (let waitMs: number = JOIN_LIMITS.pollBaseMs; ; waitMs *= 2) {
+  for (let retries = 0; ; retries += 1) {
     try {
       const { status, certificate } = await NodeCertificateStatus({ nodeId }, call);
       const state = status?.state ?? IssuanceStatusState.UNKNOWN;
@@ -144,7 +144,7 @@ async function untilIssued(
         'this node\'s certificate is not signed yet; run "skein node ls" on a manager to see why';
       log.info({ node: nodeId }, text);
     }
-    await sleep(Math.min(waitMs, JOIN_LIMITS.pollCapMs), undefined, { signal });
+    await sleep(backoffMs(JOIN_LIMITS.poll, retries), undefined, { signal });
   }
 }
 

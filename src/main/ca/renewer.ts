@@ -10,7 +10,7 @@ import type { Log } from '../log.ts';
 import type { Role } from '../rpc/authorise.ts';
 import type { ChannelTarget } from '../rpc/client.ts';
 import { CertificateError } from '../x509/certificates.ts';
-import { backoffMs, RENEWAL_LIMITS, renewalDelayMs } from './core/renewal.ts';
+import { RENEWAL_LIMITS, renewalDelayMs, renewalRetryMs } from './core/renewal.ts';
 import { requestCertificate } from './join.ts';
 import type { Headers } from './key-files.ts';
 import { type NodeIdentity, readIdentity, type SecurityContext } from './security-context.ts';
@@ -36,7 +36,7 @@ export type Pauses = {
   readonly backoffMs: (failures: number) => number;
 };
 
-const PAUSES: Pauses = { forcedDelayMs: RENEWAL_LIMITS.forcedDelayMs, backoffMs };
+const PAUSES: Pauses = { forcedDelayMs: RENEWAL_LIMITS.forcedDelayMs, backoffMs: renewalRetryMs };
 
 /** Longer waits are cut into pieces, since timers hold no more than 2^31 ms. */
 const WAIT_PIECE_MS = 86_400_000;

@@ -1,5 +1,6 @@
 /** One controller's work queue: the keys that are enqueued, being reconciled, or scheduled for later. */
 import type { Agenda, Appointment } from '../../shared/kit/agenda.ts';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import type { Log } from '../log.ts';
 import type { Change } from '../store/transaction.ts';
 import type { Controller, Reconciliation, Write } from '../store/controller.ts';
@@ -11,7 +12,7 @@ const OPEN_MAX = 16;
 const BATCH_MAX = 500;
 
 /** Backoff before a failed reconcile is retried. It doubles with each failure. */
-const RETRY_MS = { first: 100, max: 10_000 } as const;
+const RETRY = { firstMs: 100, maxMs: 10_000 } as const;
 
 /** The state and functions that all work queues share. */
 export type LoopContext = {
@@ -205,7 +206,7 @@ export class WorkQueue {
     const { log, nowMs } = this.#context;
     const { keys } = open;
     const failures = Math.max(...keys.map((key) => this.#failures.get(key) ?? 0));
-    const pauseMs = Math.min(RETRY_MS.max, RETRY_MS.first * 2 ** failures);
+    const pauseMs = backoffMs(RETRY, failures);
     const about = { error, controller: this.#controller.name, keys, pauseMs };
     log.warn(about, 'reconcile failed; retrying');
     for (const key of keys) {

@@ -3,6 +3,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { TLSSocket } from 'node:tls';
 import manifest from '../../../package.json' with { type: 'json' };
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import { LinkHello } from '../../shared/wire/gen/link.ts';
 import type { Log } from '../log.ts';
 import { type Caller, type Identity, Role } from '../rpc/authorise.ts';
@@ -78,19 +79,19 @@ export class ManagerLinks {
 
   async #keep(address: Address, signal: AbortSignal): Promise<void> {
     const { log, randBelow } = this.#options;
-    let boundMs: number = REDIAL.firstMs;
-    while (!signal.aborted) {
+    for (let retries = 0; !signal.aborted; retries += 1) {
       try {
         const socket = await this.#dial(address, signal);
         const openedMs = performance.now();
         await this.#hold(socket, address, signal);
-        if (performance.now() - openedMs > REDIAL.lastedMs) boundMs = REDIAL.firstMs;
+        if (performance.now() - openedMs > REDIAL.lastedMs) retries = 0;
       } catch (error) {
         // The agent already reports managers that it cannot reach.
         if (!signal.aborted) log.debug({ error, manager: address }, 'cannot open a link');
       }
-      await sleep(randBelow(boundMs), undefined, { signal }).catch(() => undefined);
-      boundMs = Math.min(2 * boundMs, REDIAL.maxMs);
+      await sleep(backoffMs(REDIAL, retries, randBelow), undefined, { signal }).catch(
+        () => undefined,
+      );
     }
   }
 

@@ -6,6 +6,7 @@
  * Events only mark; one loop acts. What the node's agent runs is touched by nothing of this.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { Peer } from '../../shared/wire/gen/types.ts';
@@ -41,13 +42,10 @@ export type ManagerSettings = {
   readonly addressPools?: readonly string[];
 };
 
-const PAUSES = {
-  /** For a removed manager to hear that it is a worker now, before and after it is asked for anew. */
-  roleChangeMs: 16_000,
-  /** After the first failed start; twice as long after each further one, up to the cap. */
-  restartBaseMs: 2000,
-  restartCapMs: 60_000,
-} as const;
+/** How long a removed manager waits to learn that it is a worker, before and after it asks for a new certificate. */
+const ROLE_CHANGE_MS = 16_000;
+/** After a failed start. */
+const RESTART = { firstMs: 2000, maxMs: 60_000 } as const;
 
 export type ManagerPartOptions = {
   readonly security: SecurityContext;
@@ -285,10 +283,8 @@ export class ManagerPart {
         this.#flag.set();
         return;
       }
-      const pauseMs = PAUSES.restartBaseMs * 2 ** Math.min(this.#failures, 10);
-      this.#failures += 1;
       log.error({ error }, 'cannot start as a manager after promotion; retrying');
-      this.#markLater(Math.min(pauseMs, PAUSES.restartCapMs));
+      this.#markLater(backoffMs(RESTART, this.#failures++));
     }
   }
 
@@ -315,7 +311,7 @@ export class ManagerPart {
     const { renew, log } = this.#options;
     for (let attempt = 1; attempt <= 2; attempt += 1) {
       renew();
-      await this.#roleIs(Role.WORKER, PAUSES.roleChangeMs);
+      await this.#roleIs(Role.WORKER, ROLE_CHANGE_MS);
       if (this.#role === Role.WORKER || this.#stopping.signal.aborted) return;
       if (this.#wantedAgain.signal.aborted) return;
     }

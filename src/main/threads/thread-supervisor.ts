@@ -9,6 +9,7 @@
 import assert from 'node:assert/strict';
 import type { Worker } from 'node:worker_threads';
 import { Piscina } from 'piscina';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import { LaneError } from '../../shared/lanes/lane-error.ts';
 import { createLaneMemory } from '../../shared/lanes/lane-memory.ts';
 import { Lane } from '../../shared/lanes/lane.ts';
@@ -31,7 +32,7 @@ type Tenancy<Out, In> = {
   readonly over: Promise<Ending>;
 };
 
-const BACK_OFF_MS = { first: 20, max: 5_000, resetAfter: 10_000 } as const;
+const RESTART = { firstMs: 20, maxMs: 5_000, resetAfterMs: 10_000 } as const;
 
 export class ThreadSupervisor<Out, In> {
   readonly #options: ThreadPoolOptions<Out, In>;
@@ -39,7 +40,7 @@ export class ThreadSupervisor<Out, In> {
   readonly #stopping = Promise.withResolvers<void>();
   #isStopping = false;
   #generation = 0;
-  #backOffMs: number = BACK_OFF_MS.first;
+  #restarts = 0;
   #tenancy: Tenancy<Out, In> | undefined;
   #life: Promise<void> | undefined;
 
@@ -104,24 +105,18 @@ export class ThreadSupervisor<Out, In> {
   /** Restarts the thread after each exit, until the supervisor is stopped. */
   async #live(first: Tenancy<Out, In>): Promise<void> {
     for (let tenancy = first; ; tenancy = this.#occupy()) {
-      const reset = setTimeout(() => {
-        this.#backOffMs = BACK_OFF_MS.first;
-      }, BACK_OFF_MS.resetAfter);
+      const reset = setTimeout(() => (this.#restarts = 0), RESTART.resetAfterMs);
       const ending = await tenancy.over;
       clearTimeout(reset);
       this.#tenancy = undefined;
       this.#options.onEnd?.(tenancy.place, ending.reason);
       if (this.#isStopping) return;
+      const retryMs = backoffMs(RESTART, this.#restarts++);
       this.#options.log.warn(
-        {
-          thread: this.#name(),
-          reason: ending.reason,
-          error: ending.cause,
-          retryMs: this.#backOffMs,
-        },
+        { thread: this.#name(), reason: ending.reason, error: ending.cause, retryMs },
         'thread crashed; restarting it',
       );
-      await this.#backOff();
+      await this.#backOff(retryMs);
       if (this.#isStopping) return;
     }
   }
@@ -180,10 +175,9 @@ export class ThreadSupervisor<Out, In> {
     }
   }
 
-  async #backOff(): Promise<void> {
+  async #backOff(delayMs: number): Promise<void> {
     const passed = Promise.withResolvers<void>();
-    const timer = setTimeout(passed.resolve, this.#backOffMs);
-    this.#backOffMs = Math.min(this.#backOffMs * 2, BACK_OFF_MS.max);
+    const timer = setTimeout(passed.resolve, delayMs);
     await Promise.race([passed.promise, this.#stopping.promise]);
     clearTimeout(timer);
   }

@@ -1,6 +1,7 @@
 /** The receiving half of the routing mesh: connects other nodes to the engine's tasks. It publishes no port. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type {
   CompanionThreadData,
@@ -23,7 +24,7 @@ import { call } from '../tasks/executors/docker/calls.ts';
 import { runningContainer } from './task-container.ts';
 
 /** The pause before a task's container is looked up again doubles. */
-const RETRY_MS = { first: 250, max: 30_000 } as const;
+const RETRY = { firstMs: 250, maxMs: 30_000 } as const;
 
 const LISTEN_RETRY_MS = 10_000;
 
@@ -136,18 +137,18 @@ export class EngineMesh {
   async #keepOpen(served: Served): Promise<void> {
     const { taskId } = served.task;
     const { signal } = served.closed;
-    for (let pauseMs: number = RETRY_MS.first; !signal.aborted;) {
+    for (let retries = 0; !signal.aborted; retries += 1) {
       try {
         const container = this.#docker.getContainer(await runningContainer(this.#docker, taskId));
         const host = await addressOf(this.#docker, await call(() => container.inspect()));
         signal.throwIfAborted();
         served.host = host;
         this.#offer(served);
-        pauseMs = RETRY_MS.first;
+        retries = 0;
         await call(() => container.wait({ abortSignal: signal }));
       } catch (error) {
         // Once per task, and not for one that has just exited.
-        if (pauseMs === 16 * RETRY_MS.first && !signal.aborted) {
+        if (retries === 4 && !signal.aborted) {
           const text = "cannot reach a task; other nodes use the engine's published ports";
           this.#warn(text, { taskId, error: whyOf(error) });
         }
@@ -155,8 +156,7 @@ export class EngineMesh {
       if (signal.aborted) return;
       served.host = '';
       this.#withdraw(taskId);
-      await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
-      pauseMs = Math.min(2 * pauseMs, RETRY_MS.max);
+      await sleep(backoffMs(RETRY, retries), undefined, { signal }).catch(() => undefined);
     }
   }
 

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../shared/kit/backoff.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { CANNOT_VERIFY } from '../../shared/model/volume-moves.ts';
 import {
@@ -31,7 +32,7 @@ import { type TransferRequest, type TransferResponse } from './transfer-protocol
 import { type Copied, type Copy, MismatchError, verifyExact, verifyLive } from './verify.ts';
 
 /** How long the receiver has to get its job and start its thread. */
-const CONNECT = { ms: 30_000, firstPauseMs: 20, pauseMsMax: 1000 } as const;
+const CONNECT = { ms: 30_000, firstMs: 20, maxMs: 1000 } as const;
 /** Live passes repeat while each is a third shorter than the last. */
 const LIVE = { passesMax: 5, ratio: 2 / 3 } as const;
 const ABORT_MS = 30_000;
@@ -78,7 +79,7 @@ async function reach(
   signal: AbortSignal,
 ): Promise<{ connection: PeerConnection; isDone: boolean }> {
   const endMs = performance.now() + connectMs;
-  for (let pauseMs: number = CONNECT.firstPauseMs; ;) {
+  for (let retries = 0; ; retries += 1) {
     const connection = new PeerConnection(to, identity());
     let cause = 'it does not accept the transfer';
     try {
@@ -92,8 +93,7 @@ async function reach(
     if (performance.now() >= endMs) {
       throw new Error(`cannot reach node ${to.hostname} at ${to.address}: ${cause}`);
     }
-    await sleep(pauseMs, undefined, { signal });
-    pauseMs = Math.min(2 * pauseMs, CONNECT.pauseMsMax);
+    await sleep(backoffMs(CONNECT, retries), undefined, { signal });
   }
 }
 

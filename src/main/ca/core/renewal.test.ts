@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { backoffMs, renewalDelayMs } from './renewal.ts';
+import { renewalDelayMs, renewalRetryMs } from './renewal.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -33,7 +33,7 @@ test('what is due, or past, is renewed at once', () => {
 });
 
 test('failures wait 5 s, then twice as long each time, at most an hour', () => {
-  assert.deepEqual([1, 2, 3, 4].map(backoffMs), [5000, 10_000, 20_000, 40_000]);
-  assert.equal(backoffMs(11), HOUR_MS);
-  assert.equal(backoffMs(10_000), HOUR_MS);
+  assert.deepEqual([1, 2, 3, 4].map(renewalRetryMs), [5000, 10_000, 20_000, 40_000]);
+  assert.equal(renewalRetryMs(11), HOUR_MS);
+  assert.equal(renewalRetryMs(10_000), HOUR_MS);
 });

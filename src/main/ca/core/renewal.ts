@@ -1,4 +1,5 @@
 /** When a node renews its certificate: pure arithmetic over the given time. */
+import { backoffMs } from '../../../shared/kit/backoff.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 
 const MINUTE_MS = 60_000;
@@ -7,9 +8,7 @@ export const RENEWAL_LIMITS = {
   /** Renewal falls between these parts of a certificate's life. */
   fromPercent: 50,
   toPercent: 80,
-  /** Failed attempts wait twice as long each time, between these two. */
-  backoffBaseMs: 5000,
-  backoffCapMs: 3_600_000,
+  retry: { firstMs: 5000, maxMs: 3_600_000 },
   /** A forced renewal waits so long, for the certificate status to reach every manager. */
   forcedDelayMs: 500,
 } as const;
@@ -26,7 +25,5 @@ export function renewalDelayMs(life: Life, env: Env): number {
 }
 
 /** How long to wait after `failures` failed attempts in a row (1 or more). */
-export function backoffMs(failures: number): number {
-  const doubled = RENEWAL_LIMITS.backoffBaseMs * 2 ** Math.min(failures - 1, 20);
-  return Math.min(doubled, RENEWAL_LIMITS.backoffCapMs);
-}
+export const renewalRetryMs = (failures: number): number =>
+  backoffMs(RENEWAL_LIMITS.retry, failures - 1);

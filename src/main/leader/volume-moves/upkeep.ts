@@ -1,4 +1,5 @@
 /** Data that operations leave behind: setting it aside, and deleting only what may be deleted (VMOV10). */
+import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { MOVED_KEEP_MS } from '../../../shared/model/volume-moves.ts';
 import { VolumeJobStatusState } from '../../../shared/wire/gen/volume_jobs.ts';
@@ -19,7 +20,7 @@ import { type Action, type Context, NOTHING } from './context.ts';
 const { DONE, FAILED } = VolumeJobStatusState;
 
 /** After a job has failed. It starts short, since no volume can return to a node until its old data is set aside. */
-const retryMs = (round: number): number => Math.min(5000 * 2 ** round, 5 * 60_000);
+const RETRY = { firstMs: 5000, maxMs: 5 * 60_000 } as const;
 
 function tend(context: Context, volume: Volume, data: SetAsideData): Action {
   const { view, env, reports, log } = context;
@@ -55,7 +56,7 @@ function tend(context: Context, volume: Volume, data: SetAsideData): Action {
   }
   if (isTaken(view, nodeId, record.name)) return replace(undefined);
   if (status?.state !== FAILED) return NOTHING;
-  const retryAtMs = status.sinceMs + retryMs(data.round);
+  const retryAtMs = status.sinceMs + backoffMs(RETRY, data.round);
   if (retryAtMs > env.nowMs()) return { againMs: retryAtMs };
   log.warn(
     { volume: record.name, node: data.place?.hostname, reason: status.error },
@@ -87,7 +88,7 @@ export function tendDiscard(
   if (status?.state === DONE || view.nodes.get(value.nodeId) === undefined)
     return { write: (tx) => volumeDiscards.remove(tx, id) };
   if (status?.state !== FAILED) return NOTHING;
-  const retryAtMs = status.sinceMs + retryMs(value.round);
+  const retryAtMs = status.sinceMs + backoffMs(RETRY, value.round);
   if (retryAtMs > env.nowMs()) return { againMs: retryAtMs };
   log.warn(
     { volume: value.name, nodeId: value.nodeId, reason: status.error },

@@ -1,4 +1,5 @@
 /** Reads one task's log from its start to its end, across interruptions. */
+import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { LogLine } from '../../../shared/model/stored-lines.ts';
 import type { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
@@ -8,7 +9,7 @@ import type { Outcome, Source } from './sources.ts';
 import { TaskLog } from './task-log.ts';
 
 /** The pause before reading again doubles. A read that lasted longer than the maximum resets it. */
-const RETRY_MS = { first: 100, max: 5000 } as const;
+const RETRY = { firstMs: 100, maxMs: 5000 } as const;
 
 const HURRIED_LINES = 1000;
 
@@ -86,17 +87,15 @@ export class Follower {
   async #follow(log: TaskLog): Promise<Outcome> {
     const { signal } = this.#abort;
     const { nowMs } = this.#options;
-    let pauseMs: number = RETRY_MS.first;
-    while (!signal.aborted) {
+    for (let retries = 0; !signal.aborted; retries += 1) {
       const [woken, hadEnded, beganMs] = [this.#woken.promise, this.#hasEnded, nowMs()];
       const outcome = await this.#read(log);
       if (signal.aborted) break;
       if (outcome.is !== 'interrupted' && (outcome.is !== 'absent' || hadEnded)) return outcome;
-      if (nowMs() - beganMs > RETRY_MS.max) pauseMs = RETRY_MS.first;
-      const timer = setTimeout(this.#wake, pauseMs);
+      if (nowMs() - beganMs > RETRY.maxMs) retries = 0;
+      const timer = setTimeout(this.#wake, backoffMs(RETRY, retries));
       await woken;
       clearTimeout(timer);
-      pauseMs = Math.min(2 * pauseMs, RETRY_MS.max);
     }
     return { is: 'interrupted' };
   }
