@@ -1,33 +1,33 @@
 /**
- * Whether a manager that joins was let in already: by an attempt whose answer it never got.
+ * Finds out whether a joining manager was already added by an attempt whose response was lost.
  *
- * The leader adds a member before it tells it so. When the answer is lost, by a crash of either side,
- * the new member counts for the quorum and does not know it; of a pair, neither then can lead, so that
- * asking again would find nobody. What the members have applied tells without a leader.
+ * The leader adds a member before it responds. If either side crashes in between, the new member
+ * counts towards the quorum without knowing it. A group of two then cannot elect a leader, so
+ * retrying the join cannot work. The members' applied state gives the answer without a leader.
  *
- * To take up the raft id is safe because this node took no part under it yet: it has promised nothing
- * that its empty log could break. Under an id that it held before, with a log that is gone, it may
- * have; a manager that does not know yet that this id was removed must not bring it back.
+ * Adopting the raft ID is safe because this node has never voted or acknowledged under it. That
+ * does not hold for an ID that it used before with a log that is now gone, so a manager that has
+ * not yet seen that ID's removal must not revive it.
  */
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import type { RaftMember } from '../../shared/wire/gen/raft.ts';
 
-/** Who this node is in the group, and who else is in it. */
+/** This node's member record, and the group's members. */
 export type Adoption = { readonly member: RaftMember; readonly members: readonly RaftMember[] };
 
-/** Who asks. */
+/** The joining node. */
 export type Joiner = {
   readonly nodeId: string;
   readonly clusterId: string;
-  /** Whether this node took part under this raft id before. */
+  /** Whether this node has used the raft ID before. */
   readonly hasHeld: (raftId: bigint) => boolean;
 };
 
 /**
- * The member that this node is by the word of the managers that answered; undefined when it is none.
+ * This node's membership according to the managers' reports; undefined if it is not a member.
  *
- * The one that has applied most decides: what the others have applied is a part of it. One that was
- * removed may tell of a group of before, and does not count.
+ * The report with the highest applied index decides, since it includes the others' state. Reports
+ * of removed managers may be stale and are ignored.
  */
 export function adoptionOf(reports: readonly ManagerReport[], node: Joiner): Adoption | undefined {
   const ours = reports.filter(({ clusterId }) => clusterId === node.clusterId);

@@ -1,4 +1,4 @@
-/** What all applied entries together have made: the state machine's content, and the membership. */
+/** The result of all applied entries: the state machine and the membership. */
 import assert from 'node:assert/strict';
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
 import {
@@ -12,9 +12,9 @@ import type { LogFollower } from '../store/proposals.ts';
 import { toConfState } from './core/configuration.ts';
 import type { ReceivedSnapshot, SnapshotMeta } from './log/durable-log.ts';
 
-/** What the log drives. */
+/** The replicated state machine. */
 export interface StateMachine extends LogFollower {
-  /** The state now, in pieces; later changes do not show in it. */
+  /** The current state in chunks, unaffected by later changes. */
   snapshot(): AsyncIterable<Uint8Array>;
   /** Replaces the state. */
   restore(index: number, chunks: Iterable<Uint8Array>): Promise<void> | void;
@@ -22,11 +22,11 @@ export interface StateMachine extends LogFollower {
 
 export type AppliedStateOptions = {
   readonly machine: StateMachine;
-  /** The core's half of a change; returns the configuration from there on. */
+  /** Applies a configuration change to the core and returns the new configuration. */
   readonly reconfigure: (change: ConfChange) => ConfState;
-  /** A member came, went, or has another address. */
+  /** Called when a member is added or removed, or changes its address. */
   readonly onMembers: () => void;
-  /** The change of this id is applied. */
+  /** Called when the configuration change with this ID is applied. */
   readonly onChange: (id: bigint) => void;
 };
 
@@ -36,7 +36,7 @@ export class AppliedState {
   readonly #options: AppliedStateOptions;
   readonly #members = new Map<bigint, RaftMember>();
   readonly #removed = new Set<bigint>();
-  /** Of what is applied: the core may know of a later snapshot's. */
+  /** The applied configuration; the core may already have that of a later snapshot. */
   #confState = toConfState([]);
   #index = 0;
 
@@ -44,7 +44,7 @@ export class AppliedState {
     this.#options = options;
   }
 
-  /** Of the last entry that is applied. */
+  /** The index of the last applied entry. */
   get index(): number {
     return this.#index;
   }
@@ -53,7 +53,7 @@ export class AppliedState {
     return [...this.#members.values()];
   }
 
-  /** Members that were removed, never to come back. */
+  /** The IDs of permanently removed members. */
   removed(): readonly bigint[] {
     return [...this.#removed];
   }
@@ -62,7 +62,7 @@ export class AppliedState {
     return this.#removed.has(raftId);
   }
 
-  /** What a snapshot of now says of itself; `term` is that of the last entry. */
+  /** Metadata for a snapshot of the current state; `term` is that of the last applied entry. */
   describe(term: number): SnapshotMeta {
     return {
       index: this.#index,
@@ -73,7 +73,7 @@ export class AppliedState {
     };
   }
 
-  /** Becomes what a snapshot holds. */
+  /** Replaces the state with a snapshot's. */
   async restore({ meta, chunks }: ReceivedSnapshot): Promise<void> {
     this.#members.clear();
     for (const member of meta.members) this.#members.set(member.raftId, member);

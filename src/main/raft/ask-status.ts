@@ -1,4 +1,4 @@
-/** What other managers tell of themselves, whether or not there is a leader. */
+/** Queries other managers for their status, which works without a leader. */
 import { HealthCheckResponseServingStatus as Serving } from '../../shared/wire/gen/health.ts';
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import type { Log } from '../log.ts';
@@ -7,26 +7,27 @@ import type { CallOptions } from '../../shared/rpc/service.ts';
 import type { Channel } from '../rpc/client.ts';
 import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 
-/** What each manager gets to answer. */
+/** Timeout per manager. */
 const ASK_TIMEOUT_MS = 2000;
 
 export type Asking = {
   readonly log: Log;
   readonly signal: AbortSignal;
-  /** Where the manager that asks is reached: those that it asks send to it there. */
+  /** The caller's address, which the queried managers then use for raft messages. */
   readonly listensAt?: string;
 };
 
-/** A manager that answers. */
+/** A manager that responded. */
 export type Answering = {
   readonly address: string;
-  /** Absent when it takes part in raft and cannot tell more: a Docker Engine. */
+  /** Undefined for a Docker Engine, which is a raft member but gives no report. */
   readonly report: ManagerReport | undefined;
 };
 
 /**
- * Asks one manager. @returns its report; undefined for a Docker Engine that takes part in raft
- * @throws when nobody answers there in time, or an engine that takes no part
+ * Queries one manager.
+ * @returns its report; undefined for a Docker Engine that is a raft member
+ * @throws on timeout, or if a Docker Engine is not a raft member
  */
 export async function askManager(
   channel: Channel,
@@ -45,7 +46,7 @@ export async function askManager(
   throw new RpcError(Code.FAILED_PRECONDITION, 'the manager has not joined the raft group yet');
 }
 
-/** The managers at these addresses that answer. */
+/** Queries these addresses and returns the managers that respond. */
 export async function askStatus(
   addresses: readonly string[],
   connect: (address: string) => Channel,

@@ -1,4 +1,4 @@
-/** How the log of a new group begins. */
+/** Initializes the raft log of a new group. */
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
 import {
   ConfChange,
@@ -9,9 +9,7 @@ import {
 } from '../../shared/wire/gen/raftpb.ts';
 import type { DurableLog } from './log/durable-log.ts';
 
-/**
- * The first entries of a new cluster: its founder (wire notes, raft), then `contents`, all or nothing.
- */
+/** Atomically writes a new cluster's first entries: its first member, then `contents`. */
 export async function bootstrapLog(
   log: DurableLog,
   member: RaftMember,

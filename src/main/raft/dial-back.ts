@@ -3,13 +3,13 @@ import { HealthCheckResponseServingStatus as Serving } from '../../shared/wire/g
 import type { Channel } from '../rpc/client.ts';
 import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 
-/** For a new member to answer at its address. */
+/** Timeout for the joining manager to respond. */
 const DIAL_BACK_MS = 5000;
 
-/** Whose manager answers. */
+/** The implementation of the responding manager. */
 export type Make = 'skein' | 'engine';
 
-/** @throws RpcError Unknown when nobody answers there, or somebody who takes no part in raft. */
+/** @throws RpcError Unknown if there is no response, or the server does not serve raft. */
 export async function dialBack(
   connect: (address: string) => Channel,
   address: string,

@@ -1,8 +1,8 @@
 /**
- * A member of the group: it brings ticks, messages and proposals to the raft core, and a loop carries
- * out what the core asks for (`ready-loop.ts`).
+ * The shell around the raft core. It feeds the core ticks, messages and proposals, and
+ * `ready-loop.ts` carries out the results.
  *
- * While one Ready is on its way to the disk, proposals gather for the next: that is the group commit.
+ * Proposals accumulate for the next Ready while one is being written, which gives group commit.
  */
 import assert from 'node:assert/strict';
 import type { RaftMember } from '../../shared/wire/gen/raft.ts';
@@ -25,24 +25,24 @@ import { Reads } from './reads.ts';
 import type { SnapshotSource } from './snapshot-source.ts';
 import { Snapshots, type SnapshotsOptions } from './snapshots.ts';
 
-/** Values of the cluster's raft configuration. */
+/** Defaults of the cluster's raft configuration. */
 export const RAFT = {
   tickMs: 1000,
   snapshotInterval: 10_000,
   entriesForSlowFollowers: 500,
-  /** Encoded bytes applied between two looks at the core, about. */
+  /** Approximate limit on the encoded bytes applied per Ready. */
   applyBytesMax: 1024 * 1024,
 } as const;
 
 export type DriverOptions = {
   readonly log: DurableLog;
   readonly machine: StateMachine;
-  /** Whom the log belongs to, unless given. */
+  /** Defaults to the log's member record. */
   readonly member?: RaftMember;
   readonly randBelow: (limit: number) => number;
   readonly logger: Logger;
   readonly tickMs?: number;
-  /** The real event loop unless given. */
+  /** Defaults to the real event loop. */
   readonly turns?: Turns;
   readonly settings?: Partial<
     Pick<
@@ -50,17 +50,17 @@ export type DriverOptions = {
       'electionTicks' | 'heartbeatTicks' | 'preVote' | 'maxSizePerMsg' | 'maxInflightMsgs' | 'trace'
     >
   >;
-  /** Read on each look: the cluster's configuration may change. */
+  /** Called for each check, because the cluster's configuration may change. */
   readonly snapshotEvery: SnapshotsOptions['every'];
-  /** Takes messages to peers; those with a snapshot lack its content, which `openSnapshot` has. */
+  /** Sends messages to peers. A MsgSnap has no data; the transport calls `openSnapshot`. */
   readonly send: (messages: readonly Message[]) => void;
-  /** Leadership was gained (all of the log is applied) or lost. */
+  /** Called when leadership is gained (after the whole log is applied) or lost. */
   readonly onLeadership: (leading: boolean) => void;
-  /** Another member leads from now on; 0 when none is known. */
+  /** Called when the leader changes; 0 if it is unknown. */
   readonly onLeader?: (raftId: bigint) => void;
-  /** A member came, went, or has another address. */
+  /** Called when a member is added or removed, or changes its address. */
   readonly onMembers?: () => void;
-  /** The disk failed: nothing can be promised any more, and the process must end. */
+  /** Called after a disk failure. Durability is lost, so the process must exit. */
   readonly onFatal: (error: unknown) => void;
 };
 
@@ -79,7 +79,7 @@ export class RaftDriver implements Log {
   #loop: ReadyLoop | undefined;
   #stopTicks: Cancel | undefined;
   #stopped = false;
-  /** This leader is about to be removed. Nothing may follow that in its log: see `propose`. */
+  /** This leader has proposed its own removal, so no entry may follow: see `propose`. */
   #leaving = false;
 
   constructor(options: DriverOptions) {
@@ -117,7 +117,7 @@ export class RaftDriver implements Log {
     });
   }
 
-  /** Restores the store from the snapshot, then begins to take part. Resolves when the log is replayed. */
+  /** Restores the snapshot and starts the raft node. Resolves when the log is replayed. */
   async start(): Promise<void> {
     const { log, randBelow, settings, tickMs = RAFT.tickMs } = this.#options;
     const member = this.#options.member ?? log.member();
@@ -142,13 +142,13 @@ export class RaftDriver implements Log {
     this.#loop = this.#loopOn(node);
     await this.#loop.run();
     if (this.#stopped) return;
-    // Nobody else can be asked: a sole member need not wait for its timeout.
+    // A sole voter need not wait for the election timeout.
     if (node.isSoleVoter) node.campaign();
     this.#stopTicks = this.#turns.every(tickMs, () => this.#tick());
     this.#wake();
   }
 
-  /** Takes no more part; resolves when nothing is being written. */
+  /** Stops the raft node; resolves when all writes have finished. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#stopTicks?.();
@@ -167,12 +167,12 @@ export class RaftDriver implements Log {
     return this.#leadership.leading;
   }
 
-  /** The term in which this member leads and takes proposals; undefined while it does not. */
+  /** The current term if this member leads and accepts proposals; otherwise undefined. */
   get leadingTerm(): number | undefined {
     return this.leading ? this.#node?.term : undefined;
   }
 
-  /** Whether this member is the leader of its term, also where it takes no proposals yet, or no more. */
+  /** Whether this member is raft's leader, even if it does not accept proposals right now. */
   get isLeader(): boolean {
     return this.#leadership.isLeader;
   }
@@ -181,7 +181,7 @@ export class RaftDriver implements Log {
     return this.#applied.index;
   }
 
-  /** Raft's own view, for `cluster status` and metrics. */
+  /** The core's status, for `cluster status` and metrics. */
   status(): ReturnType<RawNode['status']> | undefined {
     return this.#node?.status();
   }
@@ -190,25 +190,24 @@ export class RaftDriver implements Log {
     return this.#applied.members();
   }
 
-  /** Whether this member was removed, never to come back. */
+  /** Whether a member was permanently removed. */
   isRemoved(raftId: bigint): boolean {
     return this.#applied.isRemoved(raftId);
   }
 
-  /** Members that were removed, never to come back. */
+  /** The IDs of permanently removed members. */
   removed(): readonly bigint[] {
     return this.#applied.removed();
   }
 
   /**
-   * Resolves when this member has applied all that was committed in the group when it was called, so
-   * that a read from here on is linearizable: a majority has then confirmed who leads. Waits for as
-   * long as there is no leader, or this member has not started.
-   * @throws ReadsEnded when this member was stopped; the signal's reason
+   * Resolves when a majority has confirmed the leader and this member has applied everything
+   * committed before the call. A read after that is linearizable. Keeps waiting while there is no
+   * leader, or this member has not started.
+   * @throws ReadsEnded if this member was stopped; the signal's reason
    */
   readIndex(signal: AbortSignal): Promise<void> {
-    // Nobody else can have committed anything, and what this member commits it has applied before it
-    // says so.
+    // No other member can commit, and this one applies a write before it acknowledges it.
     const alone = this.#node?.isSoleVoter === true;
     if (alone && this.leading && !this.#stopped) return Promise.resolve();
     const answered = this.#reads.wait(signal);
@@ -217,69 +216,68 @@ export class RaftDriver implements Log {
   }
 
   /**
-   * Adds, updates or removes a member; resolves when this member has applied it.
-   * @throws StoreError NOT_LEADER, LEADERSHIP_LOST: then it may still come to pass
+   * Adds, updates or removes a member; resolves when this member has applied the change.
+   * @throws StoreError NOT_LEADER, or LEADERSHIP_LOST, after which the change may still commit
    */
   changeMembership(change: MembershipChange): Promise<void> {
     return this.#changes.make(change);
   }
 
   /**
-   * Resolves when the newest snapshot in the log is of what is applied now, or of more.
-   * @throws when it cannot be stored, or this member was stopped
+   * Resolves when the stored snapshot covers everything applied so far.
+   * @throws if it cannot be stored, or this member was stopped
    */
   takeSnapshot(): Promise<void> {
     if (!this.#stopped) return this.#snapshots.taken();
     return Promise.reject(new Error('this member was stopped'));
   }
 
-  /** The newest snapshot, for a member that is sent one. It is to be disposed of. */
+  /** Opens the newest snapshot for sending. The caller must dispose of it. */
   openSnapshot(): SnapshotSource {
     return this.#snapshots.open();
   }
 
   /**
-   * Asks another member to lead instead. This one leads no more from here on; if the other does not
-   * within an election timeout, it begins to again.
+   * Transfers leadership. This member stops leading immediately, and resumes if the other has not
+   * taken over within an election timeout.
    */
   transferLeadership(to: bigint): void {
     this.#node?.transferLeadership(to);
     this.#stirred();
   }
 
-  /** The last message to this member did not arrive. */
+  /** Reports that the last message to a member was not delivered. */
   reportUnreachable(raftId: bigint): void {
     this.#node?.reportUnreachable(raftId);
     this.#wake();
   }
 
-  /** This member's process has ended, or so it looks: if it leads, others need not wait for it. */
+  /** Reports that a member's process seems to have exited, which speeds up an election. */
   reportGone(raftId: bigint): void {
     this.#node?.reportGone(raftId);
     this.#wake();
   }
 
-  /** What became of the snapshot for this member. */
+  /** Reports whether a snapshot was delivered to a member. */
   reportSnapshot(raftId: bigint, arrived: boolean): void {
     this.#node?.reportSnapshot(raftId, arrived);
     this.#wake();
   }
 
   /**
-   * Appends an entry. A leader that removes itself takes none any more: with a longer log than anybody
-   * else it would afterwards vote for nobody, and those who have not heard yet that it is no member
-   * could not go on without its vote.
+   * Appends an entry. A leader that is removing itself refuses: with the longest log it would later
+   * vote for no one, and members that have not seen its removal would need its vote.
    * @throws StoreError NOT_LEADER
    */
   propose(bytes: Uint8Array): { readonly index: number } {
     const node = this.#leadingNode();
     if (this.#leaving) throw new StoreError('NOT_LEADER', LOST_TEXT);
     checkTaken(node.propose(bytes));
-    this.#loop?.hurry(); // the store has packed what its turn brought
+    this.#loop?.hurry(); // the store has already batched this turn's writes
     return { index: node.lastIndex };
   }
 
-  /** A message of a peer. @throws WireError when it carries a snapshot that cannot be read */
+  /** Processes a peer's message. @throws WireError if it carries an unreadable snapshot */
   receive(message: Message): void {
     this.#loop?.step(message);
     this.#stirred();
@@ -301,12 +299,12 @@ export class RaftDriver implements Log {
     throw new StoreError('NOT_LEADER', LOST_TEXT);
   }
 
-  /** Where to count from so that others, and other lives of this member, count elsewhere. */
+  /** A random counter base, to avoid collisions with other members and earlier runs. */
   #unlikelyElsewhere(): bigint {
     return BigInt(1 + this.#options.randBelow(0x7fff_ffff)) << 32n;
   }
 
-  /** Something came in that may be about the leadership. */
+  /** Called after any input that may affect leadership. */
   #stirred(): void {
     if (this.#node !== undefined) this.#leadership.followHandover(this.#node, this.appliedIndex);
     this.#wake();
@@ -324,7 +322,7 @@ export class RaftDriver implements Log {
     this.#options.onFatal(error);
   }
 
-  /** What is in flight fails first; then everything that only a leader runs is told. */
+  /** Fails the writes in flight, then notifies the leader-only components. */
   #onLeadership(leading: boolean): void {
     if (!leading) {
       this.#changes.lost(new StoreError('LEADERSHIP_LOST', LOST_TEXT));
@@ -348,7 +346,7 @@ export class RaftDriver implements Log {
     });
   }
 
-  /** The log as the core sees it. */
+  /** The core's view of the log. */
   #storage(): LogStorage {
     const { log } = this.#options;
     return {

@@ -1,6 +1,5 @@
 /**
- * A member of the group with all that connects it to the others: the driver, the ways to peers, and
- * the services that peers call.
+ * A raft member with its networking: the driver, the transport, and the services that peers call.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
@@ -24,52 +23,52 @@ import { raftService, replicationService, type Sender } from './transport/servic
 import { RaftTransport } from './transport/transport.ts';
 
 const JOIN = {
-  /** For the leader to dial back, and to commit. */
+  /** Time for the leader to dial back and commit. */
   requestTimeoutMs: 25_000,
   pauseMs: 1000,
-  /** An election, or another member that joins, may stand in the way. */
+  /** An election or another join may make an attempt fail. */
   attemptsMax: 10,
 } as const;
 
-/** What each member gets to tell where another one is reached. */
+/** Timeout for a member to resolve another member's address. */
 const ASK_ADDRESS_MS = 2000;
 
 const HANDOVER = {
   timeoutMs: 25_000,
-  /** Looks in the time of one tick. */
+  /** Polls per tick. */
   checksPerTick: 10,
-  /** Of the core, unless set otherwise. */
+  /** The core's default. */
   electionTicks: 10,
 } as const;
 
 export type GroupOptions = Omit<DriverOptions, 'send' | 'member'> & {
   readonly credentials: () => Credentials;
-  /** By which managers know each other that slept until their certificates had expired. */
+  /** Lets managers authenticate each other after their certificates expired while down. */
   readonly records?: Records;
   /** `host:port` at which others reach this member. */
   readonly address: () => string;
-  /** Whether a node should be a manager, as this member's store says. */
+  /** Whether a node should be a manager, according to the local store. */
   readonly mayJoin: (nodeId: string) => boolean;
-  /** Whether a Docker Engine may become a manager, as this member's store says. */
+  /** Whether a Docker Engine may become a manager, according to the local store. */
   readonly allowsEngines: () => boolean;
-  /** What users call a node. */
+  /** A node's display name. */
   readonly nameOf: (nodeId: string) => string;
-  /** This member was removed: the others say so, or the log. May be told more than once. */
+  /** Called, possibly more than once, when peers or the log report this member's removal. */
   readonly onRemoved: () => void;
 };
 
-/** What this member can tell of the group without asking anybody. */
+/** This member's local view of the group. */
 export type GroupReport = Omit<ManagerReport, 'clusterId' | 'nodeId' | 'hostname'>;
 
-/** How a manager joins: whom it asks, and what it keeps. */
+/** The parameters and callbacks of a join. */
 export type Joining = Joiner & {
-  /** `host:port` of all managers that are known. */
+  /** `host:port` of all known managers. */
   readonly addresses: () => readonly string[];
-  /** `host:port` of a manager; another one after a failure if there is another. */
+  /** `host:port` of a manager to ask; a different one after a failure, if possible. */
   readonly address: () => string;
-  /** The manager asked last could not help. */
+  /** Reports that the attempt through this manager failed. */
   readonly failed: (address: string) => void;
-  /** This node is a member, and its log knows it; it takes part only when this has resolved. */
+  /** Called once the membership is stored. Raft starts only after this resolves. */
   readonly joined: (raftId: bigint) => Promise<void>;
 };
 
@@ -83,7 +82,7 @@ export class RaftGroup {
     ask: (other, raftId) => this.#askAddress(other, raftId),
     meet: (member) => this.#meet(member),
   });
-  /** Members that sent something from where the log does not know them. */
+  /** Members that announced an address which the log does not have. */
   #met: ReadonlyMap<bigint, Met> = new Map();
   readonly #stopping = new AbortController();
 
@@ -151,7 +150,7 @@ export class RaftGroup {
     ];
   }
 
-  /** Log and group as this member sees them; zeros for what it does not take part in yet. */
+  /** This member's view of the log and group; zeros for what has not started yet. */
   report(): GroupReport {
     const { log, address } = this.#options;
     const { driver } = this;
@@ -177,8 +176,8 @@ export class RaftGroup {
   }
 
   /**
-   * A snapshot of all that this member has applied when it is called; whoever gets it disposes of it.
-   * @throws when it cannot be stored
+   * A snapshot of everything applied so far. The caller must dispose of it.
+   * @throws if it cannot be stored
    */
   async takeSnapshot(): Promise<StoredSnapshot> {
     await this.driver.takeSnapshot();
@@ -187,29 +186,31 @@ export class RaftGroup {
     return stored;
   }
 
-  /** Whether this member is the whole group. */
+  /** Whether this member is the only voter. */
   get isAlone(): boolean {
     const voters = this.driver.status()?.voters ?? [];
     return voters.length === 1 && voters[0] === this.#raftId;
   }
 
-  /** Who leads, as far as this member knows. */
+  /** The leader, as far as this member knows. */
   leader(): RaftMember | undefined {
     const raftId = this.driver.status()?.leader;
     return this.known().find((member) => member.raftId === raftId);
   }
 
-  /** Whether a member is this one, or was reached when last tried. */
+  /** Whether a member is this one, or received the last message sent to it. */
   isReachable(raftId: bigint): boolean {
     return raftId === this.#raftId || this.#transport.isActive(raftId);
   }
 
-  /** What the removal of a member would mean for the quorum. */
+  /** Whether removing a member would keep the quorum. */
   judgeRemoval(raftId: bigint): RemovalVerdict {
     return this.#membership.judgeRemoval(raftId);
   }
 
-  /** What it would mean if this member left, by the word of the others: also where it does not lead. */
+  /**
+   * Whether this member's removal would keep the quorum. Checks peers, so it works on a follower.
+   */
   async judgeLeaving(): Promise<RemovalVerdict> {
     const asked = this.#others().map(async ({ raftId }) => {
       return (await this.#transport.isHealthy(raftId)) ? [raftId] : [];
@@ -218,14 +219,17 @@ export class RaftGroup {
     return this.#membership.judgeRemoval(this.#raftId, (raftId) => healthy.has(raftId));
   }
 
-  /** Removes a member for ever. @throws RpcError, StoreError as `Membership` and the driver do */
+  /**
+   * Removes a member permanently.
+   * @throws RpcError, StoreError as `Membership` and the driver do
+   */
   remove(raftId: bigint): Promise<void> {
     return this.#membership.remove(raftId);
   }
 
   /**
-   * Lets another member lead; resolves when this one leads no more.
-   * @throws Error when none could take over in time; the signal's reason
+   * Transfers leadership; resolves when this member no longer leads.
+   * @throws Error if no member took over in time; the signal's reason
    */
   handOver(signal: AbortSignal): Promise<void> {
     const { tickMs = RAFT.tickMs, settings } = this.#options;
@@ -242,8 +246,9 @@ export class RaftGroup {
   }
 
   /**
-   * Asks a manager to be let in, and keeps the answer. This node's listener must be up, with its
-   * `Raft` health serving: the leader dials back. Whoever was let in before needs no leader.
+   * Joins the group through a manager and stores the result. This node's listener must be up with
+   * `Raft` health serving, because the leader dials back. A node that was already added needs no
+   * leader.
    */
   async join(joining: Joining): Promise<void> {
     const { log, logger } = this.#options;
@@ -270,12 +275,12 @@ export class RaftGroup {
     }
   }
 
-  /** The member that this node is already, as far as anybody tells. */
+  /** This node's existing membership, if the other managers report one. */
   async #adoption(joining: Joining): Promise<Adoption | undefined> {
     return adoptionOf(await this.#askStatus(joining.addresses()), joining);
   }
 
-  /** What other managers tell; they get to know where this one is reached. */
+  /** Queries other managers, which also gives them this manager's address. */
   async #askStatus(addresses: readonly string[]): Promise<readonly ManagerReport[]> {
     const { logger: log, address } = this.#options;
     const { signal } = this.#stopping;
@@ -284,7 +289,7 @@ export class RaftGroup {
     return answering.flatMap(({ report }) => report ?? []);
   }
 
-  /** A manager has asked something, and said where it is reached; it counts if it is a member. */
+  /** Records the address that a calling manager announced, if it is a member. */
   observed({ nodeId, remoteAddress, listensAt }: Sender): void {
     const known = this.driver.members().find((member) => member.nodeId === nodeId);
     if (known === undefined || listensAt === undefined) return;
@@ -309,7 +314,7 @@ export class RaftGroup {
     void this.#announceAddress();
   }
 
-  /** Ends whatever waits for other members: a join, a handover. */
+  /** Aborts anything that waits for other members: a join or a leadership transfer. */
   giveUp(): void {
     this.#stopping.abort(new Error('the manager is shutting down'));
   }
@@ -320,7 +325,7 @@ export class RaftGroup {
     this.#transport.stop();
   }
 
-  /** This node has another certificate. */
+  /** Reconnects to peers after this node's certificate has changed. */
   reconnect(): void {
     this.#transport.reconnect();
   }
@@ -328,14 +333,14 @@ export class RaftGroup {
   async #askToJoin(address: string): Promise<JoinResponse> {
     using channel = this.connect(address);
     const call = { signal: this.#stopping.signal, timeoutMs: JOIN.requestTimeoutMs };
-    // Awaited here: the channel must live until then.
+    // Awaited here, so that the channel stays open.
     return await channel.service('RaftMembership').Join({ addr: this.#options.address() }, call);
   }
 
   /**
-   * A member that started at another address than before tells the group, through whichever member
-   * answers, until its own log says so. It may know less than the others: one that was stopped before
-   * its log told of itself is sent nothing until the others know where it is. Never rejects.
+   * Announces a changed address through any member that responds, until the local log has it. This
+   * log may be behind: a member that stopped before its log included itself receives nothing until
+   * the others know its address. Never rejects.
    */
   async #announceAddress(): Promise<void> {
     const { address, logger } = this.#options;
@@ -357,8 +362,8 @@ export class RaftGroup {
   }
 
   /**
-   * The log does not tell of this member yet, so it stands for no election, by which others would hear
-   * of it, and it would hear from them that it was removed meanwhile.
+   * Contacts the others while the log does not include this member. It cannot campaign then, so
+   * they would not otherwise learn its address, nor would it learn of its removal.
    */
   async #showItself(): Promise<void> {
     const reports = await this.#askStatus(this.#others().map(({ addr }) => addr));
@@ -375,7 +380,7 @@ export class RaftGroup {
     const other = others[attempt % others.length];
     if (other === undefined) return;
     const { raftId } = await this.#askToJoin(other.addr);
-    // Who was removed, and is to be a manager again, was taken for somebody new.
+    // A member that was removed and promoted again has been added under a new ID.
     if (raftId !== this.#raftId) this.#options.onRemoved();
   }
 
@@ -390,7 +395,7 @@ export class RaftGroup {
       }));
   }
 
-  /** Where another member says that a third one is reached. Never rejects. */
+  /** Asks a member for another member's address. Never rejects. */
   async #askAddress({ addr }: RaftMember, raftId: bigint): Promise<string | undefined> {
     const call = { timeoutMs: ASK_ADDRESS_MS, signal: this.#stopping.signal };
     try {
@@ -410,7 +415,7 @@ export class RaftGroup {
     return this.#options.log.member()?.raftId ?? 0n;
   }
 
-  /** The members, each where it is reached as far as anybody has said: its log may not know that yet. */
+  /** The members with their latest known addresses, which the log may not have yet. */
   known(): readonly RaftMember[] {
     return knownMembers(this.driver, this.#raftId, this.#options.log.peers(), this.#met);
   }
@@ -430,7 +435,7 @@ export class RaftGroup {
     return this.known().filter(({ raftId }) => raftId !== this.#raftId);
   }
 
-  /** A connection of this node's to a manager; `onLost` is told when it has ended, unless by `close`. */
+  /** Connects to a manager. `onLost` is called when the connection ends, except by `close`. */
   connect(address: string, onLost?: () => void): Channel {
     const { credentials, records = {} } = this.#options;
     const { rootPem, ...identity } = credentials();

@@ -1,12 +1,12 @@
 /**
- * Handing leadership over to the member that is fit for it.
+ * Transfers leadership to the most suitable member.
  *
- * The core gives a successor one election timeout and then goes on leading, so the wish is told again
- * until another leads or the time is up.
+ * The core aborts a transfer after one election timeout, so it is retried until it succeeds or
+ * times out.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Entries that a member may lack and still count as one that keeps up. */
+/** Entries that a member may lag by and still count as caught up. */
 const LAG_ALIKE = 100;
 
 /** Another member, as the leader sees it. */
@@ -14,11 +14,11 @@ export type Candidate = {
   readonly raftId: bigint;
   /** Entries that it is not known to have stored. */
   readonly lag: number;
-  /** Since when it is reached without a break; undefined when it is not reached. */
+  /** Since when it has been continuously reachable; undefined if it is unreachable. */
   readonly reachedSinceMs: number | undefined;
 };
 
-/** Of those reached the most caught-up, and of those who keep up the one reached for longest. */
+/** The most caught-up reachable member; ties go to the one reachable for longest. */
 export function successor(candidates: readonly Candidate[]): bigint | undefined {
   const lagOf = ({ lag }: Candidate): number => (lag <= LAG_ALIKE ? 0 : lag);
   const [best] = candidates
@@ -31,17 +31,17 @@ export type Handover = {
   readonly leading: () => boolean;
   readonly candidates: () => readonly Candidate[];
   readonly transfer: (to: bigint) => void;
-  /** How often it is looked whether another leads. */
+  /** The interval for checking whether this member still leads. */
   readonly pollMs: number;
-  /** After which a successor that does not lead was tried in vain. */
+  /** Timeout of one attempt. */
   readonly attemptMs: number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 };
 
 /**
- * Resolves when this member leads no more.
- * @throws Error when nobody could take over in time; the signal's reason
+ * Resolves when this member no longer leads.
+ * @throws Error if no member took over in time; the signal's reason
  */
 export async function handOver(handover: Handover): Promise<void> {
   const { leading, candidates, transfer, pollMs, attemptMs, timeoutMs, signal } = handover;

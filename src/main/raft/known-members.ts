@@ -1,25 +1,26 @@
 import type { RaftMember } from '../../shared/wire/gen/raft.ts';
 
-/** What a log that is being replayed tells of the group. */
+/** The membership according to the entries applied so far. */
 export type ReplayedGroup = {
   readonly members: () => readonly RaftMember[];
   readonly isRemoved: (raftId: bigint) => boolean;
 };
 
-/** A member that said itself where it is reached. */
+/** A member that announced its own address. */
 export type Met = {
   readonly member: RaftMember;
-  /** Where the log said so when it was met; undefined when the log did not know it. */
+  /** Its address in the log at that time; undefined if the log did not have it. */
   readonly insteadOf: string | undefined;
 };
 
 /**
- * Whom a member sends to and votes for: the members, and while its log does not tell of them, those
- * that were there when it joined. Without them a group whose second member has no log yet could not
- * elect anybody. A log that does not tell of `self` yet is older than that time, and so are its
- * addresses: whoever was stopped with such a log would look for the others where they are no more. A
- * member that said that it is elsewhere than its log tells is sent to there: of two members neither
- * could lead otherwise, and put the new address into the log.
+ * The peers that a member sends to and votes for. Besides the log's members:
+ * - The members at join time, until the log has them. Otherwise a group whose second member has no
+ *   log yet could not elect a leader.
+ * - While the log does not include `self`, it predates the join, so the addresses from the join
+ *   override its stale ones.
+ * - An announced address overrides the log's. Otherwise a group of two could not elect a leader to
+ *   commit the new address.
  */
 export function knownMembers(
   replayed: ReplayedGroup,
@@ -39,7 +40,7 @@ export function knownMembers(
   return [...members, ...hints];
 }
 
-/** The members met of which the log has said nothing since: it counts from when it tells of them. */
+/** Drops announced addresses for which the log has since had a change. */
 export function stillMet(
   replayed: ReplayedGroup,
   met: ReadonlyMap<bigint, Met>,

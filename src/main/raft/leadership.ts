@@ -1,4 +1,4 @@
-/** Whether this member leads: elected by raft, and so far that it may also act as leader. */
+/** Tracks whether this member is elected and has caught up enough to act as leader. */
 import type { RawNode } from './core/raw-node.ts';
 
 export class Leadership {
@@ -7,17 +7,17 @@ export class Leadership {
   /** The index that must be applied before an elected node leads. */
   #leadsFrom = 0;
 
-  /** `changed` is told when leading begins, and when it ends. */
+  /** `changed` is called when leadership is gained or lost. */
   constructor(changed: (leading: boolean) => void) {
     this.#changed = changed;
   }
 
-  /** Whether this member takes proposals. */
+  /** Whether this member accepts proposals. */
   get leading(): boolean {
     return this.#role === 'leading';
   }
 
-  /** Whether this member is the leader of its term, also where it takes no proposals yet, or no more. */
+  /** Whether this member is raft's leader, even if it does not accept proposals right now. */
   get isLeader(): boolean {
     return this.#role !== 'follower';
   }
@@ -28,8 +28,8 @@ export class Leadership {
   }
 
   /**
-   * The core drops proposals while another is to lead. For all that a leader runs that is a lost
-   * leadership; one that was handed over in vain begins anew, behind whatever was proposed before.
+   * The core drops proposals during a transfer, so that counts as losing leadership. After a failed
+   * transfer, leadership starts again once all earlier proposals are applied.
    */
   followHandover(node: RawNode, applied: number): void {
     if (this.#role === 'follower') return;
@@ -41,7 +41,7 @@ export class Leadership {
     }
   }
 
-  /** An elected node leads once it has applied all that it found in its log. */
+  /** An elected node leads once it has applied its whole existing log. */
   maybeLead(applied: number): void {
     if (this.#role !== 'elected' || applied < this.#leadsFrom) return;
     this.#role = 'leading';

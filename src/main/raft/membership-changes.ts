@@ -1,4 +1,4 @@
-/** Changes of the membership on their way through this leader's log, one after the other. */
+/** Serializes a leader's membership changes. */
 import type { ConfChange } from '../../shared/wire/gen/raftpb.ts';
 
 export type MembershipChange = Pick<ConfChange, 'type' | 'nodeId' | 'context'>;
@@ -9,13 +9,13 @@ export class MembershipChanges {
   #underWay: { readonly id: bigint; readonly settled: PromiseWithResolvers<void> } | undefined;
   #last: Promise<void> = Promise.resolve();
 
-  /** Ids count from `firstId`, which is not used itself. `propose` throws when it is refused. */
+  /** IDs start after `firstId`. `propose` throws if the change is refused. */
   constructor(firstId: bigint, propose: (change: ConfChange) => void) {
     this.#lastId = firstId;
     this.#propose = propose;
   }
 
-  /** Waits for those before it: the core makes nothing of a second one. Resolves when it is applied. */
+  /** Queues a change, because the core ignores a concurrent one. Resolves when it is applied. */
   make(change: MembershipChange): Promise<void> {
     const done = this.#last.then(() => this.#begin(change));
     this.#last = done.catch(() => undefined);
@@ -28,7 +28,7 @@ export class MembershipChanges {
     this.#underWay = undefined;
   }
 
-  /** The one under way may or may not come to pass. */
+  /** Rejects the pending change, which may still commit. */
   lost(error: Error): void {
     this.#underWay?.settled.reject(error);
     this.#underWay = undefined;

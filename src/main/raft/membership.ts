@@ -1,6 +1,4 @@
-/**
- * Who belongs to the group: the `RaftMembership` service of the leader.
- */
+/** The leader's `RaftMembership` service. */
 import { HOW_TO_ALLOW } from '../../shared/model/engine-managers.ts';
 import { type JoinResponse, RaftMember } from '../../shared/wire/gen/raft.ts';
 import { type ConfChange, ConfChangeType } from '../../shared/wire/gen/raftpb.ts';
@@ -14,30 +12,30 @@ export type Group = {
   readonly leading: () => boolean;
   readonly members: () => readonly RaftMember[];
   readonly isRemoved: (raftId: bigint) => boolean;
-  /** This member. */
+  /** This member's raft ID. */
   readonly self: () => bigint;
   /** `host:port` at which this member is reached. */
   readonly address: () => string;
-  /** Whether another member was reached lately. */
+  /** Whether another member is currently reachable. */
   readonly isActive: (raftId: bigint) => boolean;
   readonly change: (change: Pick<ConfChange, 'type' | 'nodeId' | 'context'>) => Promise<void>;
-  /** A raft id that nobody is likely to have. */
+  /** A random raft ID. */
   readonly newId: () => bigint;
-  /** Whose manager answers there. @throws RpcError Unknown unless one does that can be let in. */
+  /** Identifies the manager at an address. @throws RpcError Unknown unless it is ready to join. */
   readonly dialBack: (address: string) => Promise<Make>;
-  /** Whether a node should be a manager: one that was demoted must not come back by itself. */
+  /** Whether a node should be a manager. A demoted node must not rejoin on its own. */
   readonly mayJoin: (nodeId: string) => boolean;
-  /** Whether a Docker Engine may be let in. */
+  /** Whether a Docker Engine may join. */
   readonly allowsEngines: () => boolean;
-  /** What users call a node. */
+  /** A node's display name. */
   readonly nameOf: (nodeId: string) => string;
 };
 
-/** What the removal of a member would mean. */
+/** The effect of a member's removal on the quorum. */
 export type RemovalVerdict = {
-  /** Whether enough members would stay that are reached. */
+  /** Whether a majority of the remaining members is reachable. */
   readonly allowed: boolean;
-  /** Those who would stay and are not reached now. */
+  /** The remaining members that are unreachable. */
   readonly unreached: readonly RaftMember[];
 };
 
@@ -73,8 +71,7 @@ function parseAddress(address: string): HostPort | undefined {
 const WILDCARDS: ReadonlySet<string> = new Set(['', '0.0.0.0', '::']);
 
 /**
- * Where the new member is reached: at the address it gives, or where its call came from when that
- * names no host.
+ * The joining member's address: the given one, with the caller's IP if its host is a wildcard.
  * @throws RpcError InvalidArgument
  */
 export function reachableAddress(given: string, remoteAddress: string): string {
@@ -93,7 +90,7 @@ export function reachableAddress(given: string, remoteAddress: string): string {
 
 export class Membership {
   readonly #group: Group;
-  /** Changes, one after the other. */
+  /** Serializes changes. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(group: Group) {
@@ -107,7 +104,7 @@ export class Membership {
     });
   }
 
-  /** Whether a majority of those who stay is reached now, and who is not. Only a leader hears of all. */
+  /** Checks that a majority of the remaining members is reachable, which only a leader tracks. */
   judgeRemoval(raftId: bigint, isReached = this.#group.isActive): RemovalVerdict {
     const { members, self } = this.#group;
     const others = members().filter((member) => member.raftId !== raftId);
@@ -117,14 +114,14 @@ export class Membership {
   }
 
   /**
-   * Removes a member for ever; resolves when this member has applied it.
-   * @throws RpcError when this member does not lead, knows no such member, or the quorum would be lost
+   * Removes a member permanently; resolves when this member has applied the change.
+   * @throws RpcError if this member does not lead, the member is unknown, or quorum would be lost
    */
   remove(raftId: bigint): Promise<void> {
     return this.#oneByOne(() => this.#remove(raftId));
   }
 
-  /** Tells the group where this member is reached now, if it has another address there. */
+  /** Updates this member's address in the log, if it has changed. */
   announceOwnAddress(): Promise<void> {
     return this.#oneByOne(() => {
       this.#assertLeads();
@@ -145,7 +142,7 @@ export class Membership {
   async #join(given: string, caller: Caller): Promise<JoinResponse> {
     const addr = reachableAddress(given, caller.remoteAddress);
     const joined = this.#memberOf(caller);
-    // Its answer was lost. Of two members the other cannot lead without it: any may tell it again.
+    // A retry after a lost response. Any member may answer, since two cannot elect without it.
     if (joined?.addr === addr) return this.#welcome(joined.raftId);
     this.#assertLeads();
     const make = await this.#group.dialBack(addr);
@@ -173,7 +170,7 @@ export class Membership {
     return { raftId, members: this.#group.members(), removedMembers: [] };
   }
 
-  /** A founder that nobody had to reach yet may stand there with an address of before. */
+  /** The first manager's address in the log may be stale, since no peer has needed it yet. */
   async #announceOwnAddress(): Promise<void> {
     const { members, self, address } = this.#group;
     const own = members().find(({ raftId }) => raftId === self());
@@ -220,7 +217,7 @@ export class Membership {
   }
 }
 
-/** Who stands in the way of a removal, to be put behind what was refused; empty when nobody does. */
+/** A suffix for a refusal that lists the unreachable managers; empty if there are none. */
 export function missing(
   unreached: readonly RaftMember[],
   nameOf: (nodeId: string) => string,

@@ -1,21 +1,21 @@
 /**
- * The first half of carrying out a Ready: what leaves at once, what is stored, what leaves then
- * (steps 1 to 3 of `core/ready.ts`).
+ * Steps 1 to 3 of handling a Ready (`core/ready.ts`): send, persist, then send the messages that
+ * depend on persistence.
  *
- * Nothing else holds the way to the peers, and nothing else writes what raft wants stored. So a vote or
- * an acknowledgement cannot leave before the disk has what it promises: the two are lists of their own.
+ * No other code sends to peers or stores raft's state, and the two kinds of message are separate
+ * lists. A vote or acknowledgement therefore cannot be sent before it is durable.
  */
 import { EntryType, type HardState, type Message } from '../../shared/wire/gen/raftpb.ts';
 import type { Persist, Ready } from './core/ready.ts';
 import type { DurableLog, ReceivedSnapshot } from './log/durable-log.ts';
 
-/** How far the stored commit mark may be behind: it costs a save about as much as an entry. */
+/** How far the stored commit index may lag. Storing it costs about as much as an entry. */
 const MARK_LAG_MAX = 64;
 
 export class PersistThenSend {
   readonly #log: DurableLog;
   readonly #send: (messages: readonly Message[]) => void;
-  /** Its only news is the commit mark, which promises nothing to anybody: it goes with a later write. */
+  /** A hard state that only advances the commit index, deferred to a later write. */
   #heldHardState: HardState | null = null;
 
   constructor(log: DurableLog, send: (messages: readonly Message[]) => void) {
@@ -25,7 +25,7 @@ export class PersistThenSend {
     };
   }
 
-  /** @param received the snapshot of `ready.persist`, exactly when there is one, once it may be stored */
+  /** @param received the snapshot of `ready.persist`, if any; resolves when it may be stored */
   async carryOut(ready: Ready, received?: Promise<ReceivedSnapshot>): Promise<void> {
     const { persist } = ready;
     this.#send(ready.sendNow);
@@ -35,7 +35,7 @@ export class PersistThenSend {
     this.#send(ready.sendAfterPersist);
   }
 
-  /** Stores what is held back. No Ready may be on its way. */
+  /** Stores the deferred hard state. No Ready may be in progress. */
   async flush(): Promise<void> {
     if (this.#heldHardState === null) return;
     const nothing = { hardState: null, snapshot: null, entries: [], mustSync: false };
@@ -43,8 +43,8 @@ export class PersistThenSend {
   }
 
   /**
-   * Whether the hard state says no more than a commit mark a little ahead of the one that is stored. What a
-   * restart must not forget is not in it: a term, a vote, the commit of another membership.
+   * Whether storing the hard state can be deferred: it only advances the commit index slightly, and
+   * has no new term, vote or committed membership change.
    */
   #mayWait({ persist, committed }: Ready): boolean {
     const held = this.#heldHardState;

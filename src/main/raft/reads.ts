@@ -1,9 +1,9 @@
 /**
- * Reads that wait until what this member has applied is new enough for them (raft thesis section 6.4).
+ * Reads that wait until this member has applied their read index (raft thesis section 6.4).
  *
- * A request to the leader covers every read that began before it was sent, and so do all that are
- * sent later. One is under way at a time: reads that begin meanwhile share the next. A request or its
- * answer may be lost, also with a leader that falls; another one with a new context follows then.
+ * A request to the leader covers all reads that began before it was sent. One request is in flight
+ * at a time, and reads that begin meanwhile share the next. If a request or response is lost, as
+ * when the leader fails, it is retried with a new context.
  */
 
 /** The member stopped before the read could be answered. */
@@ -16,13 +16,13 @@ export class ReadsEnded extends Error {
 }
 
 export type ReadsOptions = {
-  /** Not asked before the first request. */
+  /** Not called before the first request. */
   readonly raftId: () => bigint;
-  /** Requests are counted from here; a member's lives must not share their counts. */
+  /** The base of the request counter, which must differ between a member's runs. */
   readonly firstRequest: bigint;
-  /** A request without an answer for this many ticks is followed by another. */
+  /** An unanswered request is retried after this many ticks. */
   readonly retryTicks: number;
-  /** Asks the leader, if there is one. */
+  /** Sends a request to the leader, if there is one. */
   readonly ask: (context: Uint8Array) => void;
 };
 
@@ -35,11 +35,11 @@ type Waiter = {
 
 export class Reads {
   readonly #options: ReadsOptions;
-  /** Not covered by an answer yet; in order of their requests. */
+  /** Reads without a read index yet, in request order. */
   readonly #waiting = new Set<Waiter>();
-  /** What must be applied before each of them goes on. */
+  /** The index that must be applied before each read proceeds. */
   readonly #granted = new Map<Waiter, number>();
-  /** The last that was sent. */
+  /** The number of the last request sent. */
   #request: bigint;
   /** Ticks since then; undefined once it was answered. */
   #unansweredTicks: number | undefined;
@@ -56,7 +56,7 @@ export class Reads {
   }
 
   /**
-   * Resolves when all is applied that was committed before this call.
+   * Resolves when everything committed before this call is applied.
    * @throws ReadsEnded; the signal's reason
    */
   wait(signal: AbortSignal): Promise<void> {
@@ -84,7 +84,7 @@ export class Reads {
     });
   }
 
-  /** Sends a request for the reads that no request covers, unless one is under way. */
+  /** Sends a request for the waiting reads, unless one is in flight. */
   ask(): void {
     if (this.due) this.#askAgain();
   }
@@ -95,14 +95,14 @@ export class Reads {
     if (this.#unansweredTicks >= this.#options.retryTicks) this.askAgain();
   }
 
-  /** The request under way is lost, or as good as lost: another leader would not know of it. */
+  /** Retries the request in flight, which is lost or unknown to a new leader. */
   askAgain(): void {
     if (this.#unansweredTicks === undefined) return;
     if (this.#waiting.size > 0) this.#askAgain();
     else this.#unansweredTicks = undefined;
   }
 
-  /** An answer came: reads that its request covers may go on once `index` is applied. */
+  /** Handles a response: the reads that it covers proceed once `index` is applied. */
   grant(context: Uint8Array, index: number): void {
     const request = requestIn(context, this.#options.raftId());
     if (request === undefined || request > this.#request) return;
@@ -115,7 +115,7 @@ export class Reads {
     if (isAnswered) this.#unansweredTicks = undefined;
   }
 
-  /** The state of now has everything up to `applied`. */
+  /** Resolves the reads whose index is at most `applied`. */
   applied(applied: number): void {
     for (const [waiter, index] of this.#granted) {
       if (index > applied) continue;
@@ -124,7 +124,7 @@ export class Reads {
     }
   }
 
-  /** No read will be answered any more. */
+  /** Rejects all current and future reads. */
   end(): void {
     this.#ended = true;
     const left = [...this.#waiting, ...this.#granted.keys()];
@@ -140,7 +140,7 @@ export class Reads {
   }
 }
 
-/** A leader keeps requests apart by their contexts, whichever member they come from. */
+/** Contexts must be unique across members, because the leader identifies requests by them. */
 function contextOf(raftId: bigint, request: bigint): Uint8Array {
   const context = Buffer.alloc(16);
   context.writeBigUInt64BE(raftId, 0);
@@ -148,7 +148,7 @@ function contextOf(raftId: bigint, request: bigint): Uint8Array {
   return context;
 }
 
-/** Undefined when another asked. */
+/** The request number; undefined if the context is another member's. */
 function requestIn(context: Uint8Array, raftId: bigint): bigint | undefined {
   const { buffer, byteOffset, length } = context;
   if (length !== 16) return undefined;

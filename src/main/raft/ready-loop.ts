@@ -1,6 +1,5 @@
 /**
- * The loop that obeys the raft core: it carries out one Ready after the other, each in the order that
- * the core asks for (`core/ready.ts`).
+ * Handles the raft core's Readys one at a time, each in the order that `core/ready.ts` requires.
  */
 import { type Entry, type Message, MessageType, Snapshot } from '../../shared/wire/gen/raftpb.ts';
 import type { Cancel, Turns } from '../kit/turns.ts';
@@ -23,16 +22,16 @@ export type ReadyLoopOptions = {
   readonly reads: Reads;
   readonly node: RawNode;
   readonly turns: Turns;
-  /** Another member leads from now on; 0 when none is known. */
+  /** Called when the leader changes; 0 if it is unknown. */
   readonly onLeader: (raftId: bigint) => void;
-  /** The disk failed: the loop has ended. */
+  /** Called when a disk failure has stopped the loop. */
   readonly onFatal: (error: unknown) => void;
 };
 
 /**
- * A leader's snapshot with the voters that its content tells of. Newer SwarmKit leaders name those of now,
- * whose coming and going is still to be applied.
- * @throws WireError when it cannot be read
+ * Sets a snapshot's voters from its content. Newer SwarmKit leaders send their current voters,
+ * which include changes that the receiver has yet to apply.
+ * @throws WireError if the snapshot is unreadable
  */
 function withOwnMembers(message: Message): Message {
   const { data, metadata } = message.snapshot ?? Snapshot.create();
@@ -50,14 +49,14 @@ export class ReadyLoop {
   #scheduled: Cancel | undefined;
   #hurries = false;
   #stopped = false;
-  /** A leader's snapshot that came while a Ready was being carried out. */
+  /** A leader's snapshot that arrived while a Ready was in progress. */
   #heldSnapshot: Message | undefined;
 
   constructor(options: ReadyLoopOptions) {
     this.#options = options;
   }
 
-  /** There may be something to do: it begins in a turn of its own. */
+  /** Schedules a run in a later turn. */
   wake(): void {
     if (this.#stopped || this.#running !== undefined) return;
     this.#scheduled ??= this.#options.turns.soon(() => {
@@ -66,7 +65,7 @@ export class ReadyLoop {
     });
   }
 
-  /** There is something to do, and what this turn may still bring need not be waited for: it begins in this turn. */
+  /** Schedules a run in this turn, without waiting for more input. */
   hurry(): void {
     if (this.#stopped || this.#running !== undefined || this.#hurries) return;
     this.#hurries = true;
@@ -76,26 +75,26 @@ export class ReadyLoop {
     });
   }
 
-  /** A message of a peer. @throws WireError when it carries a snapshot that cannot be read */
+  /** Processes a peer's message. @throws WireError if it carries an unreadable snapshot */
   step(message: Message): void {
     if (message.type !== MessageType.MsgSnap) {
       this.#options.node.step(message);
       return;
     }
     const snapshot = withOwnMembers(message);
-    // It brings its members at once. What is being applied was committed before them.
+    // A snapshot changes the membership immediately, so it must wait for older entries to apply.
     if (this.#running === undefined) this.#options.node.step(snapshot);
     else this.#heldSnapshot = snapshot;
   }
 
-  /** Begins no further Ready; resolves when none is being carried out. */
+  /** Stops the loop; resolves when the current Ready is done. */
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#scheduled?.();
     await this.#running;
   }
 
-  /** Does all there is to do. What comes in just as it ends is done in a later turn. */
+  /** Handles all pending work. Work that arrives as it finishes runs in a later turn. */
   run(): Promise<void> {
     return (this.#running ??= this.#run().finally(() => {
       this.#running = undefined;
@@ -135,11 +134,11 @@ export class ReadyLoop {
     reads.applied(applied.index);
     leadership.maybeLead(applied.index);
     snapshots.maybeTake();
-    // Let other work in between two turns that never waited for the disk.
+    // Yield to the event loop between Readys that did not wait for the disk.
     if (!mustSync && node.hasReady()) await this.#nextTurn();
   }
 
-  /** Applies all in short turns: how much is committed at a time depends on the disk, not on a turn's length. */
+  /** Applies entries in short turns, because a slow disk can commit many at once. */
   async #apply(entries: readonly Entry[]): Promise<void> {
     if (entries.length === 0) return;
     const { applied, turns } = this.#options;
@@ -157,7 +156,7 @@ export class ReadyLoop {
     return new Promise<void>((resolve) => void this.#options.turns.soon(resolve));
   }
 
-  /** What a Ready tells that nobody has to carry out. */
+  /** Handles the informational parts of a Ready: soft state and read states. */
   #receive({ softState, readStates }: Ready): void {
     const { node, leadership, reads, onLeader } = this.#options;
     if (softState !== null) {

@@ -1,4 +1,4 @@
-/** Who waits for a snapshot of at least an index. */
+/** Callers that wait for a snapshot covering an index. */
 
 type Waiter = { readonly index: number; readonly made: PromiseWithResolvers<void> };
 
@@ -15,7 +15,7 @@ export class SnapshotRequests {
     return made.promise;
   }
 
-  /** There is a snapshot of `index`. */
+  /** Resolves the requests that a snapshot at `index` covers. */
   made(index: number): void {
     const { served = [], others = [] } = Object.groupBy(this.#waiters, (waiter) =>
       waiter.index <= index ? 'served' : 'others',
@@ -24,7 +24,7 @@ export class SnapshotRequests {
     for (const { made } of served) made.resolve();
   }
 
-  /** There will be none. */
+  /** Rejects all requests. */
   failed(error: unknown): void {
     const waiters = this.#waiters;
     this.#waiters = [];

@@ -1,17 +1,17 @@
-/** A snapshot on its way to another member: read as it leaves, so that it never stands in memory as a whole. */
+/** A snapshot for another member. It is streamed, so it is never in memory as a whole. */
 import assert from 'node:assert/strict';
 import { type Message, MessageType, type SnapshotMetadata } from '../../shared/wire/gen/raftpb.ts';
 import { snapshotHeader } from '../store/entry-codec.ts';
 import type { DurableLog } from './log/durable-log.ts';
 
-/** Can be read, once, until it is disposed of. */
+/** Can be read once, until it is disposed of. */
 export type SnapshotSource = Disposable & {
   readonly metadata: SnapshotMetadata;
-  /** Together a `docker.swarmkit.v1.Snapshot`; none is much larger than an object. */
+  /** Concatenated, a `docker.swarmkit.v1.Snapshot`. No piece is much larger than an object. */
   readonly pieces: Iterable<Uint8Array>;
 };
 
-/** The log's newest snapshot, as others take it. */
+/** Opens the log's newest snapshot in the wire format. */
 export function openSnapshot(log: DurableLog): SnapshotSource {
   const stored = log.readSnapshot();
   assert(stored !== undefined, 'compacted entries must be covered by a snapshot');
@@ -26,7 +26,7 @@ export function openSnapshot(log: DurableLog): SnapshotSource {
   };
 }
 
-/** A message as its receiver has it, a snapshot's content in it. */
+/** The message with the snapshot's content inlined, as the receiver sees it. */
 export function withSnapshot(message: Message, open: () => SnapshotSource): Message {
   if (message.type !== MessageType.MsgSnap) return message;
   using source = open();

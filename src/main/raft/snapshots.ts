@@ -1,9 +1,7 @@
 /**
- * Snapshots of this member: when one is taken, which may be sent, and how one that a leader sent is
- * taken in.
+ * Takes this member's snapshots, selects the one to send, and receives the leader's.
  *
- * One is taken at a time, and none of ours is written while a leader's is: it would overwrite what
- * replaces it.
+ * Only one is written at a time, or a local snapshot could overwrite the leader's newer one.
  */
 import assert from 'node:assert/strict';
 import type { Snapshot } from '../../shared/wire/gen/raftpb.ts';
@@ -19,16 +17,16 @@ export type SnapshotsOptions = {
   readonly machine: StateMachine;
   readonly applied: AppliedState;
   readonly logger: Logger;
-  /** Entries between two snapshots, 0 for none, and how many before one are kept. Read on each look. */
+  /** Entries between snapshots (0 disables them), and entries kept before one. Read each time. */
   readonly every: () => { readonly interval: number; readonly keep: number };
   readonly voters: () => readonly bigint[];
-  /** There is one to be taken: `maybeTake` is to be called between two Readys. */
+  /** Requests a call of `maybeTake` between two Readys. */
   readonly wake: () => void;
 };
 
 const NO_BYTES = new Uint8Array();
 
-/** Bytes of a received snapshot that are stored at a time, about. */
+/** Approximate piece size for storing a received snapshot. */
 const PIECE_BYTES = 256 * 1024;
 
 function* piecesOf(bodies: readonly Uint8Array[]): Generator<Uint8Array, void> {
@@ -37,11 +35,11 @@ function* piecesOf(bodies: readonly Uint8Array[]): Generator<Uint8Array, void> {
 
 export class Snapshots {
   readonly #options: SnapshotsOptions;
-  /** Of the newest. */
+  /** The index of the newest snapshot. */
   #index = 0;
-  /** What was applied when the last one could not be stored: the next attempt waits as for a snapshot. */
+  /** The applied index at the last failure. The next attempt waits a full interval from it. */
   #failedAt = 0;
-  /** A member needs a snapshot, and the newest one does not know it. */
+  /** A member needs a snapshot, but the newest one does not include that member. */
   #wanted = false;
   #taking: Promise<void> | undefined;
   readonly #requests = new SnapshotRequests();
@@ -51,8 +49,8 @@ export class Snapshots {
   }
 
   /**
-   * Resolves when the newest snapshot in the log is of what is applied now, or of more.
-   * @throws when it cannot be stored, or there will be none
+   * Resolves when the stored snapshot covers everything applied so far.
+   * @throws if it cannot be stored, or this member is stopped
    */
   taken(): Promise<void> {
     const { applied, wake } = this.#options;
@@ -62,7 +60,7 @@ export class Snapshots {
     return taken;
   }
 
-  /** There will be no more. Resolves when none is being written. */
+  /** Waits for the snapshot being written, then rejects the remaining requests. */
   async end(): Promise<void> {
     await this.#taking;
     this.failed(new Error('this member was stopped'));
@@ -72,15 +70,15 @@ export class Snapshots {
     this.#requests.failed(error);
   }
 
-  /** The newest, for a member that is sent one. It is to be disposed of. */
+  /** Opens the newest snapshot for sending. The caller must dispose of it. */
   open(): SnapshotSource {
     return openSnapshot(this.#options.log);
   }
 
   /**
-   * The newest, if it may be sent. A member takes no snapshot that does not know it, and none may tell of
-   * members that came after its index: whoever restored it would apply their coming and going again, in
-   * another order of majorities.
+   * The newest snapshot, if it includes all current voters; otherwise requests a new one. A member
+   * rejects a snapshot that omits it. Later members cannot just be added to the metadata: the
+   * receiver would apply those changes again, with a different sequence of majorities.
    */
   newest(): Snapshot | null {
     const snapshot = this.#options.log.snapshot();
@@ -91,7 +89,7 @@ export class Snapshots {
     return null;
   }
 
-  /** A leader's snapshot, to be stored. Resolves when none of ours is being written. @throws WireError */
+  /** Decodes a leader's snapshot. Resolves when no local one is being written. @throws WireError */
   async received(snapshot: Snapshot): Promise<ReceivedSnapshot> {
     const { membership, store } = readSnapshot(snapshot.data ?? NO_BYTES);
     const chunks = { [Symbol.iterator]: () => piecesOf(store) };
@@ -101,25 +99,25 @@ export class Snapshots {
     return { meta, chunks };
   }
 
-  /** The log's snapshot was applied, as a member starts. */
+  /** Called when the stored snapshot has been restored at startup. */
   restored(index: number): void {
     this.#index = index;
     this.#requests.made(index);
   }
 
-  /** A leader's snapshot is in the log, and it is applied. */
+  /** Called when a leader's snapshot has been stored and applied. */
   installed(index: number): void {
     this.restored(index);
     this.#options.logger.debug({ index }, 'installed a snapshot from the leader');
   }
 
-  /** Whether somebody needs a snapshot that can be begun now. */
+  /** Whether a snapshot is requested and can start now. */
   get isWanted(): boolean {
     if (this.#taking !== undefined || this.#options.applied.index <= this.#index) return false;
     return this.#wanted || !this.#requests.isEmpty;
   }
 
-  /** Only between two Readys: a leader's snapshot must not come in while one of ours is begun. */
+  /** Call only between Readys, so that a leader's snapshot cannot arrive while this one starts. */
   maybeTake(): void {
     const { applied, every, logger } = this.#options;
     const { interval, keep } = every();

@@ -1,28 +1,28 @@
 /**
- * Members that this one does not know of yet, and that do not say where they are reached: SwarmKit's. They
- * may lead by now, and their entries would tell of them; but they send none until they are answered. Other
- * members know the address (`Raft.ResolveAddress`).
+ * Resolves unknown members that do not announce their address, as SwarmKit managers do not. Such a
+ * member may now lead, but sends no entries until it gets a response. Other members supply the
+ * address (`Raft.ResolveAddress`).
  */
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
 
 export type UnknownPeersOptions = {
   /** Members to ask. */
   readonly others: () => readonly RaftMember[];
-  /** What one of them tells; undefined when it does not answer, or does not know. */
+  /** Asks one member; undefined if it does not respond or does not know. */
   readonly ask: (other: RaftMember, raftId: bigint) => Promise<string | undefined>;
   readonly meet: (member: RaftMember) => void;
 };
 
 export class UnknownPeers {
   readonly #options: UnknownPeersOptions;
-  /** Those that are being asked for. */
+  /** IDs with a lookup in progress. */
   readonly #sought = new Set<bigint>();
 
   constructor(options: UnknownPeersOptions) {
     this.#options = options;
   }
 
-  /** Looks for where a member is reached. Resolves when it is met, or nobody knows; it will speak again. */
+  /** Looks up a member's address. If that fails, the member's next message retries it. */
   async seek(raftId: bigint, nodeId: string): Promise<void> {
     if (this.#sought.has(raftId)) return;
     this.#sought.add(raftId);

@@ -19,7 +19,10 @@ import { type Action, type Context, NOTHING } from './context.ts';
 
 const { DONE, FAILED } = VolumeJobStatusState;
 
-/** After a job has failed. It starts short, since no volume can return to a node until its old data is set aside. */
+/**
+ * Backoff for a failed job. It starts short, because a volume cannot return to a node until its old
+ * data is set aside.
+ */
 const RETRY = { firstMs: 5000, maxMs: 5 * 60_000 } as const;
 
 function tend(context: Context, volume: Volume, data: SetAsideData): Action {
@@ -68,7 +71,7 @@ function tend(context: Context, volume: Volume, data: SetAsideData): Action {
 export const tendSetAside = (context: Context, volume: Volume): readonly Action[] =>
   volume.value.setAside.map((data) => tend(context, volume, data));
 
-/** Once nothing calls for a move, the next drain starts afresh. */
+/** Clears the failures of automatic moves once no move is needed. */
 export function forgetMoves({ view }: Context, { id, value: record }: Volume): Action {
   const { outcome } = record;
   const staysDuringDrain = record.staysDuringDrain && isHomeDrained(view, record);

@@ -1,6 +1,4 @@
-/**
- * Obeying a leader: its appends, heartbeats and snapshots (raft paper sections 5.3 and 7).
- */
+/** Handles a leader's appends, heartbeats and snapshots (raft paper sections 5.3 and 7). */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message, Snapshot } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE } from './configuration.ts';
@@ -8,7 +6,7 @@ import { restoreConfState } from './membership.ts';
 import type { RaftState } from './raft-state.ts';
 import { becomeFollower } from './roles.ts';
 
-/** Appends what fits; otherwise tells where the logs may agree, so that few probes find it. */
+/** Appends matching entries. A rejection hints where the logs may agree, to save probes. */
 export function acceptAppend(raft: RaftState, message: Message): void {
   const { log } = raft;
   const { from, index, logTerm, entries, commit } = message;
@@ -47,12 +45,13 @@ function restore(raft: RaftState, snapshot: Snapshot): boolean {
   const { log } = raft;
   if (index <= log.committed) return false;
   if (raft.role !== 'follower') {
-    // No caller lets this happen; were one to, leaving the term is the safe way out.
+    // No caller allows this; if it happens anyway, moving to the next term is safe.
     becomeFollower(raft, raft.term + 1, NONE);
     return false;
   }
-  // A member that the snapshot does not know would lose sight of everyone. Who is none by its own log has
-  // just joined: SwarmKit's leaders send it their newest snapshot, and the entry that adds it comes behind.
+  // A member must not restore a snapshot that omits it. The exception is a node that has just
+  // joined and is not yet in its own log: SwarmKit leaders send their newest snapshot, and the
+  // entry that adds the node follows.
   if (raft.tracker.has(raft.id) && !confState.voters.includes(raft.id)) return false;
   if (log.matches({ term, index })) {
     log.commitTo(index);

@@ -1,6 +1,4 @@
-/**
- * What a node is told at its start, with SwarmKit's values as the defaults.
- */
+/** A raft node's settings, with SwarmKit's values as the defaults. */
 import assert from 'node:assert/strict';
 import { NONE } from './configuration.ts';
 import type { LogStorage } from './storage.ts';
@@ -11,32 +9,32 @@ export type ReadOnlyOption = 'safe' | 'lease-based';
 
 export type RaftSettings = {
   readonly id: bigint;
-  /** Ticks without a word from the leader before an election; randomised up to twice that. */
+  /** Ticks without a message from the leader before an election; randomized up to twice that. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
-  /** A whole number in `[0, limit)`: the luck that spreads election timeouts. */
+  /** Returns a random integer in `[0, limit)`, for election timeouts. */
   readonly randBelow: (limit: number) => number;
-  /** Encoded bytes of entries in one append; a larger entry travels alone. */
+  /** Maximum encoded bytes of entries per append; a larger entry is sent alone. */
   readonly maxSizePerMsg: number;
   /** Encoded bytes of committed entries in one Ready. */
   readonly maxCommittedSizePerReady: number;
   /** Payload bytes of a leader's uncommitted tail; proposals beyond are dropped. */
   readonly maxUncommittedEntriesSize: number;
   readonly maxInflightMsgs: number;
-  /** Payload bytes on their way to one follower; 0 is no limit. */
+  /** Maximum payload bytes in flight to one follower; 0 is no limit. */
   readonly maxInflightBytes: number;
-  /** A leader that hears no majority for an election timeout steps down. */
+  /** A leader steps down if no majority responds within an election timeout. */
   readonly checkQuorum: boolean;
   /** Ask whether an election could be won before starting one (raft thesis section 9.6). */
   readonly preVote: boolean;
   readonly readOnlyOption: ReadOnlyOption;
   /** A leader that applies its own removal becomes a follower. */
   readonly stepDownOnRemoval: boolean;
-  /** A follower passes proposals on to the leader; SwarmKit's receivers ignore them. */
+  /** A follower forwards proposals to the leader; SwarmKit's receivers ignore them. */
   readonly forwardProposals: boolean;
   /** Let a configuration change be proposed while another is not applied yet. */
   readonly disableConfChangeValidation: boolean;
-  /** Told of notable steps; costs nothing when absent. */
+  /** Receives trace events; costs nothing when absent. */
   readonly trace: Trace | undefined;
 };
 
@@ -45,7 +43,7 @@ type Required = 'id' | 'randBelow';
 export type RaftConfig = Pick<RaftSettings, Required> &
   Partial<Omit<RaftSettings, Required>> & {
     readonly storage: LogStorage;
-    /** Last index the application has applied and stored; entries up to it are not given again. */
+    /** The last index that the application has applied and stored; it is not applied again. */
     readonly applied?: number;
   };
 
@@ -65,7 +63,7 @@ const DEFAULTS = {
   trace: undefined,
 } as const;
 
-/** Fills in the defaults and checks that the settings fit each other. */
+/** Fills in the defaults and validates the settings. */
 export function resolveSettings(config: RaftConfig): RaftSettings {
   const maxSizePerMsg = config.maxSizePerMsg ?? DEFAULTS.maxSizePerMsg;
   const settings = { ...DEFAULTS, maxCommittedSizePerReady: maxSizePerMsg, ...config };

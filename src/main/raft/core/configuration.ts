@@ -7,10 +7,10 @@ import type { ConfState, Entry } from '../../../shared/wire/gen/raftpb.ts';
 import { ConfigurationError, refuse } from './refusal.ts';
 import type { Refusal } from './refusal.ts';
 
-/** Voters in ascending order, each once. */
+/** Voter IDs in ascending order, without duplicates. */
 export type Voters = readonly bigint[];
 
-/** No node: the zero of raft ids. */
+/** The raft ID that means no node. */
 export const NONE = 0n;
 
 export function toConfState(voters: Voters): ConfState {
@@ -28,9 +28,9 @@ export function fromConfState(state: ConfState): Voters {
 }
 
 /**
- * The voters after `change`. A change of node 0 changes nothing: that is how an application voids
- * a change that it turned down.
- * @throws ConfigurationError when the kind of change is unknown or nobody would be left.
+ * The voters after `change`. A change of node 0 is a no-op, which an application uses to cancel a
+ * change.
+ * @throws ConfigurationError if the change type is unknown or no voter would remain.
  */
 export function changed(voters: Voters, change: ConfChange): Voters {
   const refusal = checkChange(voters, change);

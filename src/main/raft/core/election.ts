@@ -1,6 +1,6 @@
 /**
- * Standing for election, and voting (raft paper section 5.2; pre-vote and the lease that keeps a
- * rejoining node from disturbing a live leader: thesis sections 9.6 and 6.2).
+ * Campaigning and voting (raft paper section 5.2), including pre-vote and the lease that keeps a
+ * rejoining node from disrupting a live leader (thesis sections 9.6 and 6.2).
  */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
@@ -8,13 +8,13 @@ import { NONE } from './configuration.ts';
 import type { RaftState } from './raft-state.ts';
 import { becomeCandidate, becomePreCandidate } from './roles.ts';
 
-/** How a node stands for election. `transfer` is at the leader's own wish and breaks its lease. */
+/** The campaign type. `transfer` is requested by the leader and overrides its lease. */
 export type Campaign = 'pre-vote' | 'vote' | 'transfer';
 
-/** The mark of a vote request that the leader itself asked for. */
+/** Marks a vote request that is part of a leadership transfer. */
 const TRANSFER_CONTEXT: Uint8Array = new TextEncoder().encode('CampaignTransfer');
 
-/** Stands for election unless something forbids it. */
+/** Starts a campaign if this node is eligible. */
 export function standForElection(raft: RaftState, transfer = false): void {
   const why = unfitness(raft);
   if (why !== null) {
@@ -25,7 +25,7 @@ export function standForElection(raft: RaftState, transfer = false): void {
   else campaign(raft, raft.settings.preVote ? 'pre-vote' : 'vote');
 }
 
-/** Asks all voters for their vote, itself too: its own counts once it is durable. */
+/** Requests votes from all voters. The node's own vote counts once it is durable. */
 export function campaign(raft: RaftState, kind: Campaign): void {
   if (kind === 'pre-vote') becomePreCandidate(raft);
   else becomeCandidate(raft);
@@ -40,8 +40,8 @@ export function campaign(raft: RaftState, kind: Campaign): void {
 }
 
 /**
- * Whether a request for a vote in a later term is ignored, its term too, because the leader was
- * heard of within an election timeout and did not itself ask for a successor.
+ * Whether to ignore a vote request and its higher term, because the leader's lease is still valid
+ * and the request is not part of a transfer.
  */
 export function isDisturbance(raft: RaftState, message: Message): boolean {
   if (!isVoteRequest(message)) return false;
@@ -53,8 +53,8 @@ export function isVoteRequest(message: Message): boolean {
 }
 
 /**
- * Answers a request of this term, or a pre-vote of a later one. A node votes once a term, and only
- * for a log that holds at least what its own does (section 5.4.1). Pre-votes bind nobody.
+ * Answers a vote request of this term, or a pre-vote of a later one. A node votes once per term,
+ * and only for a log at least as up to date as its own (section 5.4.1). Pre-votes are not binding.
  */
 export function answerVoteRequest(raft: RaftState, message: Message): void {
   const early = message.type === MessageType.MsgPreVote && message.term > raft.term;
@@ -62,7 +62,7 @@ export function answerVoteRequest(raft: RaftState, message: Message): void {
   const mayVote = raft.vote === message.from || free || early;
   const granted = mayVote && raft.log.isUpToDate({ term: message.logTerm, index: message.index });
   raft.settings.trace?.({ kind: 'voted', message, granted });
-  // A granted pre-vote names the term asked for; a refusal names ours, so that the asker learns it.
+  // A granted pre-vote carries the requested term; a rejection carries ours, to inform the sender.
   const term = granted ? message.term : raft.term;
   raft.send(responseTo(message.type), message.from, { term, reject: !granted });
   if (!granted || message.type === MessageType.MsgPreVote) return;

@@ -1,6 +1,4 @@
-/**
- * How big an entry is: encoded, which limits messages, and by payload, which limits memory.
- */
+/** Entry sizes: encoded size, which limits messages, and payload size, which limits memory. */
 import type { Entry } from '../../../shared/wire/gen/raftpb.ts';
 
 function varintBytes(value: number): number {
@@ -16,7 +14,7 @@ export function encodedBytes(entry: Entry): number {
   return head + 1 + varintBytes(entry.data.length) + entry.data.length;
 }
 
-/** Bytes of what was proposed; an empty entry of a new leader weighs nothing. */
+/** Total payload bytes; a new leader's empty entry counts as 0. */
 export function payloadBytes(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + (entry.data?.length ?? 0), 0);
 }

@@ -1,13 +1,12 @@
 /**
- * Append messages on their way to one follower: a ring of (last index, payload bytes), oldest
- * first, limited in count and in bytes.
+ * The appends in flight to one follower: a ring of (last index, payload bytes), oldest first,
+ * limited in count and in bytes.
  */
 import assert from 'node:assert/strict';
 
 export type InflightLimits = {
-  /** Messages at most. */
   readonly messagesMax: number;
-  /** Payload bytes at most; the message that crosses it is the last one. 0 is no limit. */
+  /** Maximum payload bytes, which one message may cross. 0 is no limit. */
   readonly bytesMax: number;
 };
 
@@ -32,14 +31,14 @@ export class Inflights {
     return this.count >= messagesMax || (bytesMax > 0 && this.#bytes >= bytesMax);
   }
 
-  /** A message that ends with `index` was sent. */
+  /** Records a sent message that ends at `index`. */
   add(index: number, bytes: number): void {
     assert(!this.full, 'a message was sent past the inflight limit');
     this.#ring.push({ index, bytes });
     this.#bytes += bytes;
   }
 
-  /** Everything up to and with `index` has arrived. */
+  /** Frees the messages up to and including `index`. */
   freeTo(index: number): void {
     for (let oldest = this.#ring[this.#start]; oldest !== undefined && oldest.index <= index;) {
       this.#bytes -= oldest.bytes;

@@ -1,8 +1,8 @@
 /**
- * The log as the protocol sees it: durable entries and unstable ones as one sequence, with the
- * commit and applied marks (raft paper sections 5.3 and 5.4).
+ * The raft log: stable and unstable entries as one sequence, with the commit and applied indexes
+ * (raft paper sections 5.3 and 5.4).
  *
- * Holds `firstIndex - 1 <= applied <= committed <= lastIndex` at all times.
+ * Invariant: `firstIndex - 1 <= applied <= committed <= lastIndex`.
  */
 import assert from 'node:assert/strict';
 import { EntryType } from '../../../shared/wire/gen/raftpb.ts';
@@ -11,7 +11,7 @@ import { encodedBytes, limitBytes } from './entry-size.ts';
 import type { LogStorage } from './storage.ts';
 import { Unstable } from './unstable.ts';
 
-/** One place in the log: an entry is the same entry wherever both agree (log matching). */
+/** Identifies an entry: entries with the same term and index are equal (log matching). */
 export type EntryId = { readonly term: number; readonly index: number };
 
 export class RaftLog {
@@ -44,12 +44,12 @@ export class RaftLog {
     return this.#unstable.lastIndex;
   }
 
-  /** A snapshot that the shell has still to store. */
+  /** A snapshot that the shell has not stored yet. */
   get pendingSnapshot(): Snapshot | null {
     return this.#unstable.snapshot;
   }
 
-  /** Entries that the shell has still to store. */
+  /** Entries that the shell has not stored yet. */
   get unstableEntries(): readonly Entry[] {
     return this.#unstable.entries;
   }
@@ -71,7 +71,7 @@ export class RaftLog {
     return this.term(id.index) === id.term;
   }
 
-  /** Whether a log that ends at `id` holds at least what this one does (section 5.4.1). */
+  /** Whether a log that ends at `id` is at least as up to date as this one (section 5.4.1). */
   isUpToDate(id: EntryId): boolean {
     const last = this.lastId;
     return id.term > last.term || (id.term === last.term && id.index >= last.index);
@@ -117,9 +117,10 @@ export class RaftLog {
   }
 
   /**
-   * A follower's append: after `previous` come `entries`. Entries that are already there stay, the
-   * first that differs replaces the rest (section 5.3).
-   * @returns the last index now known to agree with the sender, or `null` when `previous` does not.
+   * A follower's append of `entries` after `previous`. Matching entries stay, and the first
+   * conflicting one replaces the rest (section 5.3).
+   * @returns the last index known to match the sender's log, or `null` if `previous` does not
+   * match.
    */
   tryAppend(previous: EntryId, entries: readonly Entry[], committed: number): number | null {
     if (!this.matches(previous)) return null;
@@ -150,7 +151,7 @@ export class RaftLog {
     this.#committed = index;
   }
 
-  /** Commits up to `id` if the log holds exactly that entry. @returns whether the mark moved. */
+  /** Commits up to `id` if the log has that entry. @returns whether the commit index advanced. */
   tryCommit(id: EntryId): boolean {
     if (id.index <= this.#committed || id.term === 0 || !this.matches(id)) return false;
     this.commitTo(id.index);
@@ -158,8 +159,8 @@ export class RaftLog {
   }
 
   /**
-   * At a start: the application already holds the state at `index`. That was committed then, even
-   * if the commit mark itself was lost in a crash.
+   * At startup, records that the application already has the state at `index`. That index is
+   * therefore committed, even if the commit index was lost in a crash.
    */
   resumeAt(index: number): void {
     this.commitTo(index);
@@ -187,7 +188,7 @@ export class RaftLog {
     this.#committed = snapshot.metadata.index;
   }
 
-  /** A snapshot for a follower that is behind the first entry; `null` while none can be given. */
+  /** A snapshot for a follower that needs compacted entries; `null` while none is available. */
   snapshot(): Snapshot | null {
     return this.#unstable.snapshot ?? this.#storage.snapshot();
   }
@@ -205,10 +206,10 @@ export class RaftLog {
   }
 }
 
-/** How much of the log a scan for configuration changes reads at a time. */
+/** Bytes read at a time when scanning for configuration changes. */
 const CONF_CHANGE_SCAN_BYTES = 1 << 20;
 
-/** Like {@link limitBytes}, but nothing at all when not even the first entry fits. */
+/** Like {@link limitBytes}, but returns nothing if the first entry does not fit. */
 function fitting(entries: readonly Entry[], bytesMax: number): readonly Entry[] {
   const first = entries[0];
   if (first === undefined || encodedBytes(first) > bytesMax) return [];

@@ -1,6 +1,4 @@
-/**
- * Taking a configuration into use: when a change is applied, and when a snapshot brings one.
- */
+/** Switches to a new configuration, from an applied change or a snapshot. */
 import type { ConfChange, ConfState } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE, changed, fromConfState, toConfState } from './configuration.ts';
 import type { Voters } from './configuration.ts';
@@ -8,13 +6,13 @@ import type { RaftState } from './raft-state.ts';
 import { advanceCommit, broadcastAppend, broadcastPendingEntries } from './replication.ts';
 import { becomeFollower } from './roles.ts';
 
-/** Applies a committed change. @throws ConfigurationError when this node cannot follow it. */
+/** Applies a committed change. @throws ConfigurationError if it is unsupported. */
 export function applyConfChange(raft: RaftState, change: ConfChange): ConfState {
   switchTo(raft, changed(raft.tracker.voters, change));
   return toConfState(raft.tracker.voters);
 }
 
-/** Takes over the configuration of a snapshot. @throws ConfigurationError as above. */
+/** Restores a snapshot's configuration. @throws ConfigurationError if it is unsupported. */
 export function restoreConfState(raft: RaftState, state: ConfState): void {
   switchTo(raft, fromConfState(state));
 }

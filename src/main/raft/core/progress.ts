@@ -1,13 +1,12 @@
 /**
- * What the leader knows of one follower, and how it may send to it.
+ * The leader's view of one follower, which determines how it sends to it.
  *
- * - `probe`: where the follower's log agrees is not known; one append at a time, then silence until
- *   it answers or a heartbeat comes back.
- * - `replicate`: the follower keeps up; appends are sent ahead of their acknowledgement, within the
- *   inflight limits.
- * - `snapshot`: a snapshot is on its way; no append until it is known what became of it.
+ * - `probe`: the match index is unknown. The leader sends one append, then pauses until an append
+ *   or heartbeat response.
+ * - `replicate`: appends are pipelined, within the inflight limits.
+ * - `snapshot`: a snapshot is in flight; appends pause until its outcome is reported.
  *
- * Holds `match < next`, and `sentCommit < next` unless a higher commit was sent on purpose.
+ * Invariant: `match < next`, and `sentCommit < next` unless a higher commit was sent on purpose.
  */
 import { Inflights } from './inflights.ts';
 import type { InflightLimits } from './inflights.ts';
@@ -20,7 +19,7 @@ export type ProgressStatus = {
   readonly match: number;
   readonly next: number;
   readonly paused: boolean;
-  /** Last index of the snapshot on its way, or 0. */
+  /** Last index of the snapshot in flight, or 0. */
   readonly pendingSnapshot: number;
   readonly recentActive: boolean;
   readonly inflight: number;
@@ -36,7 +35,7 @@ export class Progress {
   /** Highest commit index sent; the follower commits at most up to what it holds. */
   #sentCommit = 0;
   #flowPaused = false;
-  /** Whether the follower was heard of since the last quorum check. */
+  /** Whether the follower has responded since the last quorum check. */
   recentActive: boolean;
 
   constructor(
@@ -63,7 +62,7 @@ export class Progress {
     return this.#next;
   }
 
-  /** Whether nothing may be sent now. */
+  /** Whether sending is paused. */
   get paused(): boolean {
     return this.#state === 'snapshot' || this.#flowPaused;
   }
@@ -74,7 +73,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // A snapshot that arrived is where probing goes on; the follower may have taken a later one.
+    // Probing resumes after a delivered snapshot; the follower may have applied a later one.
     const reached = this.#state === 'snapshot' ? this.#pendingSnapshot : 0;
     this.#enter('probe');
     this.#next = Math.max(this.#match, reached) + 1;
@@ -94,14 +93,14 @@ export class Progress {
     this.#sentCommit = index;
   }
 
-  /** The snapshot on its way is done with; wait for the follower's word or for a heartbeat. */
+  /** Records a snapshot's outcome, and pauses until an append or heartbeat response. */
   snapshotReported(arrived: boolean): void {
     if (!arrived) this.#pendingSnapshot = 0;
     this.becomeProbe();
     this.#flowPaused = true;
   }
 
-  /** An append with `count` entries of `bytes` payload left, announcing `commit`. */
+  /** Records a sent append with `count` entries, `bytes` of payload and this commit index. */
   sentAppend(count: number, bytes: number, commit: number): void {
     if (this.#state === 'replicate') {
       this.#next += count;
@@ -117,17 +116,17 @@ export class Progress {
     this.#sentCommit = commit;
   }
 
-  /** Whether telling `commit` now could let the follower commit more than it was told. */
+  /** Whether sending `commit` could advance the follower's commit index. */
   canBumpCommit(commit: number): boolean {
     return commit > this.#sentCommit && this.#sentCommit < this.#next - 1;
   }
 
-  /** A heartbeat came back: the follower may be tried again. */
+  /** Unpauses after a heartbeat response. */
   resume(): void {
     this.#flowPaused = false;
   }
 
-  /** Everything up to `index` is durable at the follower. @returns false when that is old news. */
+  /** Records that the follower has stored up to `index`. @returns false if that is stale. */
   acknowledge(index: number): boolean {
     if (index <= this.#match) return false;
     this.#match = index;
@@ -141,8 +140,9 @@ export class Progress {
   }
 
   /**
-   * The follower refused the append that followed `rejected`; `hint` is the last index where the
-   * logs may agree. @returns false when the refusal is old news.
+   * Handles the rejection of the append after index `rejected`; `hint` is the last index where the
+   * logs may agree.
+   * @returns false if the rejection is stale.
    */
   refuse(rejected: number, hint: number): boolean {
     if (this.#state === 'replicate') {

@@ -1,6 +1,4 @@
-/**
- * Proposals: taken by the leader, passed on by a follower that is set to, dropped otherwise.
- */
+/** Proposals: a leader appends them, a follower may forward them, and others drop them. */
 import { EntryType, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Entry } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE, checkProposal } from './configuration.ts';
@@ -9,7 +7,7 @@ import { refuse } from './refusal.ts';
 import type { Refusal } from './refusal.ts';
 import { appendProposed, broadcastAppend } from './replication.ts';
 
-/** Proposes `entries` on behalf of node `from`. All of them are taken, or none. */
+/** Proposes `entries` on behalf of node `from`, all or none. */
 export function propose(raft: RaftState, from: bigint, entries: readonly Entry[]): Refusal | null {
   if (raft.role === 'leader') return proposeAsLeader(raft, entries);
   const forwards = raft.role === 'follower' && raft.settings.forwardProposals;
@@ -19,7 +17,7 @@ export function propose(raft: RaftState, from: bigint, entries: readonly Entry[]
 }
 
 function proposeAsLeader(raft: RaftState, entries: readonly Entry[]): Refusal | null {
-  // A leader that was removed, or that is handing over, must not let its log grow.
+  // A leader that was removed or is transferring leadership must not append.
   if (!raft.tracker.has(raft.id) || raft.transferee !== NONE) return refuse('PROPOSAL_DROPPED');
   const previousConfIndex = raft.pendingConfIndex;
   const admitted: Entry[] = [];

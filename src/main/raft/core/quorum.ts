@@ -1,8 +1,6 @@
-/**
- * Majority arithmetic: what a majority has stored, and how a majority voted.
- */
+/** Quorum arithmetic for commit indexes and votes. */
 
-/** How an election stands: `pending` while the missing votes can still decide it. */
+/** `pending` while the missing votes can still decide the election. */
 export type VoteResult = 'pending' | 'won' | 'lost';
 
 /** The smallest number of voters that is more than half. */
@@ -11,8 +9,8 @@ export function majority(voterCount: number): number {
 }
 
 /**
- * The highest index that a majority of `voters` has reached (raft paper section 5.3). Nobody is no
- * majority: without voters it is 0.
+ * The highest index that a majority of `voters` has reached (raft paper section 5.3); 0 if there
+ * are no voters.
  */
 export function committedIndex(
   voters: readonly bigint[],
@@ -22,7 +20,7 @@ export function committedIndex(
   return indexes[majority(voters.length) - 1] ?? 0;
 }
 
-/** How `voters` decided, given the answers received so far. Answers of others do not count. */
+/** The result of the votes received so far. Only `voters` count. */
 export function voteResult(
   voters: readonly bigint[],
   answer: (voter: bigint) => boolean | undefined,

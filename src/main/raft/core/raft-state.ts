@@ -1,7 +1,7 @@
 /**
- * The state of one node, and its outbox: what all step functions work on.
+ * A node's state and outbox, on which all step functions operate.
  *
- * The fields are open to the functions of this folder and to nobody else; `RawNode` is the wall.
+ * The fields are internal to this directory; `RawNode` is the public interface.
  */
 import assert from 'node:assert/strict';
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
@@ -15,23 +15,20 @@ import type { LogStorage } from './storage.ts';
 import type { Role } from './trace.ts';
 import { Tracker } from './tracker.ts';
 
-/** What a node may forget in a restart: who leads, and what it is itself. */
+/** The state that is not persisted: the leader and this node's role. */
 export type SoftState = { readonly leader: bigint; readonly role: Role };
 
 /** The fields of a message beyond type, receiver, sender and term. */
 export type MessageFields = Partial<Omit<Message, 'type' | 'to'>>;
 
-/**
- * Answers that promise something: that an entry is stored, that a vote is remembered. They leave
- * only once the promise is durable.
- */
+/** Responses that promise a stored entry or vote. They are sent only once that is durable. */
 const PROMISES: ReadonlySet<MessageType> = new Set([
   MessageType.MsgAppResp,
   MessageType.MsgVoteResp,
   MessageType.MsgPreVoteResp,
 ]);
 
-/** Requests to another node that are passed on as they are, whatever the term here. */
+/** Forwarded requests, which carry no term. */
 const TERMLESS: ReadonlySet<MessageType> = new Set([MessageType.MsgProp, MessageType.MsgReadIndex]);
 
 export class RaftState {
@@ -45,15 +42,15 @@ export class RaftState {
   role: Role = 'follower';
   leader = NONE;
 
-  /** Ticks since the leader was heard of; on a leader, since the last quorum check. */
+  /** Ticks since the leader's last message; on a leader, since the last quorum check. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
-  /** Election ticks of this term, spread by luck. */
+  /** This term's randomized election timeout, in ticks. */
   electionTimeout = 0;
-  /** Ticks after which to stand for election sooner than that, since the leader is gone. */
+  /** Ticks until an early campaign, after the leader was reported gone. */
   ticksToStand = Infinity;
 
-  /** Whom a leader hands over to, or none. */
+  /** The target of a leadership transfer, or NONE. */
   transferee = NONE;
   /** A leader proposes no configuration change before it has applied this index. */
   pendingConfIndex = 0;
@@ -61,14 +58,14 @@ export class RaftState {
   uncommittedBytes = 0;
 
   readonly readOnly = new ReadOnly();
-  /** Reads that came before the leader committed in its own term. */
+  /** Reads that arrived before the leader committed in its own term. */
   earlyReads: Message[] = [];
   /** Reads that may be answered, for the next Ready. */
   readStates: ReadState[] = [];
 
-  /** Messages that promise nothing. */
+  /** Messages that can be sent before persisting. */
   messages: Message[] = [];
-  /** Messages that promise something, those to this node itself included. */
+  /** Messages that must wait for persistence, including those to this node. */
   promises: Message[] = [];
 
   constructor(settings: RaftSettings, storage: LogStorage) {
@@ -94,17 +91,17 @@ export class RaftState {
     return { leader: this.leader, role: this.role };
   }
 
-  /** Whether this node may stand for election: a voter, and with no snapshot half stored. */
+  /** Whether this node may campaign: it is a voter and has no unstored snapshot. */
   get promotable(): boolean {
     return this.tracker.has(this.id) && this.log.pendingSnapshot === null;
   }
 
-  /** Whether the leader was heard of so lately that no other should be elected. */
+  /** Whether the leader's last message is too recent to elect another. */
   get inLease(): boolean {
     return this.leader !== NONE && this.electionElapsed < this.settings.electionTicks;
   }
 
-  /** Starts over for `term`: nothing of the old role remains. */
+  /** Resets all role state for `term`. */
   reset(term: number): void {
     if (term !== this.term) {
       assert(term > this.term, `term ${term} after ${this.term}`);
@@ -124,7 +121,7 @@ export class RaftState {
     this.tracker.reset(this.id, this.log.lastIndex);
   }
 
-  /** Puts a message of this node and term, unless `fields` say otherwise, into the outbox. */
+  /** Queues a message. Sender and term default to this node's. */
   send(type: MessageType, to: bigint, fields: MessageFields = {}): void {
     const message: Message = {
       type,

@@ -1,8 +1,8 @@
 /**
- * One member of a raft group, as its shell sees it: events go in, a {@link Ready} comes out.
+ * The interface between a raft member and its shell: events go in, a {@link Ready} comes out.
  *
- * Follows etcd's raft in behaviour and vocabulary. Opens nothing, waits for nothing, knows no time
- * but ticks. Everything is synchronous; the shell must not call from two threads.
+ * Follows etcd's raft in behavior and vocabulary. It is synchronous, does no I/O, and measures time
+ * only in ticks. It is not thread-safe.
  */
 import assert from 'node:assert/strict';
 import { ConfChange, EntryType, MessageType } from '../../../shared/wire/gen/raftpb.ts';
@@ -36,7 +36,7 @@ export type RaftStatus = SoftState & {
   readonly applied: number;
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** Whom this leader hands over to, or 0. */
+  /** The target of a leadership transfer, or 0. */
   readonly transferee: bigint;
   /** In ascending order. */
   readonly voters: readonly bigint[];
@@ -44,12 +44,12 @@ export type RaftStatus = SoftState & {
   readonly progress: ReadonlyMap<bigint, ProgressStatus>;
 };
 
-/** What {@link RawNode.advance} has to settle. */
+/** The Ready that awaits {@link RawNode.advance}. */
 type Outstanding = { readonly ready: Ready; readonly toSelf: readonly Message[] };
 
 export class RawNode {
   readonly #raft: RaftState;
-  /** What the shell was last told. */
+  /** The states in the last Ready. */
   #softState: SoftState;
   #hardState: HardState;
   #outstanding: Outstanding | null = null;
@@ -72,7 +72,7 @@ export class RawNode {
     return this.#raft.term;
   }
 
-  /** Of the last entry, stored or not. */
+  /** The index of the last entry, stable or not. */
   get lastIndex(): number {
     return this.#raft.log.lastIndex;
   }
@@ -86,17 +86,17 @@ export class RawNode {
     return this.#raft.role === 'leader';
   }
 
-  /** Whether this node leads and takes no proposals, since another is to lead. */
+  /** Whether a leadership transfer is in progress, during which proposals are dropped. */
   get isHandingOver(): boolean {
     return this.#raft.role === 'leader' && this.#raft.transferee !== NONE;
   }
 
-  /** One unit of time passed. */
+  /** Advances the logical clock by one tick. */
   tick(): void {
     tick(this.#raft);
   }
 
-  /** Takes in a message that came from another node. */
+  /** Processes a message from another node. */
   step(message: Message): Refusal | null {
     if (LOCAL.has(message.type)) return refuse('LOCAL_MESSAGE');
     const known = this.#raft.tracker.has(message.from);
@@ -105,12 +105,12 @@ export class RawNode {
     return step(this.#raft, message);
   }
 
-  /** Stands for election now. Does nothing on a leader or on a node that may not be elected. */
+  /** Starts a campaign now. Does nothing on a leader or an ineligible node. */
   campaign(): void {
     standForElection(this.#raft);
   }
 
-  /** Proposes to append `data`. That it was taken does not mean that it will commit. */
+  /** Proposes to append `data`. An accepted proposal may still fail to commit. */
   propose(data: Uint8Array): Refusal | null {
     return this.proposeBatch([data]);
   }
@@ -122,8 +122,8 @@ export class RawNode {
   }
 
   /**
-   * Proposes to add, remove or update one voter. While another change may be unapplied an empty
-   * entry is appended in its place: the proposer learns of its fate by what commits.
+   * Proposes to add, remove or update one voter. While another change may be unapplied, an empty
+   * entry is appended instead, so the proposer must watch what commits.
    */
   proposeConfChange(change: ConfChange): Refusal | null {
     const entry = proposed(EntryType.EntryConfChange, ConfChange.encode(change));
@@ -131,24 +131,23 @@ export class RawNode {
   }
 
   /**
-   * Takes a committed change into use; `nodeId` 0 voids it. Must be called for every committed
+   * Applies a committed change; `nodeId` 0 makes it a no-op. Must be called for every committed
    * `EntryConfChange`, in order.
-   * @returns the configuration from here on, to be kept with the next snapshot.
-   * @throws ConfigurationError when the change is of an unknown kind or leaves no voter.
+   * @returns the new configuration, to be stored with the next snapshot.
+   * @throws ConfigurationError if the change type is unknown or no voter would remain.
    */
   applyConfChange(change: ConfChange): ConfState {
     return applyConfChange(this.#raft, change);
   }
 
-  /** Asks the leader to hand over to `transferee`. */
+  /** Asks the leader to transfer leadership to `transferee`. */
   transferLeadership(transferee: bigint): void {
     transferLeadership(this.#raft, transferee);
   }
 
   /**
-   * Asks from which index on a read would be linearizable. The answer comes as a read state with
-   * the same `context`, or never: without a leader, or when a message is lost. `context` must be
-   * new each time.
+   * Requests the index from which a read is linearizable. The result is a read state with the same
+   * `context`, which must be unique. There is no result without a leader, or if a message is lost.
    */
   readIndex(context: Uint8Array): void {
     const entry = proposed(EntryType.EntryNormal, context);
@@ -159,14 +158,14 @@ export class RawNode {
     });
   }
 
-  /** Forgets who leads, so that this follower may vote before the lease ends. */
+  /** Forgets the leader, so that this follower may vote before the lease ends. */
   forgetLeader(): void {
     forgetLeader(this.#raft);
   }
 
   /**
-   * `peer` is gone: its process has ended, or so it looks. If it leads, it need not be waited for. Safe
-   * even if it is wrong, and a leader that lives stays so.
+   * Reports that `peer`'s process seems to have exited, which speeds up the election if it was the
+   * leader. A false report is safe and does not depose a live leader.
    */
   reportGone(peer: bigint): void {
     if (this.#raft.leader === peer) leaderGone(this.#raft);
@@ -177,7 +176,7 @@ export class RawNode {
     reportUnreachable(this.#raft, peer);
   }
 
-  /** What became of the snapshot sent to `peer`. Must be called for each, or `peer` gets nothing. */
+  /** Reports a sent snapshot's outcome. Required for each one, or `peer` stays paused. */
   reportSnapshot(peer: bigint, arrived: boolean): void {
     reportSnapshot(this.#raft, peer, arrived);
   }
@@ -188,7 +187,7 @@ export class RawNode {
     this.#raft.electionTimeout = ticks;
   }
 
-  /** Whether {@link ready} would say anything. False until the last Ready is settled. */
+  /** Whether {@link ready} has work. False until the last Ready has been advanced. */
   hasReady(): boolean {
     const raft = this.#raft;
     if (this.#outstanding !== null) return false;
@@ -204,7 +203,7 @@ export class RawNode {
     );
   }
 
-  /** Takes out everything there is to do. {@link advance} must follow before the next one. */
+  /** Returns all pending work. {@link advance} must be called before the next call. */
   ready(): Ready {
     assert(this.#outstanding === null, 'the last Ready was not settled by advance()');
     const raft = this.#raft;
@@ -214,13 +213,13 @@ export class RawNode {
     raft.readStates = [];
     const toPeers = promises.filter((message) => message.to !== raft.id);
     const committed = raft.log.nextCommitted(raft.settings.maxCommittedSizePerReady);
-    // Nobody may act on a new configuration, and be gone, before this node is sure to keep it.
+    // No peer may act on a new configuration, and perhaps exit, before it is durable here.
     const reconfigures = committed.some((entry) => entry.type !== EntryType.EntryNormal);
-    // A request for votes states what this node's log holds, so that has to be durable too.
+    // A vote request describes this node's log, so that has to be durable too.
     const asks = messages.some((message) => message.type === MessageType.MsgVote);
     const persist = this.#persist(reconfigures);
-    // A member may know of its removal before this leader does. With an entry that the leader then loses
-    // it would vote for nobody, and stand no more itself.
+    // A member may learn of its removal before this leader does. If it had an entry that the leader
+    // then loses, it would neither vote for anyone nor campaign.
     const mayOutrun = persist.entries.length > 0 && raft.pendingConfIndex > raft.log.committed;
     const waits = reconfigures || asks || mayOutrun;
     const ready: Ready = {
@@ -238,7 +237,7 @@ export class RawNode {
     return ready;
   }
 
-  /** The last Ready was stored, sent and applied. */
+  /** Acknowledges that the last Ready was stored, sent and applied. */
   advance(): void {
     assert(this.#outstanding !== null, 'there is no Ready to settle');
     const { ready, toSelf } = this.#outstanding;
@@ -301,7 +300,7 @@ export class RawNode {
   }
 }
 
-/** Messages of a node to itself, which must never come from outside. */
+/** Local message types, which are refused from peers. */
 const LOCAL: ReadonlySet<MessageType> = new Set([
   MessageType.MsgHup,
   MessageType.MsgBeat,
@@ -344,7 +343,7 @@ function proposed(type: EntryType, data: Uint8Array): Entry {
   return { type, data, term: 0, index: 0 };
 }
 
-/** Whether the entries of an append follow each other; a peer's mistake must not become ours. */
+/** Whether a peer's entries are valid: present in a proposal, consecutive in an append. */
 function isWellFormed(message: Message): boolean {
   if (message.type === MessageType.MsgProp) return message.entries.length > 0;
   if (message.type !== MessageType.MsgApp) return true;

@@ -1,6 +1,6 @@
 /**
- * Linearizable reads without a log entry (raft thesis section 6.4): the leader notes its commit
- * index, makes sure that it still leads, and says from which index on the read may be answered.
+ * Linearizable reads without a log entry (raft thesis section 6.4). The leader records its commit
+ * index, confirms that it still leads, and returns that as the read index.
  */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
@@ -9,7 +9,7 @@ import type { RaftState } from './raft-state.ts';
 import { contextOf } from './read-only.ts';
 import { broadcastHeartbeat } from './replication.ts';
 
-/** A read request, of this node or of a follower. Without a known leader it is lost. */
+/** Handles a local or forwarded read request. It is dropped if no leader is known. */
 export function requestRead(raft: RaftState, request: Message): void {
   if (raft.role === 'leader') readAsLeader(raft, request);
   else if (raft.role === 'follower' && raft.leader !== NONE) {
@@ -20,13 +20,13 @@ export function requestRead(raft: RaftState, request: Message): void {
   }
 }
 
-/** The leader's answer to a read that this follower passed on. */
+/** Handles the leader's response to a forwarded read. */
 export function acceptReadIndex(raft: RaftState, message: Message): void {
   if (message.entries.length !== 1) return;
   raft.readStates.push({ index: message.index, context: contextOf(message) });
 }
 
-/** A heartbeat with a read's context came back from `from`. */
+/** Handles a heartbeat response that carries a read's context. */
 export function acknowledgeRead(raft: RaftState, from: bigint, context: Uint8Array): void {
   if (raft.settings.readOnlyOption !== 'safe' || context.length === 0) return;
   const acknowledged = raft.readOnly.acknowledge(from, context);
@@ -34,7 +34,7 @@ export function acknowledgeRead(raft: RaftState, from: bigint, context: Uint8Arr
   for (const { request, index } of raft.readOnly.release(context)) answer(raft, request, index);
 }
 
-/** The leader committed in its own term: reads that came too early may go on. */
+/** Resumes the reads that waited for the leader's first commit in its term. */
 export function releaseEarlyReads(raft: RaftState): void {
   if (raft.earlyReads.length === 0 || !hasCommittedInTerm(raft)) return;
   const requests = raft.earlyReads;
@@ -43,8 +43,8 @@ export function releaseEarlyReads(raft: RaftState): void {
 }
 
 function readAsLeader(raft: RaftState, request: Message): void {
-  // Before its first commit the leader may not know of all that was committed before it: neither by
-  // its predecessors, nor by itself before a crash that cost it its commit mark.
+  // Before its first commit, the leader's commit index may lack entries committed by its
+  // predecessors, or by itself before a crash lost that index.
   if (hasCommittedInTerm(raft)) confirm(raft, request);
   else raft.earlyReads.push(request);
 }

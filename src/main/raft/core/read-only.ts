@@ -7,7 +7,7 @@ import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 /** A read that may be answered once the state up to `index` is applied. */
 export type ReadState = { readonly index: number; readonly context: Uint8Array };
 
-/** A read on its way: who asked, and the commit index when it arrived. */
+/** A pending read: the request, and the commit index when it arrived. */
 export type PendingRead = {
   readonly request: Message;
   readonly index: number;
@@ -19,7 +19,7 @@ export class ReadOnly {
   readonly #pending = new Map<string, PendingRead>();
   #lastContext: Uint8Array | undefined;
 
-  /** The context of the youngest waiting read, which the next heartbeats carry. */
+  /** The context of the newest pending read, which the next heartbeats carry. */
   get lastContext(): Uint8Array | undefined {
     return this.#lastContext;
   }
@@ -32,13 +32,13 @@ export class ReadOnly {
     this.#lastContext = context;
   }
 
-  /** `from` answered a heartbeat with `context`. @returns who has, so far. */
+  /** Records a heartbeat response. @returns the members that have acknowledged `context`. */
   acknowledge(from: bigint, context: Uint8Array): ReadonlySet<bigint> {
     const acknowledged = this.#pending.get(keyOf(context))?.acknowledged;
     return acknowledged?.add(from) ?? new Set();
   }
 
-  /** Takes out the read with `context` and all before it. */
+  /** Dequeues the read with `context` and all before it. */
   release(context: Uint8Array): readonly PendingRead[] {
     const last = keyOf(context);
     if (!this.#pending.has(last)) return [];
@@ -58,7 +58,7 @@ export class ReadOnly {
   }
 }
 
-/** What the asker recognises its read by. */
+/** The value by which the requester identifies its read. */
 export function contextOf(request: Message): Uint8Array {
   return request.entries[0]?.data ?? new Uint8Array();
 }

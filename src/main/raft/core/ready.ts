@@ -1,18 +1,18 @@
 /**
- * What a node wants done: the one way out of the core.
+ * The core's only output: a batch of work for the shell.
  *
- * A shell does, for each Ready, in this order:
- * 1. send `sendNow`, whenever it likes;
- * 2. store `persist` (a snapshot replaces the log and comes before the entries; entries replace
- *    whatever is stored from the first one's index on), synced to disk with all that was stored
- *    before if `persist.mustSync`;
- * 3. only when that is done, send `sendAfterPersist`;
- * 4. apply `committed` in order, after the snapshot of `persist` if there is one, with
- *    `RawNode.applyConfChange` for each configuration change;
- * 5. call `RawNode.advance`.
+ * For each Ready, the shell must do this, in order:
+ * 1. Send `sendNow`, at any time.
+ * 2. Store `persist`. A snapshot replaces the log and precedes the entries; entries replace
+ *    everything from the first one's index on. If `persist.mustSync`, sync this and all earlier
+ *    writes.
+ * 3. After that, send `sendAfterPersist`.
+ * 4. Apply the snapshot of `persist`, if any, then `committed` in order, calling
+ *    `RawNode.applyConfChange` for each configuration change.
+ * 5. Call `RawNode.advance`.
  *
- * Steps, ticks and proposals may go on between `ready` and `advance`; the next Ready has to wait, and so
- * has a snapshot that comes (MsgSnap): its members would be in force before what is being applied.
+ * Steps, ticks and proposals may continue between `ready` and `advance`. The next Ready must wait.
+ * So must an incoming MsgSnap, whose members would take effect before the entries being applied.
  */
 import type { Entry, HardState, Message, Snapshot } from '../../../shared/wire/gen/raftpb.ts';
 import type { SoftState } from './raft-state.ts';
@@ -24,7 +24,7 @@ export type Persist = {
   /** Replaces the whole log and state. */
   readonly snapshot: Snapshot | null;
   readonly entries: readonly Entry[];
-  /** Whether anything rests on this; a mere commit mark may be lost in a crash. */
+  /** Whether this must be durable. A commit index alone may be lost in a crash. */
   readonly mustSync: boolean;
 };
 
@@ -35,7 +35,7 @@ export type Ready = {
   readonly readStates: readonly ReadState[];
   readonly persist: Persist;
   readonly sendNow: readonly Message[];
-  /** Messages that promise what `persist` holds. */
+  /** Messages that depend on `persist` being durable. */
   readonly sendAfterPersist: readonly Message[];
   readonly committed: readonly Entry[];
 };

@@ -1,8 +1,6 @@
-/**
- * What the core turns down, as values: the caller's or a peer's doing, never a bug of ours.
- */
+/** The core's refusals, as values. They are caused by a caller or a peer, never by a bug here. */
 
-/** Why a request or message was not taken. `detail` is for people. */
+/** Why a request or message was refused. `detail` is human-readable. */
 export type Refusal = { readonly code: RefusalCode; readonly detail: string };
 
 export type RefusalCode = keyof typeof REFUSALS;
@@ -21,7 +19,7 @@ export function refuse(code: RefusalCode): Refusal {
   return { code, detail: REFUSALS[code] };
 }
 
-/** A committed change or a stored configuration that this node cannot follow. */
+/** A committed change or a stored configuration that this node does not support. */
 export class ConfigurationError extends Error {
   readonly code: RefusalCode;
 

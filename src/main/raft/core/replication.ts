@@ -1,5 +1,5 @@
 /**
- * The leader's side of log replication: appends, heartbeats, snapshots and the commit mark (raft
+ * The leader's side of log replication: appends, heartbeats, snapshots and the commit index (raft
  * paper sections 5.3 and 5.4.2).
  */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
@@ -8,13 +8,13 @@ import { payloadBytes } from './entry-size.ts';
 import type { Progress } from './progress.ts';
 import type { RaftState } from './raft-state.ts';
 
-/** An entry as proposed: the leader gives it its place. */
+/** An entry before the leader assigns its term and index. */
 export type Proposed = Pick<Entry, 'type' | 'data'>;
 
 /**
- * Appends `proposed` to the leader's own log, to be acknowledged by itself once it is durable.
- * @returns false, with nothing done, when the uncommitted tail would outgrow its limit. An empty
- * tail takes a proposal of any size.
+ * Appends `proposed` to the leader's log; the leader acknowledges it to itself once it is durable.
+ * @returns false, without appending, if the uncommitted tail would exceed its limit. An empty tail
+ * accepts a proposal of any size.
  */
 export function appendProposed(raft: RaftState, proposed: readonly Proposed[]): boolean {
   const last = raft.log.lastIndex;
@@ -35,7 +35,7 @@ export function sendAppend(raft: RaftState, to: bigint): void {
   trySendAppend(raft, to, true);
 }
 
-/** Sends appends as long as there are entries and room for them on the way. */
+/** Sends appends until there are no more entries or the inflight limit is reached. */
 export function sendPendingEntries(raft: RaftState, to: bigint): void {
   while (trySendAppend(raft, to, false));
 }
@@ -46,14 +46,14 @@ export function broadcastAppend(raft: RaftState): void {
   }
 }
 
-/** Probes everyone who has entries to get. */
+/** Sends an append to each follower that lacks entries. */
 export function broadcastPendingEntries(raft: RaftState): void {
   for (const id of raft.tracker.progress.keys()) {
     if (id !== raft.id) trySendAppend(raft, id, false);
   }
 }
 
-/** A heartbeat to everyone. It never tells a commit beyond what that follower is known to hold. */
+/** Sends heartbeats. Each one's commit index is capped at the follower's match index. */
 export function broadcastHeartbeat(raft: RaftState, context: Uint8Array | undefined): void {
   for (const [id, progress] of raft.tracker.progress) {
     if (id === raft.id) continue;
@@ -64,8 +64,9 @@ export function broadcastHeartbeat(raft: RaftState, context: Uint8Array | undefi
 }
 
 /**
- * Commits what a majority has stored, but only through an entry of the leader's own term: older
- * ones commit with it (section 5.4.2). @returns whether the commit mark moved.
+ * Commits what a majority has stored, but only through an entry of the leader's own term; older
+ * entries commit with it (section 5.4.2).
+ * @returns whether the commit index advanced.
  */
 export function advanceCommit(raft: RaftState): boolean {
   return raft.log.tryCommit({ term: raft.term, index: raft.tracker.committed() });
@@ -78,8 +79,8 @@ function trySendAppend(raft: RaftState, to: bigint, evenEmpty: boolean): boolean
   const index = progress.next - 1;
   const logTerm = log.term(index);
   if (logTerm === null) return trySendSnapshot(raft, to, progress);
-  // Full inflights still let an empty append through: were all of them lost, nothing else would
-  // ever bring the follower back.
+  // Full inflights still allow an empty append. Otherwise replication would stall forever if all of
+  // them were lost.
   const entries = progress.mayCarryEntries
     ? log.entries(progress.next, settings.maxSizePerMsg)
     : [];
@@ -91,7 +92,7 @@ function trySendAppend(raft: RaftState, to: bigint, evenEmpty: boolean): boolean
   return true;
 }
 
-/** A snapshot goes only to a follower that lately gave a sign of life. */
+/** A snapshot is sent only to a recently active follower. */
 function trySendSnapshot(raft: RaftState, to: bigint, progress: Progress): boolean {
   const snapshot = progress.recentActive ? raft.log.snapshot() : null;
   if (snapshot === null) return false;

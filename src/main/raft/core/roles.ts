@@ -8,14 +8,14 @@ import type { RaftState } from './raft-state.ts';
 import { appendProposed } from './replication.ts';
 import type { Role } from './trace.ts';
 
-/** Follows `leader`, or waits for one when it is none. */
+/** Follows `leader`, which is NONE if unknown. */
 export function becomeFollower(raft: RaftState, term: number, leader: bigint): void {
   raft.reset(term);
   raft.leader = leader;
   enter(raft, 'follower');
 }
 
-/** Asks around first; neither the term nor the vote changes. */
+/** Starts a pre-vote; neither the term nor the vote changes. */
 export function becomePreCandidate(raft: RaftState): void {
   assert(raft.role !== 'leader', 'a leader cannot become a candidate');
   raft.tracker.resetVotes();
@@ -31,8 +31,8 @@ export function becomeCandidate(raft: RaftState): void {
 }
 
 /**
- * Leads, starting with an empty entry of the new term, without which nothing older could commit
- * (section 5.4.2). Configuration changes wait until all that is in the log is applied.
+ * Becomes leader and appends an empty entry, without which older entries could not commit (section
+ * 5.4.2). Configuration changes wait until the existing log is applied.
  */
 export function becomeLeader(raft: RaftState): void {
   assert(raft.role === 'candidate', `a ${raft.role} cannot become leader`);

@@ -1,6 +1,6 @@
 /**
- * What a candidate or pre-candidate does with a message: count votes, or yield to a leader of its
- * own term.
+ * Message handlers of a candidate or pre-candidate: count votes, or yield to a leader of the same
+ * term.
  */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
@@ -32,7 +32,7 @@ export const PRE_CANDIDATE: Handlers = {
 function countVote(raft: RaftState, message: Message, onWon: Handler): void {
   const result = raft.tracker.recordVote(message.from, !message.reject);
   if (result === 'won') onWon(raft, message);
-  // Our own term: a pre-vote's answer names the one that was asked for.
+  // Use our own term, because a pre-vote response carries the requested one.
   if (result === 'lost') becomeFollower(raft, raft.term, NONE);
 }
 

@@ -1,6 +1,4 @@
-/**
- * What a follower does with a message of its term.
- */
+/** A follower's handlers for messages of its term. */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 import { acceptAppend, acceptHeartbeat, acceptSnapshot } from './accept.ts';
@@ -10,21 +8,21 @@ import type { Handlers } from './handlers.ts';
 import type { RaftState } from './raft-state.ts';
 import { acceptReadIndex } from './read-index.ts';
 
-/** Ticks of two nodes come at different times: two make sure of a whole one in between. */
+/** Nodes tick at different moments, so two ticks guarantee a gap of at least one. */
 const TICKS_BETWEEN_FOLLOWERS = 2;
 
 export const FOLLOWER: Handlers = {
   [MessageType.MsgApp]: (raft, message) => obey(raft, message, acceptAppend),
   [MessageType.MsgHeartbeat]: (raft, message) => obey(raft, message, acceptHeartbeat),
   [MessageType.MsgSnap]: (raft, message) => obey(raft, message, acceptSnapshot),
-  // The leader itself asks for it, so no pre-vote: the cluster is in no danger of disturbance.
+  // The leader requested this, so no pre-vote is needed to avoid disruption.
   [MessageType.MsgTimeoutNow]: (raft) => standForElection(raft, true),
   [MessageType.MsgReadIndexResp]: acceptReadIndex,
 };
 
 /**
- * Forgets who leads, so that another may be voted for before the lease ends. Not with lease-based
- * reads: they stand on that lease.
+ * Forgets the leader, so that this node may vote before the lease ends. Does nothing with
+ * lease-based reads, which rely on that lease.
  */
 export function forgetLeader(raft: RaftState): void {
   if (raft.role !== 'follower' || raft.settings.readOnlyOption === 'lease-based') return;
@@ -32,9 +30,8 @@ export function forgetLeader(raft: RaftState): void {
 }
 
 /**
- * The leader is gone, and that is known sooner than its silence would tell. It is forgotten, and this
- * follower stands for election: once a leader that lives after all would have spoken, and one follower
- * after the other, so that they do not split the vote.
+ * Forgets a leader that was reported gone, and schedules an early campaign. The delay gives a live
+ * leader time to send a heartbeat, and is staggered by rank to avoid a split vote.
  */
 export function leaderGone(raft: RaftState): void {
   const { leader } = raft;

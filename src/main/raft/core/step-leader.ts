@@ -1,6 +1,4 @@
-/**
- * What a leader does with its followers' answers.
- */
+/** A leader's handlers for its followers' responses. */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 import type { Handlers } from './handlers.ts';
@@ -15,14 +13,14 @@ export const LEADER: Handlers = {
   [MessageType.MsgHeartbeatResp]: acceptHeartbeatAnswer,
 };
 
-/** The transport could not reach `peer`: what is on the way to it is probably lost. */
+/** Called when `peer` is unreachable, so the messages in flight are probably lost. */
 export function reportUnreachable(raft: RaftState, peer: bigint): void {
   if (raft.role !== 'leader' || !raft.tracker.has(peer)) return;
   const progress = raft.tracker.get(peer);
   if (progress.state === 'replicate') progress.becomeProbe();
 }
 
-/** The transport brought a snapshot to `peer`, or failed to. */
+/** Records whether the transport delivered a snapshot to `peer`. */
 export function reportSnapshot(raft: RaftState, peer: bigint, arrived: boolean): void {
   if (raft.role !== 'leader' || !raft.tracker.has(peer)) return;
   const progress = raft.tracker.get(peer);
@@ -37,7 +35,7 @@ function acceptAppendAnswer(raft: RaftState, message: Message): void {
   else progressed(raft, progress, message);
 }
 
-/** Finds with the follower's hint where to try next, and tries there. */
+/** Handles a rejection: moves `next` back using the follower's hint, and retries. */
 function retreat(raft: RaftState, progress: Progress, message: Message): void {
   const { index, rejectHint, logTerm, from } = message;
   const agreed = logTerm > 0 ? raft.log.findConflictByTerm(rejectHint, logTerm).index : rejectHint;
@@ -47,7 +45,7 @@ function retreat(raft: RaftState, progress: Progress, message: Message): void {
 }
 
 function progressed(raft: RaftState, progress: Progress, { from, index }: Message): void {
-  // A probe that agrees at what was known already still ends the probing.
+  // A probe that confirms the known match index also ends probing.
   const agrees = progress.match === index && progress.state === 'probe';
   if (!progress.acknowledge(index) && !agrees) return;
   resumeReplication(raft, progress, index);
@@ -71,7 +69,7 @@ function resumeReplication(raft: RaftState, progress: Progress, index: number): 
       progress.freeInflightTo(index);
       return;
     case 'snapshot':
-      // Whatever snapshot the follower took, it ends it if the log goes on from there.
+      // Whichever snapshot the follower applied, resume if the log continues from there.
       if (progress.match + 1 >= raft.log.firstIndex) progress.becomeReplicate();
   }
 }

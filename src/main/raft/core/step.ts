@@ -1,7 +1,4 @@
-/**
- * The way of every message: first its term decides whose time it is (raft paper section 5.1), then
- * the role decides what to do.
- */
+/** Dispatches each message: first by its term (raft paper section 5.1), then by the node's role. */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE } from './configuration.ts';
@@ -25,7 +22,7 @@ const HANDLERS: { readonly [role in Role]: Handlers } = {
   leader: LEADER,
 };
 
-/** Takes in one message of another node, or this node's own answer to itself. */
+/** Processes a peer's message, or this node's response to itself. */
 export function step(raft: RaftState, message: Message): Refusal | null {
   if (message.term > raft.term && !acceptTerm(raft, message)) return null;
   if (message.term !== 0 && message.term < raft.term) {
@@ -41,20 +38,20 @@ export function step(raft: RaftState, message: Message): Refusal | null {
   return null;
 }
 
-/** Messages that only a leader sends: they name it. */
+/** Messages that only a leader sends, and that therefore identify it. */
 const OF_LEADER: ReadonlySet<MessageType> = new Set([
   MessageType.MsgApp,
   MessageType.MsgHeartbeat,
   MessageType.MsgSnap,
 ]);
 
-/** Follows a message into its later term. @returns false when the message is to be ignored. */
+/** Moves to a message's higher term. @returns false if the message is to be ignored. */
 function acceptTerm(raft: RaftState, message: Message): boolean {
   if (isDisturbance(raft, message)) {
     raft.settings.trace?.({ kind: 'ignored', message, why: "the leader's lease has not expired" });
     return false;
   }
-  // A pre-vote is about a term that may never come, and so is the consent to one.
+  // A pre-vote, and a granted response to one, carry a term that may never begin.
   if (message.type === MessageType.MsgPreVote) return true;
   if (message.type === MessageType.MsgPreVoteResp && !message.reject) return true;
   becomeFollower(raft, message.term, OF_LEADER.has(message.type) ? message.from : NONE);
@@ -62,8 +59,8 @@ function acceptTerm(raft: RaftState, message: Message): boolean {
 }
 
 /**
- * A message of an earlier term. Where later terms are not followed at once (quorum checks,
- * pre-votes), its sender might never learn that its time is over: an answer tells it.
+ * Handles a message from an earlier term. With CheckQuorum or PreVote, its sender might never learn
+ * of the newer term unless it gets a response.
  */
 function answerThePast(raft: RaftState, message: Message): void {
   const { checkQuorum, preVote, trace } = raft.settings;

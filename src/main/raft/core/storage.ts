@@ -1,12 +1,12 @@
 /**
- * The core's read-only view of what is durable.
+ * The core's read-only view of stable storage.
  *
- * The core never writes: its shell stores what a `Ready` says and this view shows it. Every answer
- * must be immediate, and entries handed out are never changed afterwards.
+ * The core never writes; the shell stores each `Ready`. All methods are synchronous, and returned
+ * entries must never be mutated.
  */
 import type { ConfState, Entry, HardState, Snapshot } from '../../../shared/wire/gen/raftpb.ts';
 
-/** What a node remembers across a restart, besides its log. */
+/** The persistent state besides the log. */
 export type InitialState = { readonly hardState: HardState; readonly confState: ConfState };
 
 export interface LogStorage {
@@ -26,6 +26,6 @@ export interface LogStorage {
    * one. `null` when `from` was compacted away.
    */
   entries(from: number, end: number, bytesMax: number): readonly Entry[] | null;
-  /** The newest snapshot, or `null` while none can be given; the core then asks again later. */
+  /** The newest snapshot, or `null` while none is available; the core retries later. */
   snapshot(): Snapshot | null;
 }

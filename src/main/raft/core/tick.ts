@@ -1,6 +1,4 @@
-/**
- * What the passing of time does. A tick is the only clock the core has.
- */
+/** Handles ticks, which are the core's only clock. */
 import { NONE } from './configuration.ts';
 import { standForElection } from './election.ts';
 import type { RaftState } from './raft-state.ts';
@@ -31,7 +29,7 @@ function tickLeader(raft: RaftState): void {
   broadcastHeartbeat(raft, raft.readOnly.lastContext);
 }
 
-/** Once an election timeout: a leader without a majority steps down, an unfinished handover ends. */
+/** Runs once per election timeout: steps down without a quorum, and aborts a pending transfer. */
 function endLease(raft: RaftState): void {
   raft.electionElapsed = 0;
   if (raft.settings.checkQuorum && !raft.tracker.checkQuorum(raft.id)) {

@@ -1,6 +1,4 @@
-/**
- * Notable steps of a node, for logs and for the checkers of a simulation.
- */
+/** A node's trace events, for logging and for simulation checkers. */
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';

@@ -1,7 +1,4 @@
-/**
- * Everything that is counted over the members: each one's progress while leading, and the votes
- * while standing for election.
- */
+/** Per-member state: replication progress while leading, and votes while campaigning. */
 import assert from 'node:assert/strict';
 import type { Voters } from './configuration.ts';
 import type { InflightLimits } from './inflights.ts';
@@ -40,8 +37,8 @@ export class Tracker {
   }
 
   /**
-   * Adopts `voters`; who stays keeps its progress. A new member counts as active, so that a quorum
-   * check does not fail for it before it could speak.
+   * Sets the voters; remaining ones keep their progress. A new member counts as active, so that a
+   * quorum check does not fail before it can respond.
    */
   setVoters(voters: Voters, lastIndex: number): void {
     const start = { match: 0, next: Math.max(lastIndex, 1), recentActive: true };
@@ -51,7 +48,7 @@ export class Tracker {
     this.#voters = voters;
   }
 
-  /** Forgets all progress at the start of a term; only what `self` has is known. */
+  /** Resets all progress at the start of a term; only `self` has a known match index. */
   reset(self: bigint, lastIndex: number): void {
     this.resetVotes();
     this.#progress = new Map(
@@ -68,7 +65,7 @@ export class Tracker {
     return committedIndex(this.#voters, (id) => this.get(id).match);
   }
 
-  /** Whether a majority was heard of since the last check; then everyone has to speak anew. */
+  /** Whether a majority has been active since the last check. Clears the activity flags. */
   checkQuorum(self: bigint): boolean {
     const received = (id: bigint): boolean => id === self || this.get(id).recentActive;
     const active = voteResult(this.#voters, received) === 'won';
@@ -82,7 +79,7 @@ export class Tracker {
     this.#votes.clear();
   }
 
-  /** Counts a vote; the first answer of each voter stands. @returns how the election stands. */
+  /** Records a vote; only each voter's first counts. @returns the result so far. */
   recordVote(from: bigint, granted: boolean): VoteResult {
     if (!this.#votes.has(from)) this.#votes.set(from, granted);
     return voteResult(this.#voters, (id) => this.#votes.get(id));

@@ -1,13 +1,13 @@
 /**
- * Handing leadership over (raft thesis section 3.10): the leader stops taking proposals, brings the
- * successor up to date and tells it to stand for election at once.
+ * Leadership transfer (raft thesis section 3.10): the leader stops accepting proposals, brings the
+ * transferee up to date, and tells it to campaign immediately.
  */
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE } from './configuration.ts';
 import type { RaftState } from './raft-state.ts';
 import { sendAppend } from './replication.ts';
 
-/** Hands over to `transferee`, or passes the wish on to the leader. */
+/** Starts a transfer to `transferee`, or forwards the request to the leader. */
 export function transferLeadership(raft: RaftState, transferee: bigint): void {
   if (raft.role === 'leader') startTransfer(raft, transferee);
   else if (raft.role === 'follower' && raft.leader !== NONE) {
@@ -15,7 +15,7 @@ export function transferLeadership(raft: RaftState, transferee: bigint): void {
   }
 }
 
-/** The successor stored everything up to `match`: if that is all, its time has come. */
+/** Tells the transferee to campaign once it has the whole log. */
 export function continueTransfer(raft: RaftState, from: bigint): void {
   if (from !== raft.transferee) return;
   if (raft.tracker.get(from).match === raft.log.lastIndex) sendTimeoutNow(raft, from);
@@ -25,7 +25,7 @@ function startTransfer(raft: RaftState, transferee: bigint): void {
   if (!raft.tracker.has(transferee) || transferee === raft.transferee) return;
   raft.transferee = NONE;
   if (transferee === raft.id) return;
-  // One election timeout is all the time it gets.
+  // The transfer must finish within one election timeout.
   raft.electionElapsed = 0;
   raft.transferee = transferee;
   if (raft.tracker.get(transferee).match === raft.log.lastIndex) sendTimeoutNow(raft, transferee);

@@ -48,7 +48,7 @@ export class Unstable {
     return this.#entries.slice(from - this.#offset, end - this.#offset);
   }
 
-  /** Puts `entries` at their indexes, dropping whatever stood there and after. */
+  /** Puts `entries` at their indexes, replacing all entries from the first one on. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -63,8 +63,8 @@ export class Unstable {
   }
 
   /**
-   * Everything up to (`index`, `term`) is durable. Without effect when that entry was replaced
-   * meanwhile: what stands there now has to be written first.
+   * Marks entries up to (`index`, `term`) as durable. Does nothing if that entry has been replaced,
+   * because the replacement is not stored yet.
    */
   stableTo(index: number, term: number): void {
     const entry = this.#entries[index - this.#offset];

@@ -1,9 +1,9 @@
 /**
- * Seals what goes to the disk: AES-256-GCM with the manager's data key, a fresh random nonce for each
- * record, and the record's place as additional data, so that records can't be swapped.
+ * Encrypts records on disk with AES-256-GCM and the manager's data key. Each record has a random
+ * nonce, and its location as additional data, so records cannot be swapped.
  *
- * Before each record stands the mark of its key, so that while keys change it is known at once which
- * one opens it. A mark tells nothing about its key.
+ * Each record starts with its key's mark, a short hash that selects the key during a rotation and
+ * reveals nothing about it.
  */
 import {
   createCipheriv,
@@ -22,7 +22,7 @@ const TAG_BYTES = 16;
 const HEAD_BYTES = MARK_BYTES + NONCE_BYTES;
 const ALGORITHM = 'aes-256-gcm';
 
-/** A record could not be read: another key, or damage. */
+/** A record cannot be decrypted: the key is wrong or the data is corrupt. */
 export class DecryptError extends Error {
   override readonly name = 'SealError';
 }
@@ -38,20 +38,20 @@ export function newDataKey(old?: Uint8Array): Uint8Array {
   }
 }
 
-/** What one record is sealed with: the head that will stand before it, with a nonce of its own. */
+/** The cipher and header for one record, with a unique nonce. */
 type Encryptor = { readonly head: Buffer; readonly cipher: CipherGCM };
 
-/** Of records that are sealed at once while others are waited for: an entry and the hard state. */
+/** Encryptors prepared in advance: one for an entry and one for the hard state. */
 const PREPARED = 2;
-/** Random bytes are fetched for so many nonces at a time. */
+/** Nonces generated per `randomBytes` call. */
 const NONCES = 256;
 
 export class Cipher {
   readonly #keys = new Map<number, KeyObject>();
-  /** Made by the key that seals now. */
+  /** Prepared with the current key. */
   #prepared: Encryptor[] = [];
   #nonces = Buffer.alloc(0);
-  /** Seals; all others only open. */
+  /** The encryption key; the others only decrypt. */
   #key: KeyObject;
   #mark = 0;
 
@@ -59,7 +59,7 @@ export class Cipher {
     this.#key = this.use(key);
   }
 
-  /** Seals with `key` from now on; what earlier keys sealed still opens. */
+  /** Encrypts with `key` from now on. Earlier keys still decrypt. */
   use(key: Uint8Array): KeyObject {
     if (key.length !== DATA_KEY_BYTES)
       throw new RangeError(`a raft encryption key must have ${DATA_KEY_BYTES} bytes`);
@@ -70,28 +70,28 @@ export class Cipher {
     return this.#key;
   }
 
-  /** Makes ready what the next records are sealed with: to be called when there is time, never needed. */
+  /** Prepares the next encryptors. This is an optional optimization for idle time. */
   prepare(): void {
     while (this.#prepared.length < PREPARED) this.#prepared.push(this.#begin());
   }
 
-  /** From now on only what the newest key sealed opens. */
+  /** Forgets all keys but the current one. */
   forgetOthers(): void {
     this.#keys.clear();
     this.#keys.set(this.#mark, this.#key);
   }
 
-  /** Whether the key that seals now sealed this record. */
+  /** Whether a record was encrypted with the current key. */
   isCurrent(encrypted: Uint8Array): boolean {
     return encrypted.length >= MARK_BYTES && view(encrypted).readUInt32LE(0) === this.#mark;
   }
 
-  /** Mark, nonce, sealed bytes, tag. `place` names the record, e.g. `entry/7`. */
+  /** Returns mark, nonce, ciphertext and tag. `place` names the record, e.g. `entry/7`. */
   encrypt(place: string, plain: Uint8Array): Buffer {
     const { head, cipher } = this.#prepared.pop() ?? this.#begin();
     cipher.setAAD(Buffer.from(place));
     const body = cipher.update(plain);
-    cipher.final(); // a stream cipher keeps nothing back
+    cipher.final(); // a stream cipher has no final block
     return Buffer.concat([head, body, cipher.getAuthTag()]);
   }
 
@@ -109,7 +109,7 @@ export class Cipher {
     return nonce;
   }
 
-  /** @throws SealError */
+  /** Decrypts a record. @throws DecryptError */
   open(place: string, encrypted: Uint8Array): Buffer {
     const body = encrypted.length - TAG_BYTES;
     if (body < HEAD_BYTES) throw new DecryptError(`${place} is truncated`);

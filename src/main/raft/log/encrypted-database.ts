@@ -1,12 +1,14 @@
-/** A database whose values are sealed, written in synced transactions: the log's, and that of a node's tasks. */
+/**
+ * A database with encrypted values and synced transactions, for the raft log and a node's tasks.
+ */
 import { open, type Database as Table, type Key, type RootDatabase } from 'lmdb';
 import { diskError } from '../../kit/disk-error.ts';
 import type { Cipher } from './cipher.ts';
 
-/** What one short transaction reads and writes, about. */
+/** The approximate size of one short transaction. */
 export const SHORT = { records: 512, bytes: 512 * 1024 } as const;
 
-/** Another process has the log open; two that write it would each overwrite what the other promised. */
+/** Another process has the log open. Two writers would overwrite each other's data. */
 export class LogInUseError extends Error {
   override readonly name = 'LogInUseError';
 
@@ -15,7 +17,6 @@ export class LogInUseError extends Error {
   }
 }
 
-/** How many tables there may be. */
 const TABLES_MAX = 4;
 
 export class EncryptedDatabase implements AsyncDisposable {
@@ -30,26 +31,26 @@ export class EncryptedDatabase implements AsyncDisposable {
         encoding: 'binary',
         maxDbs: TABLES_MAX,
         overlappingSync: false, // a promise resolves when its transaction is synced
-        eventTurnBatching: false, // it leaves rejections to nobody when a commit fails
+        eventTurnBatching: false, // it causes unhandled rejections when a commit fails
       });
     } catch (error) {
       throw diskError(path, error);
     }
   }
 
-  /** @param place names the record of a key, so that records can't be swapped. */
+  /** @param place names a key's record for encryption, so that records cannot be swapped. */
   table<K extends Key>(name: string, place: (key: K) => string): EncryptedTable<K> {
     const table = this.#root.openDB<Buffer, K>({ name, encoding: 'binary' });
     return new EncryptedTable<K>(this, { table, cipher: this.#cipher, place });
   }
 
   /**
-   * That no other process has it open, to be asked after a first read. Whoever has read stands in the
-   * list of readers as long as its process lives, and both of two that open it at once find each other there.
+   * Checks that no other process has the database open. Call it after a first read: that adds a
+   * process to the reader list until it exits, so two that open it at once both detect the other.
    * @throws LogInUseError
    */
   assertOurs(directory: string): void {
-    this.#root.readerCheck(); // takes the dead off the list
+    this.#root.readerCheck(); // removes dead processes from the list
     for (const [, pid] of this.#root.readerList().matchAll(/^\s*(\d+)\s/gm)) {
       if (Number(pid) === process.pid) continue;
       void this.#root.close();
@@ -57,17 +58,17 @@ export class EncryptedDatabase implements AsyncDisposable {
     }
   }
 
-  /** What `puts` puts and removes is one transaction; resolves when it is durable. */
+  /** Commits the changes that `puts` makes as one transaction; resolves when it is durable. */
   async write(puts: () => void): Promise<void> {
     await this.#root.batch(puts).catch(failed);
   }
 
-  /** Runs in a transaction of its own, and reads all that was written before. Resolves when it is durable. */
+  /** Runs `run` in its own transaction, which sees all earlier writes. Resolves when durable. */
   transaction<T>(run: () => T): Promise<T> {
     return this.#root.transaction(run).catch(failed);
   }
 
-  /** As `write`, but before it returns. */
+  /** Like `write`, but synchronous. */
   writeNow(puts: () => void): void {
     this.#root.transactionSync(puts);
   }
@@ -77,7 +78,7 @@ export class EncryptedDatabase implements AsyncDisposable {
   }
 }
 
-/** The error of a commit that failed: lmdb tells the reason by a promise of its own. */
+/** Throws the cause of a failed commit, which lmdb provides as a separate promise. */
 async function failed(error: unknown): Promise<never> {
   if (error instanceof Error && 'commitError' in error) await error.commitError;
   throw error;
@@ -106,7 +107,7 @@ export class EncryptedTable<K extends Key> {
     return this.#table.doesExist(key);
   }
 
-  /** @throws SealError */
+  /** @throws DecryptError */
   get(key: K): Buffer | undefined {
     const encrypted = this.#table.get(key);
     return encrypted === undefined ? undefined : this.#cipher.open(this.#place(key), encrypted);
@@ -116,7 +117,7 @@ export class EncryptedTable<K extends Key> {
     return this.#cipher.encrypt(this.#place(key), plain);
   }
 
-  /** @throws SealError */
+  /** @throws DecryptError */
   decrypt(key: K, encrypted: Uint8Array): Buffer {
     return this.#cipher.open(this.#place(key), encrypted);
   }
@@ -136,7 +137,7 @@ export class EncryptedTable<K extends Key> {
     void this.#table.remove(key);
   }
 
-  /** In order; `encryptedBytes` is what the record takes. @throws SealError */
+  /** Iterates in key order; `encryptedBytes` is the stored size. @throws DecryptError */
   *range(start: K, end?: K): Generator<{ key: K; value: Buffer; encryptedBytes: number }, void> {
     for (const { key, value } of this.#table.getRange({
       start,
@@ -151,7 +152,7 @@ export class EncryptedTable<K extends Key> {
     return this.#table.getKeys({});
   }
 
-  /** Removes what `isGone` picks of the first keys, up to the first that `isEnd`; in short transactions. */
+  /** Removes the keys that match `isGone`, up to the first `isEnd`, in short transactions. */
   async removeAll(isGone: (key: K) => boolean, isEnd: (key: K) => boolean): Promise<void> {
     for (;;) {
       const gone: K[] = [];
@@ -166,17 +167,17 @@ export class EncryptedTable<K extends Key> {
     }
   }
 
-  /** Seals anew what another key sealed; yields when another short transaction is durable. */
+  /** Re-encrypts all records with the current key. Yields after each short, durable transaction. */
   async *reseal(): AsyncGenerator<void, void> {
     let from: K | undefined;
     do {
-      // Read and written within one transaction: whatever else is written comes before or after.
+      // Read and write in one transaction, so that no other write comes in between.
       from = await this.#database.transaction(() => this.#resealSome(from));
       yield;
     } while (from !== undefined);
   }
 
-  /** Where to go on. */
+  /** Re-encrypts one batch and returns the key to continue from. */
   #resealSome(start: K | undefined): K | undefined {
     const again: { readonly key: K; readonly plain: Buffer }[] = [];
     let records = 0;

@@ -1,28 +1,28 @@
-/** The newest entries of a log, as many as fit. */
+/** An in-memory cache of the log's newest entries. */
 import type { Entry } from '../../../shared/wire/gen/raftpb.ts';
 
-/** Payload bytes that are kept at most, and of the newest entries at least. */
+/** The cache's maximum payload bytes, and the size that eviction shrinks it to. */
 const BYTES_MAX = 32 * 1024 * 1024;
 export const CACHE_BYTES_MIN = BYTES_MAX / 2;
 
-/** What `trim` keeps at least, so that a follower that is a little behind is served from memory. */
+/** What `trim` keeps at least, so that a slightly lagging follower is served from memory. */
 const RECENT = { entries: 1024, bytes: 2 * 1024 * 1024 } as const;
 
 export class EntryCache {
   #entries: Entry[] = [];
   #bytes = 0;
 
-  /** Index of the first entry that is here; Infinity when there is none. */
+  /** Index of the first cached entry; Infinity if there is none. */
   get first(): number {
     return this.#entries[0]?.index ?? Infinity;
   }
 
-  /** The entry after the last one. */
+  /** Appends the next entry. */
   push(entry: Entry): void {
     this.#entries.push(entry);
     this.#bytes += sizeOf(entry);
     if (this.#bytes <= BYTES_MAX) return;
-    // Halve it at once, so that the cost of moving the rest is spread.
+    // Evict half at once, to amortize the cost of moving the rest.
     let drop = 0;
     let bytes = this.#bytes;
     for (const old of this.#entries) {
@@ -33,7 +33,7 @@ export class EntryCache {
     this.#drop(0, drop);
   }
 
-  /** Entries of `[from, end)`; undefined when not all of them are here. */
+  /** Entries of `[from, end)`; undefined unless all are cached. */
   slice(from: number, end: number): readonly Entry[] | undefined {
     const { first } = this;
     return from < first ? undefined : this.#entries.slice(from - first, end - first);

@@ -1,11 +1,11 @@
 /**
- * What was saved since the database was last written: one synced write a save, into space that was
- * there before, and so about as fast as the disk can be.
+ * A write-ahead journal of the saves since the last database write. Each save is one synced write
+ * into preallocated space, which is about as fast as the disk allows.
  *
- * The file is written from its beginning again whenever the database has everything. Records are
- * numbered without end and carry a checksum: where the next number does not stand whole, the journal
- * ends. One write is under way at a time, so only the last record can be torn. A tear leaves whole sectors as
- * they were; where a single byte is wrong the disk has changed it, and it is put right.
+ * The file is rewound when the database has all of its records. Records have a checksum and a
+ * number that never resets; the journal ends where the next number's record is missing or
+ * incomplete. Writes do not overlap, so only the last record can be torn. A torn write loses whole
+ * sectors, so a single wrong byte is disk corruption, and is repaired.
  */
 import assert from 'node:assert/strict';
 import {
@@ -22,13 +22,13 @@ import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { repairByte } from './repair-byte.ts';
 
-/** Size of the file, all of which is written when it is made. */
+/** The size of the file, which is fully written at creation. */
 export const JOURNAL_BYTES = 8 * 1024 * 1024;
 
-/** Checksum of all that follows, length of what follows the head, number. */
+/** The record header: checksum of everything after it, content length, record number. */
 const HEAD_BYTES = 16;
 
-/** Up to where a journal's records are stored elsewhere too. */
+/** The position up to which the journal's records are also in the database. */
 export type JournalPosition = {
   /** Number of the last such record. */
   readonly number: number;
@@ -38,7 +38,7 @@ export type JournalPosition = {
 
 export const JOURNAL_START: JournalPosition = { number: 0, offset: 0 };
 
-/** The file is gone, was cut, or has a record in the middle that is unreadable. */
+/** The file is missing or truncated, or has an unreadable record before the end. */
 export class JournalError extends Error {
   override readonly name = 'JournalError';
 }
@@ -54,7 +54,7 @@ export class Journal {
     this.#path = path;
   }
 
-  /** Whether there is one, and a record was ever written to it. */
+  /** Whether the file exists and has ever had a record. */
   wasUsed(): boolean {
     if (!existsSync(this.#path)) return false;
     return readFileSync(this.#path)
@@ -62,7 +62,7 @@ export class Journal {
       .some((byte) => byte !== 0);
   }
 
-  /** Makes the file anew, empty. */
+  /** Creates the file, or empties it. */
   create(): void {
     const file = openSync(this.#path, 'w', 0o600);
     try {
@@ -80,10 +80,10 @@ export class Journal {
   }
 
   /**
-   * Opens the file, to be written on after its last record.
-   * @param isGenuine whether a content that was mended is what was once written
+   * Opens the file for appending after its last record.
+   * @param isGenuine authenticates the content of a repaired record
    * @returns the contents of the records after `mark`
-   * @throws JournalError when the file is gone or damaged
+   * @throws JournalError if the file is missing or corrupt
    */
   open(mark: JournalPosition, isGenuine: (content: Buffer) => boolean): Buffer[] {
     if (!existsSync(this.#path)) throw new JournalError('the journal is missing');
@@ -118,12 +118,12 @@ export class Journal {
     return content;
   }
 
-  /** Records that were read although the disk had changed a byte of them. */
+  /** The number of records in which a corrupt byte was repaired. */
   get repaired(): number {
     return this.#repaired;
   }
 
-  /** That the record after the one that is not stands nowhere: what was torn was the last one. */
+  /** Checks that no record follows the unreadable one, because only the last can be torn. */
   #checkEnd(bytes: Buffer, offset: number, number: number): void {
     const next = Buffer.alloc(8);
     next.writeDoubleLE(number + 1);
@@ -134,7 +134,7 @@ export class Journal {
     }
   }
 
-  /** Where it ends. */
+  /** The end of the journal. */
   get mark(): JournalPosition {
     return { number: this.#number, offset: this.#offset };
   }
@@ -143,7 +143,7 @@ export class Journal {
     return this.#offset + HEAD_BYTES + bytes <= JOURNAL_BYTES;
   }
 
-  /** Adds a record, which fits. Resolves when it is durable. One at a time. */
+  /** Appends a record, which must fit. Resolves when it is durable. Calls must not overlap. */
   append(parts: readonly Uint8Array[]): Promise<void> {
     const record = Buffer.concat([Buffer.allocUnsafe(HEAD_BYTES), ...parts]);
     assert(this.fits(record.length - HEAD_BYTES), 'a record does not fit in the journal');
@@ -155,7 +155,7 @@ export class Journal {
     return this.#write(record, at);
   }
 
-  /** Goes on at the beginning: all that was written is stored elsewhere, with this mark. */
+  /** Rewinds to offset 0. The caller must store all records elsewhere, with the returned mark. */
   rewind(): JournalPosition {
     this.#offset = 0;
     return this.mark;
@@ -181,7 +181,7 @@ export class Journal {
   }
 }
 
-/** What the record of this number holds; undefined when it does not stand whole at `offset`. */
+/** The content of record `number`; undefined unless it is intact at `offset`. */
 function recordAt(bytes: Buffer, offset: number, number: number): Buffer | undefined {
   const body = offset + HEAD_BYTES;
   if (body > bytes.length) return undefined;
@@ -191,7 +191,7 @@ function recordAt(bytes: Buffer, offset: number, number: number): Buffer | undef
   return sound ? bytes.subarray(body, end) : undefined;
 }
 
-/** As `recordAt`, of a record with one wrong byte. */
+/** Like `recordAt`, for a record with one corrupt byte. */
 function repairedAt(bytes: Buffer, offset: number, number: number): Buffer | undefined {
   const body = offset + HEAD_BYTES;
   if (body > bytes.length) return undefined;
@@ -205,7 +205,7 @@ function repairedAt(bytes: Buffer, offset: number, number: number): Buffer | und
   return bytes.readDoubleLE(offset + 8) === number ? withLength(bytes, offset) : undefined;
 }
 
-/** The content when the wrong byte is one of its length. */
+/** The record's content if the corrupt byte is in its length field. */
 function withLength(bytes: Buffer, offset: number): Buffer | undefined {
   const body = offset + HEAD_BYTES;
   const head = Buffer.from(bytes.subarray(offset + 4, body));

@@ -1,13 +1,13 @@
 /**
- * The durable log: a database on LMDB, and before it a journal.
+ * The durable raft log: an LMDB database with a journal in front of it.
  *
- * A commit of LMDB syncs twice, and writes the path to each page that it changes. So a save adds one
- * synced record to the journal, and that is all that raft waits for; now and then what the journal has
- * gathered goes into the database as one transaction. A start reads the database, then the journal.
+ * An LMDB commit syncs twice and rewrites the path to each changed page. So a save appends one
+ * synced journal record, which is all that raft waits for, and the records are periodically flushed
+ * to the database in one transaction. Startup reads the database, then the journal.
  *
- * Terms of all entries and the newest entries themselves are also kept in memory, so that the core's
- * reads seldom touch the disk; what is not in the database yet always is there. What is long, as
- * removing many entries or storing a snapshot, goes in short transactions.
+ * All terms and the newest entries, including all unflushed ones, are kept in memory, so the core
+ * rarely reads the disk. Long operations, such as compaction or storing a snapshot, are split into
+ * short transactions.
  */
 import assert from 'node:assert/strict';
 import { existsSync, statSync } from 'node:fs';
@@ -53,15 +53,15 @@ const KEY = {
 
 const KEYS: ReadonlySet<string> = new Set(Object.values(KEY));
 
-/** What to do about a damaged one. */
+/** The advice in the error for a corrupt log. */
 export const REMEDY =
   'restore the state directory from a copy, restore a backup into a new directory ' +
   '(skein cluster restore), or, if other managers are running, join them with a new state directory';
 
-/** What the journal gathers before it goes into the database, about. */
+/** Approximate journal bytes that trigger a flush to the database. */
 const FLUSH_BYTES = 1024 * 1024;
 
-// Twice the journal: what is being written into the database, and what comes meanwhile.
+// The cache must hold two journals: the one being flushed, and what arrives meanwhile.
 assert(
   2 * JOURNAL_BYTES <= CACHE_BYTES_MIN,
   'an entry that is not in the database must be in memory',
@@ -71,7 +71,7 @@ export class LmdbLog implements DurableLog {
   readonly #directory: string;
   readonly #database: EncryptedDatabase;
   readonly #journal: Journal;
-  /** As stored, once somebody has asked: every call that comes to a manager does. */
+  /** Cached, because every call to a manager reads it. */
   #member: RaftMember | undefined;
   #peers: readonly RaftMember[] | undefined;
   readonly #state: EncryptedTable<string>;
@@ -80,24 +80,23 @@ export class LmdbLog implements DurableLog {
   readonly #cipher: Cipher;
   #hardState: HardState = HardState.create();
   #snapshot: Description | undefined;
-  /** The last entry that is gone, and its term. */
+  /** The last compacted entry. */
   #compacted = { index: 0, term: 0 };
   #terms = new TermRuns(1);
   readonly #cache = new EntryCache();
   readonly #unflushed = new UnflushedRecords();
-  /** The last entry in the database. */
+  /** The index of the last entry in the database. */
   #stored = 0;
-  /** The database is written by one after the other. */
+  /** Serializes flushes. */
   #flushing: Promise<void> = Promise.resolve();
-  /** Why a save failed: what is in memory was never written. */
+  /** Set once a save has failed, after which memory is ahead of the disk. */
   #failure: Error | undefined;
 
   /**
-   * Opens the log in `directory`, which must exist, or makes a new one.
+   * Opens or creates the log in `directory`, which must exist.
    *
-   * @param dataKey seals; `old`, if it is given, only opens what it sealed before: see `rekey`.
-   * @throws DamagedFileError, also when these are not the keys it was written with; LogInUseError when
-   * another process has it open
+   * @param dataKey the encryption key; `old`, if given, only decrypts (see `rekey`)
+   * @throws DamagedFileError, also for wrong keys; LogInUseError if another process has it open
    */
   constructor(directory: string, dataKey: Uint8Array, old?: Uint8Array) {
     this.#directory = directory;
@@ -118,7 +117,7 @@ export class LmdbLog implements DurableLog {
     }
   }
 
-  /** @throws DamagedFileError in place of what a damaged file makes of `read` */
+  /** Runs `read`, converting corruption errors to DamagedFileError. */
   #inWords<T>(read: () => T): T {
     try {
       return read();
@@ -148,12 +147,12 @@ export class LmdbLog implements DurableLog {
       this.#remember(decodeEntry(key, value));
     }
     this.#stored = this.lastIndex();
-    // Before anything is written.
+    // This must precede any write.
     this.#database.assertOurs(this.#directory);
     this.#replay();
   }
 
-  /** What was saved after the database was last written. */
+  /** Replays the journal's records since the last flush. */
   #replay(): void {
     const stored = this.#state.get(KEY.journal);
     const mark = stored === undefined ? JOURNAL_START : decodeJournalMark(stored);
@@ -161,7 +160,7 @@ export class LmdbLog implements DurableLog {
       if (this.#journal.wasUsed())
         throw new LmdbFileError('the database does not record its position in the journal');
       this.#journal.create();
-      // From now on the journal has to be there, and another data key is found out.
+      // From now on, a missing journal or a wrong data key is detected.
       this.#database.writeNow(() => this.#state.put(KEY.journal, encodeJournalMark(mark)));
     }
     for (const record of this.#journal.open(mark, (content) => this.#isEncrypted(content))) {
@@ -184,11 +183,11 @@ export class LmdbLog implements DurableLog {
       for (const { index, encrypted } of entries) this.#entries.decrypt(index, encrypted);
       return true;
     } catch {
-      return false; // it was torn, and mending it made something else of it
+      return false; // the record was torn, so the repair produced garbage
     }
   }
 
-  /** Records of the journal of which the disk had changed a byte, when the log was opened. */
+  /** The number of journal records in which a corrupt byte was repaired at startup. */
   get repaired(): number {
     return this.#journal.repaired;
   }
@@ -226,7 +225,7 @@ export class LmdbLog implements DurableLog {
     if (cached !== undefined) return limitBytes(cached, bytesMax);
     const read: Entry[] = [];
     let bytes = 0;
-    // What is in memory may not be in the database yet.
+    // Cached entries may not be in the database yet.
     const until = Math.min(end, this.#cache.first);
     for (const { key, value, encryptedBytes } of this.#entries.range(from, until)) {
       bytes += encryptedBytes;
@@ -288,18 +287,18 @@ export class LmdbLog implements DurableLog {
     const record = encodeSaved(saved);
     const bytes = record.reduce((sum, part) => sum + part.length, 0);
     const written = this.#journal.fits(bytes) ? this.#journal.append(record) : this.#flush(true);
-    setImmediate(() => this.#cipher.prepare()); // while the disk works, and behind what is sent
+    setImmediate(() => this.#cipher.prepare()); // during the disk write, after sending
     await written;
-    // The next save fails when this does.
+    // If the flush fails, the next save fails.
     if (this.#unflushed.bytes >= FLUSH_BYTES) this.#flush().catch(() => undefined);
   }
 
-  /** A leader's snapshot and what comes with it: all of that is in the database at once. */
+  /** Stores a leader's snapshot with the rest of `persist`; both take effect atomically. */
   async #saveReceived(persist: Persist, received: ReceivedSnapshot): Promise<void> {
     await this.#flush();
     const described = await this.#writePieces(received.meta, received.chunks);
     const { index, term } = described.meta;
-    // What stands after it would be taken for entries that follow it.
+    // Later entries would be mistaken for the snapshot's successors.
     this.#truncate(index + 1);
     this.#snapshot = described;
     this.#compactTo({ index, term });
@@ -309,7 +308,7 @@ export class LmdbLog implements DurableLog {
     await this.#removeGone();
   }
 
-  /** Shows at once in memory what is being saved. */
+  /** Encrypts a save and makes it visible in memory immediately. */
   #take({ entries, hardState }: Persist): Saved {
     const [first] = entries;
     assert((first?.index ?? 0) <= this.lastIndex() + 1, `gap before ${first?.index}`);
@@ -336,32 +335,31 @@ export class LmdbLog implements DurableLog {
     if (hardState !== undefined) this.#unflushed.setState(KEY.hardState, hardState);
   }
 
-  /** Forgets entries from `index` on, which a new leader has overruled. */
+  /** Drops the entries from `index` on, which a new leader has overwritten. */
   #truncate(index: number): void {
     for (let i = this.lastIndex(); i >= index; i -= 1) this.#unflushed.removeEntry(i);
     this.#cache.truncate(index);
     this.#terms.truncate(index);
   }
 
-  /** Goes into the database with the next flush. */
+  /** Queues a state record for the next flush. */
   #setState(key: string, plain: Uint8Array): void {
     this.#unflushed.setState(key, this.#state.encrypt(key, plain));
   }
 
   /**
-   * Brings the database up to date with all that was shown so far, in one transaction. Resolves when
-   * that is durable.
+   * Writes all unflushed records to the database in one transaction. Resolves when that is durable.
    *
-   * @param rewinds the journal starts anew: no record of it may be on its way
+   * @param rewinds also rewinds the journal, which must have no write in flight
    */
   #flush(rewinds = false): Promise<void> {
     const flushed = this.#flushing.then(() => this.#flushNow(rewinds));
-    this.#flushing = flushed.catch(() => undefined); // told to who waits for it
+    this.#flushing = flushed.catch(() => undefined); // the caller gets the error
     return flushed;
   }
 
   async #flushNow(rewinds: boolean): Promise<void> {
-    // What an earlier one could not write would be missing.
+    // The records of a failed flush would be missing.
     if (this.#failure !== undefined) throw this.#failure;
     const mark = rewinds ? this.#journal.rewind() : this.#journal.mark;
     this.#setState(KEY.journal, encodeJournalMark(mark));
@@ -390,13 +388,13 @@ export class LmdbLog implements DurableLog {
 
   async saveSnapshot(meta: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
     const described = await this.#writePieces(meta, chunks);
-    // Only this makes it the newest snapshot; a crash before leaves the old one in force.
+    // This write makes it the newest snapshot; a crash before it keeps the old one.
     await this.#database.write(() => this.#state.put(KEY.snapshot, encodeMeta(described)));
     this.#snapshot = described;
     await this.#removeGone();
   }
 
-  /** Stores the content of a snapshot that is not in force yet, in short transactions. */
+  /** Stores a snapshot's content in short transactions, without making it current. */
   async #writePieces(
     meta: SnapshotMeta,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -414,7 +412,7 @@ export class LmdbLog implements DurableLog {
     return this.#removeGone();
   }
 
-  /** Removes entries before the first one, and pieces of snapshots that are not in force. */
+  /** Removes compacted entries and the pieces of other snapshots. */
   async #removeGone(): Promise<void> {
     const first = this.firstIndex();
     await this.#entries.removeAll(
@@ -446,21 +444,20 @@ export class LmdbLog implements DurableLog {
       index <= (this.#snapshot?.meta.index ?? 0),
       'cannot compact entries that no snapshot covers',
     );
-    // The mark first: whatever a crash leaves of what stands before it is no part of the log. What the
-    // journal has of it goes into the database too, and never comes back.
+    // Store the position first, so that earlier entries left by a crash are ignored. The flush also
+    // covers the journal's copies, so they are never replayed.
     this.#compactTo({ index, term });
     await this.#flush();
     await this.#removeGone();
   }
 
   /**
-   * Seals with `key` from now on, and seals anew all that another key sealed. Yields when another
-   * short transaction is durable, and may be left at any of them; when it ends, no other key is of
-   * use any more.
+   * Switches to `key` and re-encrypts all records. Yields after each short, durable transaction,
+   * and may be abandoned at any yield. Once it finishes, older keys are no longer needed.
    */
   async *rekey(key: Uint8Array): AsyncGenerator<void, void> {
     this.#cipher.use(key);
-    await this.#flush(); // the journal is of no use then, with whatever key it is sealed
+    await this.#flush(); // after this the journal's records, under any key, are not needed
     yield* this.#state.reseal();
     yield* this.#entries.reseal();
     yield* this.#pieces.reseal();

@@ -1,4 +1,4 @@
-/** The log's own records as bytes. */
+/** Encodes and decodes the log's own records. */
 import { ClusterSnapshot } from '../../../shared/wire/gen/snapshot.ts';
 import { SnapshotMetadata } from '../../../shared/wire/gen/raftpb.ts';
 import type { SnapshotMeta } from './durable-log.ts';
@@ -11,7 +11,7 @@ export type Description = {
   readonly bytes: number;
 };
 
-/** Bytes of its content, number of its pieces, length of raft's part; raft's and the cluster's own. */
+/** Content bytes, piece count and raft metadata length; raft and cluster metadata follow. */
 const HEAD_BYTES = 16;
 
 export function encodeMeta({ meta, pieces, bytes }: Description): Buffer {
@@ -33,7 +33,7 @@ export function decodeMeta(stored: Buffer): Description {
   return { bytes, pieces, meta: { ...raft, ...ClusterSnapshot.decode(stored.subarray(split)) } };
 }
 
-/** What one save adds to the journal; everything in it is sealed as it is in the database. */
+/** One save's journal record. Its parts are encrypted as in the database. */
 export type Saved = {
   readonly hardState: Buffer | undefined;
   /** In order; they replace everything from the first one's index on. */
@@ -42,7 +42,7 @@ export type Saved = {
 
 export type EncryptedEntry = { readonly index: number; readonly encrypted: Buffer };
 
-/** Index and length before each part; the hard state, if there is one, stands first with index 0. */
+/** Each part starts with its index and length. The hard state, if any, is first, with index 0. */
 const PART_HEAD_BYTES = 12;
 
 export function encodeSaved({ hardState, entries }: Saved): Buffer[] {
@@ -81,7 +81,6 @@ export const decodeJournalMark = (stored: Buffer): JournalPosition => ({
   offset: stored.readDoubleLE(8),
 });
 
-/** One place in the log. */
 type LogPosition = { readonly index: number; readonly term: number };
 
 export function encodePosition({ index, term }: LogPosition): Buffer {

@@ -1,4 +1,4 @@
-/** The contents of snapshots in the log's database, piece by piece, written in short transactions. */
+/** Stores snapshot contents as pieces in the log's database, in short transactions. */
 import assert from 'node:assert/strict';
 import type { SnapshotMeta, StoredSnapshot } from './durable-log.ts';
 import type { Description } from './records.ts';
@@ -9,7 +9,7 @@ type PieceKey = [snapshot: number, piece: number];
 export class SnapshotPieces {
   readonly #database: EncryptedDatabase;
   readonly #table: EncryptedTable<PieceKey>;
-  /** Snapshots that somebody reads: their pieces stay, and how many read them. */
+  /** Reader counts by snapshot index. A snapshot with readers is not deleted. */
   readonly #readers = new Map<number, number>();
 
   constructor(database: EncryptedDatabase) {
@@ -17,7 +17,7 @@ export class SnapshotPieces {
     this.#table = database.table('pieces', ([index, piece]) => `snapshot/${index}/${piece}`);
   }
 
-  /** Stores the content of a snapshot that is not in force yet. */
+  /** Stores a snapshot's content, without making it current. */
   async write(
     meta: SnapshotMeta,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -44,7 +44,7 @@ export class SnapshotPieces {
     return { meta, pieces, bytes };
   }
 
-  /** Can be read until it is disposed of. */
+  /** The result is readable until it is disposed of. */
   read({ meta, pieces, bytes }: Description): StoredSnapshot {
     const { index } = meta;
     this.#readers.set(index, (this.#readers.get(index) ?? 0) + 1);
@@ -53,14 +53,14 @@ export class SnapshotPieces {
       if (!reading) return;
       reading = false;
       const others = (this.#readers.get(index) ?? 1) - 1;
-      // Pieces that are of no use any more go with the next snapshot.
+      // Obsolete pieces are deleted with the next snapshot.
       if (others === 0) this.#readers.delete(index);
       else this.#readers.set(index, others);
     };
     return { meta, bytes, chunks: this.#chunks(index, pieces), [Symbol.dispose]: release };
   }
 
-  /** Removes all but those of the snapshot at `index`, and those that somebody reads. */
+  /** Removes all snapshots except the one at `index` and those being read. */
   async removeOthers(index: number | undefined): Promise<void> {
     await this.#table.removeAll(
       ([other]) => other !== index && !this.#readers.has(other),
@@ -68,7 +68,7 @@ export class SnapshotPieces {
     );
   }
 
-  /** Seals anew what another key sealed; yields when another short transaction is durable. */
+  /** Re-encrypts all pieces with the current key. Yields after each short, durable transaction. */
   reseal(): AsyncGenerator<void, void> {
     return this.#table.reseal();
   }

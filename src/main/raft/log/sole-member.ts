@@ -1,11 +1,10 @@
 /**
- * What makes the log of one manager the log of a group of one (LOG13): the others are
- * removed, by entries like any that a leader writes, in a term of their own.
+ * Turns a manager's log into that of a single-member group (LOG13), by appending ordinary removal
+ * entries for the other members in a new term.
  *
- * Entries that this manager has and does not know to be committed stay. They may have been
- * acknowledged by a majority that is lost now, and this log is the last to tell; one that was not
- * acknowledged may still come to pass, as after any election. Only the removal of this manager itself,
- * unless it is committed, goes with all that stands behind it.
+ * Entries not known to be committed are kept. A majority that is now lost may have acknowledged
+ * them, and as after any election an unacknowledged entry may commit. The exception is an
+ * uncommitted removal of this manager, which is dropped with everything after it.
  */
 import type { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { RaftMember as RaftMemberCodec } from '../../../shared/wire/gen/raft.ts';
@@ -23,9 +22,9 @@ import type { SnapshotMeta } from './durable-log.ts';
 /** Encoded bytes read at a time. */
 const READ_BYTES = 1 << 20;
 
-/** Who belongs to the group at the end of a log, and who was removed before. */
+/** The members at the end of a log, and the removed IDs. */
 export type GroupInLog = {
-  /** By raft id; undefined for one of whom only that is known. */
+  /** By raft ID; undefined if only the ID is known. */
   readonly members: ReadonlyMap<bigint, RaftMember | undefined>;
   readonly removed: ReadonlySet<bigint>;
 };
@@ -59,7 +58,7 @@ function* changesIn(log: LogStorage, from: number, end: number): Generator<Place
   }
 }
 
-/** Where what stays ends: before the removal of this member, if that is not committed. */
+/** The end of the entries to keep: before an uncommitted removal of this member, if any. */
 function endOfKept(log: LogStorage, raftId: bigint): number {
   const end = log.lastIndex() + 1;
   const { commit } = log.initialState().hardState;
@@ -70,15 +69,15 @@ function endOfKept(log: LogStorage, raftId: bigint): number {
   return end;
 }
 
-/** How a log becomes that of a group of one. */
+/** The change that makes a log single-member. */
 export type SoleMember = {
-  /** As it was. */
+  /** The group before the change. */
   readonly group: GroupInLog;
   /** What to store; null when nothing is left to do. */
   readonly persist: Persist | null;
 };
 
-/** `self` must not be among those that the group of the log has removed: who was, is so for ever. */
+/** `self` must not have been removed in this log, because removal is permanent. */
 export function soleMember(
   log: LogStorage,
   snapshot: SnapshotMeta | undefined,
@@ -93,10 +92,10 @@ export function soleMember(
     return { type: EntryType.EntryConfChange, term, index: end + i, data };
   });
   if (entries.length === 0 && end <= log.lastIndex()) {
-    // What does not stay goes when something takes its place.
+    // Truncating the log requires an entry to overwrite with.
     entries.push({ type: EntryType.EntryNormal, term, index: end, data: undefined });
   }
-  // A removal at the end of the log counts only once it is committed, and others may be needed for that.
+  // A removal at the end of the log must also be committed, which could need other members.
   if (entries.length === 0 && before.commit === log.lastIndex()) return { group, persist: null };
   const hardState = { term, vote: NONE, commit: end - 1 + entries.length };
   return { group, persist: { hardState, snapshot: null, entries, mustSync: true } };

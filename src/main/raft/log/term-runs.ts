@@ -1,13 +1,13 @@
 /**
- * The terms of a log's entries. Terms never fall and change only with an election, so they are kept as
- * runs: a log of any length takes a few numbers.
+ * The terms of a log's entries, run-length encoded. Terms only increase, and only with an election,
+ * so a log of any length takes a few numbers.
  */
 import assert from 'node:assert/strict';
 
 type Run = { readonly from: number; readonly term: number };
 
 export class TermRuns {
-  /** Ascending; the last one goes on to the end. */
+  /** Ascending; the last run extends to the end of the log. */
   #runs: Run[] = [];
   #first: number;
   #last: number;

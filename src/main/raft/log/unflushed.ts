@@ -1,4 +1,4 @@
-/** What the journal has and the database lacks, sealed. */
+/** Encrypted records that are in the journal but not yet in the database. */
 
 export type Unflushed = {
   readonly entries: ReadonlyMap<number, Buffer>;
@@ -10,7 +10,7 @@ export class UnflushedRecords {
   #state = new Map<string, Buffer>();
   #entryBytes = 0;
 
-  /** Of entries; the state is small. */
+  /** Counts only entries; the state is small. */
   get bytes(): number {
     return this.#entryBytes;
   }
@@ -34,7 +34,7 @@ export class UnflushedRecords {
     this.#state.set(key, encrypted);
   }
 
-  /** Everything, to be written into the database; what comes from now on goes with the next flush. */
+  /** Returns all records for a flush, and resets. */
   take(): Unflushed {
     const taken = { entries: this.#entries, state: this.#state };
     this.#entries = new Map();

@@ -1,10 +1,10 @@
 /**
- * Messages to a member that is reached, many in one call: a call for each costs both sides far more than
- * all that raft does with it.
+ * Streams many messages to a reachable member in one call. A call per message costs both sides far
+ * more than raft's own processing.
  *
- * A call is ended soon after it began, however much there is to send, since its answer is what tells that
- * the messages have arrived. They leave when the turn that sent them has done all else, as to begin the
- * write of what they carry, or to apply what they tell of.
+ * Each call is ended after a short time even under load, because its response confirms delivery.
+ * Messages are written after the turn's other work, such as starting the disk write or applying
+ * entries.
  */
 import { type Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { CarryRequest } from '../../../shared/wire/gen/replication.ts';
@@ -12,9 +12,9 @@ import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
 
 export const CARRIER_LIMITS = {
-  /** How long a call takes messages. */
+  /** How long a call accepts messages. */
   callMs: 250,
-  /** How long a commit mark may wait for an append to ride on. */
+  /** How long a commit index may wait to be piggybacked on an append. */
   markMs: 2,
 } as const;
 
@@ -23,36 +23,36 @@ type Call = ReturnType<ServiceClient<'Replication'>['Carry']>;
 export type CarrierOptions = {
   /** Begins a call, which ends when `signal` is aborted. */
   readonly open: (signal: AbortSignal) => Call;
-  /** Messages that wait; one more, and the member counts as not reached. */
+  /** Maximum queued messages; beyond this the member counts as unreachable. */
   readonly queueMax: number;
-  /** For each message to be taken, and for the answer. */
+  /** Timeout for each message, and for the response. */
   readonly timeoutMs: number;
-  /** All messages of a call have arrived. */
+  /** Called when all messages of a call have been delivered. */
   readonly onArrived: () => void;
-  /** A call failed, and what waited is dropped. */
+  /** Called when a call has failed and the queue was dropped. */
   readonly onFailed: (error: unknown) => void;
 };
 
-/** Whether a message only says how far the leader has committed. */
+/** Whether a message carries only the leader's commit index. */
 const isMark = ({ type, entries }: Message): boolean =>
   type === MessageType.MsgApp && entries.length === 0;
 
-/** Whether a follower that gets `next` needs `mark` no more. */
+/** Whether `next` makes `mark` redundant. */
 const reportsToo = (next: Message, mark: Message): boolean =>
   next.type === MessageType.MsgApp && next.term === mark.term && next.commit >= mark.commit;
 
 export class Carrier {
   readonly #options: CarrierOptions;
   readonly #queue: Message[] = [];
-  /** Waits for an append to ride on. */
+  /** A commit-only message that waits to be piggybacked. */
   #mark: Message | undefined;
   #markTimer: NodeJS.Timeout | undefined;
-  /** A call is taking messages. */
+  /** Whether a call is accepting messages. */
   #taking = false;
-  /** It has done so for long enough. */
+  /** Whether that call should end. */
   #isOver = false;
   #wake: (() => void) | undefined;
-  /** Calls whose answer has not come. */
+  /** Calls that await their response. */
   readonly #calls = new Set<Promise<void>>();
   #closed = false;
 
@@ -68,7 +68,7 @@ export class Carrier {
     else this.#push(message);
   }
 
-  /** The call under way takes no more messages; resolves when all calls until now have had their answer, or failed. */
+  /** Ends the current call; resolves when all calls so far have completed or failed. */
   async turnOver(): Promise<void> {
     this.#isOver = true;
     this.#wake?.();
@@ -109,7 +109,7 @@ export class Carrier {
     this.#calls.add(call);
   }
 
-  /** One call. Never rejects. */
+  /** Runs one call. Never rejects. */
   async #carry(): Promise<void> {
     const late = new AbortController();
     const deadline = setTimeout(() => late.abort(), this.#options.timeoutMs);
@@ -126,7 +126,7 @@ export class Carrier {
     }
   }
 
-  /** Sends what there is until the call has taken messages for long enough. */
+  /** Writes queued messages until the call's time is up. */
   async #fill(call: Call, deadline: NodeJS.Timeout): Promise<void> {
     this.#isOver = false;
     const end = setTimeout(() => {

@@ -1,5 +1,6 @@
 /**
- * Cutting a snapshot that is too large for one gRPC message, and putting it together again: each piece is the whole message with a slice of the snapshot's data.
+ * Splits a snapshot that is too large for one gRPC message, and reassembles it. Each chunk is the
+ * whole raft message with a slice of the snapshot's data.
  */
 import { StreamRaftMessageRequest } from '../../../shared/wire/gen/raft.ts';
 import { type Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
@@ -7,14 +8,14 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { announcedBytes } from '../../store/entry-codec.ts';
 import type { SnapshotSource } from '../snapshot-source.ts';
 
-/** Far less than a receiver takes in one message: each piece is made, and taken, in one turn. */
+/** Far below the receiver's message limit, because each chunk is processed in one turn. */
 const CHUNK_BYTES_MAX = 256 * 1024;
-/** Room for the lengths that stand before nested messages. */
+/** Room for the length prefixes of nested messages. */
 const LENGTHS_BYTES = 64;
-/** What a snapshot may say of its size; more is allocated when it comes. */
+/** Caps the preallocation for a snapshot's announced size; the buffer can still grow. */
 const ANNOUNCED_BYTES_MAX = 4 * 1024 ** 3;
 
-/** The messages to send for one with a snapshot, in order, made as they are asked for. */
+/** Lazily generates the chunks of a message with a snapshot. */
 export function* split(
   message: Message,
   { metadata, pieces }: Omit<SnapshotSource, typeof Symbol.dispose>,
@@ -50,8 +51,8 @@ function* slices(pieces: Iterable<Uint8Array>, bytes: number): Generator<Uint8Ar
 }
 
 /**
- * The message that the pieces are of; undefined when there was none.
- * @throws RpcError InvalidArgument when the pieces do not belong together
+ * Reassembles a message from its chunks; undefined if there are none.
+ * @throws RpcError InvalidArgument if the chunks do not belong together
  */
 export async function join(
   pieces: AsyncIterable<StreamRaftMessageRequest>,
@@ -73,7 +74,7 @@ export async function join(
   return { ...first, snapshot: { ...first.snapshot, data: whole.bytes } };
 }
 
-/** Bytes that come slice by slice, each copied to its place at once: their size is known from the start. */
+/** A buffer that is preallocated to the announced size, so that each slice is copied only once. */
 class Growing {
   #buffer: Buffer;
   #length = 0;

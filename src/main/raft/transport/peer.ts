@@ -1,9 +1,9 @@
 /**
- * The way to one other member: its queue, its connection, and whether it answers.
+ * The transport to one member: its queue, connection and reachability.
  *
- * Messages leave in order, several at a time: each in a call of its own, or many in one call once a peer
- * of Skein's own is reached (`carrier.ts`). One that fails says that the peer is not reached; what
- * waits behind it is stale by the time it could leave, and is dropped: raft sends anew.
+ * Messages are sent in order, several at a time: one per call, or many per call to a reachable
+ * Skein peer (`carrier.ts`). A failure marks the peer unreachable and drops the queue, which would
+ * be stale by the time it could be sent. Raft retransmits.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { HealthCheckResponseServingStatus as Serving } from '../../../shared/wire/gen/health.ts';
@@ -24,46 +24,49 @@ import { Carrier } from './carrier.ts';
 import { split } from './chunks.ts';
 
 export const PEER_LIMITS = {
-  /** Messages that wait; one more, and the peer counts as not reached. */
+  /** Maximum queued messages; beyond this the peer counts as unreachable. */
   queueMax: 4096,
-  /** Messages on their way at a time. */
+  /** Maximum concurrent calls. */
   callsMax: 16,
-  /** For each message, or piece of one, to be taken. */
+  /** Timeout for each message or chunk. */
   sendTimeoutMs: 2000,
-  /** A connection that was lost is tried again this often, as long as it is broken off again. */
+  /** Redials of a lost connection, as long as each new one is reset too. */
   redialsMax: 3,
   redialPauseMs: 20,
 } as const;
 
-/** By this text a sender learns that it was removed. */
+/** The error text by which a sender recognizes its own removal. */
 export const REMOVED_TEXT = 'raft: member was removed from the cluster';
 
-/** What a peer tells of its messages. */
+/** Callbacks for delivery results. */
 export type PeerEvents = {
   readonly unreachable: (raftId: bigint) => void;
   readonly snapshot: (raftId: bigint, arrived: boolean) => void;
-  /** Its connection ended and nobody listens there: its process has ended, most likely. */
+  /** The connection ended and the port is closed, so the peer's process has probably exited. */
   readonly gone: (raftId: bigint) => void;
-  /** A peer says that this member was removed from the group. */
+  /** A peer reports that this member was removed from the group. */
   readonly removed: () => void;
 };
 
-/** `onLost` is told when the connection has ended, unless it was closed here. */
+/** `onLost` is called when the connection ends, unless it was closed locally. */
 export type Connect = (address: string, onLost: () => void) => Channel;
 
 export type PeerOptions = {
   readonly raftId: bigint;
   readonly address: string;
   readonly connect: Connect;
-  /** Where this member is reached: who does not know it yet must be able to answer. */
+  /** This member's address, so that a peer that does not know it yet can respond. */
   readonly ownAddress: () => string;
-  /** What is to be sent with a message that promises a snapshot. */
+  /** Opens the data for a MsgSnap. */
   readonly openSnapshot: () => SnapshotSource;
   readonly events: PeerEvents;
   readonly log: Log;
 };
 
-/** Whether those that come behind a message must not wait for it: who gets it asks whether its sender is there. */
+/**
+ * Whether a message is slow and would block later ones: snapshots are large, and a vote request
+ * makes the receiver check the sender's health.
+ */
 const needsOwnCall = ({ type }: Message): boolean =>
   type === MessageType.MsgSnap || type === MessageType.MsgVote || type === MessageType.MsgPreVote;
 
@@ -73,7 +76,7 @@ export class Peer {
   #channel: Channel;
   readonly #queue: Message[] = [];
   readonly #carrier: Carrier;
-  /** Whether the peer is one of Skein's own, which takes many messages in a call; unless it is not known. */
+  /** Whether the peer is a Skein manager, which supports `Carry`; undefined if unknown. */
   #carries: boolean | undefined;
   #calls = 0;
   #activeSinceMs: number | undefined;
@@ -92,12 +95,12 @@ export class Peer {
     });
   }
 
-  /** Whether the last message arrived. */
+  /** Whether the last message was delivered. */
   get active(): boolean {
     return this.#activeSinceMs !== undefined;
   }
 
-  /** Since when every message arrived, by the process's own clock; undefined while it is not so. */
+  /** Since when all messages have been delivered, by the monotonic clock; undefined if inactive. */
   get activeSinceMs(): number | undefined {
     return this.#activeSinceMs;
   }
@@ -113,7 +116,7 @@ export class Peer {
     this.#pump();
   }
 
-  /** Whether the peer says that it takes part in raft. */
+  /** Whether the peer's `Raft` health is serving. */
   async isHealthy(): Promise<boolean> {
     try {
       const options = { timeoutMs: PEER_LIMITS.sendTimeoutMs };
@@ -128,11 +131,11 @@ export class Peer {
     }
   }
 
-  /** Goes on over a new connection, with this node's identity of now. */
+  /** Switches to a new connection with this node's current certificate. */
   reconnect(): void {
     const old = this.#channel;
     this.#channel = this.#connect();
-    // A call that was cut off would say that its messages are lost.
+    // Let current calls finish, or their messages would be reported as lost.
     void this.#carrier.turnOver().then(() => old.close());
   }
 
@@ -147,10 +150,10 @@ export class Peer {
     return this.#options.connect(this.address, () => void this.#onLost());
   }
 
-  /** Never rejects. A member that is only slow, or whose listener is back, is not gone. */
+  /** Reports the peer as gone, unless it is only slow or listens again. Never rejects. */
   async #onLost(): Promise<void> {
     const { raftId, events, log } = this.#options;
-    this.#carries = undefined; // whoever listens there next may be of another version
+    this.#carries = undefined; // the peer may restart with another version
     for (let dials = 1; dials <= PEER_LIMITS.redialsMax; dials += 1) {
       const failure = await this.#redial();
       if (failure === undefined || this.#closed) return;
@@ -162,7 +165,7 @@ export class Peer {
     events.gone(raftId);
   }
 
-  /** Whether, and how, the other side turned a new connection down. */
+  /** Dials again and returns how the connection was refused, if it was. */
   async #redial(): Promise<ReturnType<typeof dialFailure>> {
     try {
       const options = { timeoutMs: PEER_LIMITS.sendTimeoutMs };
@@ -232,7 +235,7 @@ export class Peer {
       await this.#stream(message);
     } catch (error) {
       if (!hasCode(error, Code.UNIMPLEMENTED)) throw error;
-      // A peer of before streams.
+      // An older peer without streaming.
       const whole = withSnapshot(message, this.#options.openSnapshot);
       const request = new Encoded(ProcessRaftMessageRequest.encode({ message: whole }));
       const options = { timeoutMs: PEER_LIMITS.sendTimeoutMs };
@@ -240,7 +243,7 @@ export class Peer {
     }
   }
 
-  /** Sends a message in the way of Skein's own peers. @returns false when this is none */
+  /** Sends a message through `Carry`. @returns false if the peer does not support it */
   async #carry(message: Message): Promise<boolean> {
     if (this.#carries === false) return false;
     const late = AbortSignal.timeout(PEER_LIMITS.sendTimeoutMs);
@@ -275,7 +278,7 @@ export class Peer {
     }
   }
 
-  /** What stands for a message; each piece of a snapshot in a turn of its own. */
+  /** Yields the message, or its snapshot's chunks, one per turn. */
   async *#pieces(message: Message): AsyncGenerator<Message, void> {
     if (message.type !== MessageType.MsgSnap) {
       yield message;

@@ -1,4 +1,4 @@
-/** What other members send: by SwarmKit's `Raft`, and many in one call by `Replication`. */
+/** Receives raft messages, through SwarmKit's `Raft` service and the batched `Replication`. */
 import { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { type Message, MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import { WireError } from '../../../shared/wire/runtime.ts';
@@ -10,17 +10,17 @@ import { reachableAddress } from '../membership.ts';
 import { join } from './chunks.ts';
 import { REMOVED_TEXT } from './peer.ts';
 
-/** The member that receives. */
+/** The receiving member. */
 export type Receiver = {
   /** 0 until this node is a member. */
   readonly raftId: () => bigint;
   readonly members: () => readonly RaftMember[];
   readonly isRemoved: (raftId: bigint) => boolean;
-  /** A member that this one does not know of yet, or knows elsewhere, says where it is reached. */
+  /** Records the announced address of a member that is unknown or has moved. */
   readonly meet: (member: RaftMember) => void;
-  /** A member that this one does not know of yet does not say where it is reached. */
+  /** Looks up the address of an unknown member that announces none. */
   readonly seek: (raftId: bigint, nodeId: string) => void;
-  /** Asks the member itself whether it takes part. */
+  /** Runs a health check against the member. */
   readonly isHealthy: (raftId: bigint) => Promise<boolean>;
   /** @throws WireError */
   readonly receive: (message: Message) => void;
@@ -29,23 +29,23 @@ export type Receiver = {
 const isVote = ({ type }: Message): boolean =>
   type === MessageType.MsgVote || type === MessageType.MsgPreVote;
 
-/** Whether a message is for this member, and is not one that must not come from outside. */
+/** Whether a message is addressed to this member and is allowed from a peer. */
 async function isWelcome(receiver: Receiver, message: Message): Promise<boolean> {
   if (message.to !== receiver.raftId()) return false;
   // Only the leader proposes.
   if (message.type === MessageType.MsgProp) return false;
   if (!isVote(message)) return true;
-  // Who cannot be reached would be a leader of no use.
+  // An unreachable candidate would be a useless leader.
   const known = receiver.members().some(({ raftId }) => raftId === message.from);
   return known && (await receiver.isHealthy(message.from));
 }
 
-/** Who sent a message, as far as the connection tells. */
+/** A message's sender, as identified by the connection. */
 export type Sender = Pick<Caller, 'nodeId' | 'remoteAddress' | 'listensAt'>;
 
 /**
- * A member that joined while this one was away may lead by now. Its entries would tell of it, but it
- * sends none until it is answered. The same is true of one that has another address since.
+ * Learns the sender's address. A member that joined or moved while this one was down may now lead.
+ * Its entries have the address, but it sends none until it gets a response.
  */
 function meetSender(receiver: Receiver, message: Message, sender: Sender): void {
   const { nodeId, remoteAddress, listensAt } = sender;
@@ -62,8 +62,8 @@ function meetSender(receiver: Receiver, message: Message, sender: Sender): void 
 }
 
 /**
- * Gives a message to the member, or ignores it.
- * @throws RpcError NotFound when its sender was removed
+ * Delivers a message to the member, or ignores it.
+ * @throws RpcError NotFound if its sender was removed
  */
 export async function take(
   receiver: Receiver,

@@ -1,9 +1,9 @@
-/** The ways to all other members, kept in step with the membership. */
+/** The connections to all other members, kept in sync with the membership. */
 import type { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 import { Peer, type PeerOptions } from './peer.ts';
 
-/** For how long a member that was removed may still be told so. */
+/** How long a removed member's connection stays open, so that it learns of its removal. */
 const RETIRED_MS = 8000;
 
 export type TransportOptions = Omit<PeerOptions, 'raftId' | 'address'>;
@@ -18,7 +18,7 @@ export class RaftTransport {
     this.#options = options;
   }
 
-  /** The members to reach from now on, without this one. */
+  /** Sets the peers; `members` must not include this member. */
   setPeers(members: readonly RaftMember[]): void {
     if (this.#stopped) return;
     const wanted = new Map(members.map(({ raftId, addr }) => [raftId, addr]));
@@ -33,7 +33,7 @@ export class RaftTransport {
     }
   }
 
-  /** Messages to members that are not known are dropped: raft sends anew. */
+  /** Drops messages to unknown members; raft retransmits. */
   send(messages: readonly Message[]): void {
     for (const message of messages) {
       const peer = this.#peers.get(message.to);
@@ -42,22 +42,22 @@ export class RaftTransport {
     }
   }
 
-  /** Whether the last message to this member arrived. */
+  /** Whether the last message to a member was delivered. */
   isActive(raftId: bigint): boolean {
     return this.#peers.get(raftId)?.active ?? false;
   }
 
-  /** Since when all messages to this member arrived. */
+  /** Since when all messages to a member have been delivered. */
   activeSinceMs(raftId: bigint): number | undefined {
     return this.#peers.get(raftId)?.activeSinceMs;
   }
 
-  /** Asks the member itself. False for one that is not known. */
+  /** Runs a health check against a member. False if it is unknown. */
   async isHealthy(raftId: bigint): Promise<boolean> {
     return (await this.#peers.get(raftId)?.isHealthy()) ?? false;
   }
 
-  /** This node has another certificate. */
+  /** Reconnects after this node's certificate has changed. */
   reconnect(): void {
     for (const peer of this.#peers.values()) peer.reconnect();
   }
