@@ -14,6 +14,7 @@ import { Store } from './store.ts';
 export type Run = {
   readonly isStored: boolean;
   readonly services: readonly DeployedService[];
+  readonly warnings: readonly string[];
   readonly result?: { readonly outcome: DeployOutcome | 'unknown'; readonly message: string };
 };
 
@@ -66,13 +67,14 @@ export async function makePlan(): Promise<void> {
 function after(run: Run, frame: DeployFrame): Run {
   if (frame.type === 'applied') return { ...run, isStored: true };
   if (frame.type === 'result') return { ...run, result: frame };
+  if (frame.type === 'warnings') return { ...run, warnings: [...run.warnings, ...frame.texts] };
   if (frame.type !== 'service') return run;
   const byName = new Map([...run.services, frame.service].map((each) => [each.name, each]));
   return { ...run, services: [...byName.values()] };
 }
 
 export async function applyPlan(id: string, command: string): Promise<void> {
-  let run: Run = { isStored: false, services: [] };
+  let run: Run = { isStored: false, services: [], warnings: [] };
   const show = (): void => {
     if (login.state.session !== undefined) deploy.update({ step: { name: 'run', run, command } });
   };

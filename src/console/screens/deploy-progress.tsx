@@ -146,7 +146,7 @@ function Service({ service, isOver }: { service: DeployedService; isOver: boolea
 }
 
 export function Progress({ run, command }: { run: Run; command: string }): VNode {
-  const { result, services, isStored } = run;
+  const { result, services, isStored, warnings } = run;
   return (
     <>
       {result === undefined ? (
@@ -165,6 +165,7 @@ export function Progress({ run, command }: { run: Run; command: string }): VNode
           )}
         </Notice>
       )}
+      <Messages tone="warn" title={plural(warnings.length, 'warning')} lines={warnings} />
       <div class="card">
         <ul class="rows progress">
           {services.map((service) => (

@@ -4,16 +4,25 @@ import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { MountType } from '../../shared/wire/gen/types.ts';
 import { Channel } from '../rpc/client.ts';
 import { clusterOver } from '../rpc/cluster.ts';
-import { advice } from './advice.ts';
-import { meshWarnings } from './present/diagnoses.ts';
-import { deployNotes } from './volume/notes.ts';
+import { deployWarnings, unlessGone } from '../../shared/client/deploy/warnings.ts';
+import { warningLines } from './present/plan.ts';
 
 test('the checks after a stored change warn when the manager is gone, and do not fail', async () => {
   using channel = new Channel({ to: 'socket', path: `${import.meta.dirname}/absent.sock` });
   const cluster = clusterOver(channel);
   const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
   const spec = ServiceSpec.create({ task: { runtime: { case: 'container', value: { mounts } } } });
-  assert.match(await meshWarnings(cluster, ['id']), /is stored, but its ports .* not checked/);
-  assert.match(await deployNotes(cluster, [spec]), /is stored, but its volumes were not checked/);
-  await assert.rejects(advice('ports', Promise.reject(new Error('a bug'))), /a bug/);
+  const warnings = deployWarnings(cluster, { services: [spec] });
+  assert.match(
+    warningLines(await warnings.afterApply(['id'])),
+    /is stored, but its ports .* not checked/,
+  );
+  assert.match(
+    warningLines(await warnings.afterRollout()),
+    /is stored, but its volumes were not checked/,
+  );
+  await assert.rejects(
+    unlessGone('ports', () => Promise.reject(new Error('a bug'))),
+    /a bug/,
+  );
 });

@@ -39,14 +39,14 @@ services:
 
 const printed = async (...nodes: readonly Node[]): Promise<string> => {
   await using socket = await openControlSocket({ nodes });
-  return await withCluster(socket.path, (clients) => openPorts(clients, services));
+  return (await withCluster(socket.path, (clients) => openPorts(clients, services))).join();
 };
 
 test('a port with an address is refused where engines alone would serve it to everybody', async () => {
   assert.equal(await printed(OURS), '');
   assert.match(
     await printed(OURS, ENGINE),
-    /^Warning: Docker Engine nodes ignore .* shop_web \(127\.0\.0\.1:/,
+    /^Docker Engine nodes ignore .* shop_web \(127\.0\.0\.1:/,
   );
   await assert.rejects(printed(ENGINE), /add a Skein worker/);
 });

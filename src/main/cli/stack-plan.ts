@@ -7,13 +7,11 @@ import type { Build } from '../../shared/stack/build.ts';
 import type { RelativeBinds } from '../../shared/stack/outside.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
-import { warningsOf } from './present/plan.ts';
+import { warningsOf, warningLines } from './present/plan.ts';
 import { planBinds } from './remote/files.ts';
 import { type Resolving, withDigests } from './service/image-digests.ts';
-import { openPorts, socketNotes } from '../../shared/client/deploy/cautions.ts';
 import type { Terminal } from './terminal.ts';
-import { driverChangesIn } from '../../shared/client/deploy/driver-changes.ts';
-import { plannedDiscardNotes } from './volume/node-data.ts';
+import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
 
 type PlanFlags = BuildFlags & {
   readonly prune: boolean;
@@ -52,10 +50,7 @@ export async function planStack(
   const desired = { ...written, services };
   const plan = await planDeploy(cluster, desired, { prune: flags.prune });
   requireAccepted(plan);
-  terminal.err(warningsOf([...warnings, ...(plan.warnings ?? [])]));
-  terminal.err(await openPorts(cluster, services));
-  for (const line of socketNotes(services)) terminal.err(`${line}\n`);
-  terminal.err(await driverChangesIn(control, services));
-  terminal.err(await plannedDiscardNotes(cluster, plan));
+  terminal.err(warningsOf(warnings));
+  terminal.err(warningLines(await deployWarnings(cluster, desired).beforeApply(plan)));
   return { desired, plan: { ...plan, changes: describe(plan.changes) } };
 }

@@ -172,6 +172,8 @@ export type DeployFrame =
   | { readonly type: 'applied'; readonly changes: readonly PlannedChange[] }
   /** Replaces the earlier frame with the same name. */
   | { readonly type: 'service'; readonly service: DeployedService }
+  /** Adds to the earlier warnings. */
+  | { readonly type: 'warnings'; readonly texts: readonly string[] }
   /** The last frame. The outcome is `deployed` only if that of every service is. */
   | { readonly type: 'result'; readonly outcome: DeployOutcome; readonly message: string };
 

@@ -1,6 +1,7 @@
 /** What a deploy changes, for people. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
+import type { Warning } from '../../../shared/client/deploy/warnings.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
@@ -13,6 +14,9 @@ export const planOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) =>
     action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,
   );
+
+export const warningLines = (warnings: readonly Warning[]): string =>
+  printedLines(warnings.map(({ level, text }) => `${level}: ${text}`));
 
 export const warningsOf = (warnings: readonly string[] = []): string =>
   printedLines(warnings.map((text) => `Warning: ${text}`));

@@ -9,9 +9,10 @@ import { ClientCommand } from '../client-command.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { withCluster } from '../connection.ts';
 import { progressOn } from '../progress.ts';
-import { discardNotes } from '../volume/node-data.ts';
 import { timeoutMsOf, waitForServices, type WaitOptions } from '../wait.ts';
 import { waitFlags } from './flags.ts';
+import { discardNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { warningsOf } from '../present/plan.ts';
 
 export abstract class ServiceActionCommand extends ClientCommand {
   static override strict = false;
@@ -58,7 +59,7 @@ export abstract class ServiceActionCommand extends ClientCommand {
     const ids = new Set<string>();
     for (const reference of references) {
       const { id, spec } = await findService(cluster.control, reference);
-      this.terminal.err(await discardNotes(cluster, [spec], [this.preview(spec)]));
+      this.terminal.err(warningsOf(await discardNotes(cluster, [spec], [this.preview(spec)])));
       ids.add(id);
     }
     return ids;

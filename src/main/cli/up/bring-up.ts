@@ -13,18 +13,16 @@ import type { Cluster, Control, WithUploads } from '../../../shared/client/clust
 import { findEngine } from '../engine.ts';
 import type { BuildFlags } from '../images/flags.ts';
 import { withBuiltImages } from '../images/with-built-images.ts';
-import { summaryOf, warningsOf } from '../present/plan.ts';
+import { summaryOf, warningLines } from '../present/plan.ts';
 import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../../../shared/client/published-ports.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import type { Terminal } from '../terminal.ts';
-import { driverChangesIn } from '../../../shared/client/deploy/driver-changes.ts';
-import { plannedDiscardNotes } from '../volume/node-data.ts';
-import { deployNotes } from '../volume/notes.ts';
 import { NotConverged, waitForServices } from '../wait.ts';
 import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 
 type Options = {
   readonly desired: DesiredCluster;
@@ -61,9 +59,8 @@ export async function bringUp(
   });
   const plan = await planDeploy(clients, desired, { prune: true });
   requireAccepted(plan);
-  terminal.err(warningsOf(plan.warnings));
-  terminal.err(await driverChangesIn(control, desired.services));
-  terminal.err(await plannedDiscardNotes(clients, plan));
+  const warnings = deployWarnings(clients, desired);
+  warn(warningLines(await warnings.beforeApply(plan)));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {
     for (const line of createBindSources(sources)) warn(`${line}\n`);
@@ -80,8 +77,10 @@ export async function bringUp(
     if (isWhole || error.services.length === applied.services.length) throw error;
     missing.push(...error.lines.map(needIn));
   }
-  terminal.err(await deployNotes(clients, desired.services));
-  const closed = await closedPorts(clients, applied, signal);
+  const ids = applied.services.map(({ id }) => id);
+  warn(warningLines(await warnings.afterApply(ids, { skipPorts: true })));
+  warn(warningLines(await warnings.afterRollout()));
+  const closed = await closedPorts(clients, ids, signal);
   if (isWhole && closed.length > 0) throw new CommandError(closed);
   const changes = await removeKeptNetworks(clients, desired, applied);
   if (changes.length > 0) terminal.err(summaryOf(changes));
@@ -122,13 +121,12 @@ async function fittingOf(control: Control, { desired, terminal }: Options): Prom
   return fitting;
 }
 
-/** Published ports that cannot be had, and why. */
+/** Published ports that are not served, and why. They are part of the result, not only a warning. */
 async function closedPorts(
   clients: Cluster,
-  { services }: Applied,
+  ids: readonly string[],
   signal: AbortSignal,
 ): Promise<readonly string[]> {
-  const ids = services.map(({ id }) => id);
   const unserved = await unservedPorts(clients, ids, { signal });
   return unserved.map(({ service, port, problem }) => {
     const why = problem === '' ? 'no node in the cluster serves it' : problem;

@@ -1,7 +1,7 @@
 /** Why `skein node drain` does not begin. */
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import type { ListNamedVolumesResponse, NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { boundServices } from './notes.ts';
+import { boundServices } from '../../../shared/client/deploy/volume-warnings.ts';
 
 /** Volumes are loose by default after an upgrade or a takeover, so the user may not know that they are. */
 function whyLoose(volume: NamedVolume, nodeId: string): string[] {

@@ -7,14 +7,14 @@ import { progressOn } from '../../cli/progress.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { createFlags, waitFlags } from '../../cli/service/flags.ts';
 import { withDigest } from '../../cli/service/image-digests.ts';
-import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../../shared/client/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
-import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { realEnv } from '../../env.ts';
+import { warningLines } from '../../cli/present/plan.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 
 const SUFFIX_LETTERS = 5;
 
@@ -70,14 +70,15 @@ export class ServiceCreateCommand extends ClientCommand {
       });
       const id = service?.id ?? '';
       this.print(id);
-      this.terminal.err(await meshWarnings(cluster, [id]));
+      const warnings = deployWarnings(cluster, { services: [spec] });
+      this.terminal.err(warningLines(await warnings.afterApply([id])));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
       await waitForServices(cluster, [{ id, name: spec.annotations.name }], {
         timeoutMs,
         progress,
       });
-      this.terminal.err(await deployNotes(cluster, [spec]));
+      this.terminal.err(warningLines(await warnings.afterRollout()));
     });
   }
 }

@@ -1,8 +1,9 @@
 /** `skein service rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { removedDataNotes } from '../../cli/volume/node-data.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { removedDataNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 export class ServiceRmCommand extends RemovalCommand {
   static override summary = 'Remove services and stop their tasks';
@@ -12,7 +13,7 @@ export class ServiceRmCommand extends RemovalCommand {
 
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
     const { id, spec } = await findService(cluster.control, reference);
-    this.terminal.err(await removedDataNotes(cluster, [spec]));
+    this.terminal.err(warningsOf(await removedDataNotes(cluster, [spec])));
     await cluster.control.RemoveService({ serviceId: id });
   }
 }

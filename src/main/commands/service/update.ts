@@ -13,16 +13,16 @@ import { unpinned } from '../../../shared/spec/image-names.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { updateFlags, waitFlags } from '../../cli/service/flags.ts';
 import { withDigest } from '../../cli/service/image-digests.ts';
-import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { networksByName } from '../../cli/service/network-flags.ts';
 import { withNetworkNames, withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { driverChangeNotes } from '../../../shared/client/deploy/driver-changes.ts';
-import { discardNotes } from '../../cli/volume/node-data.ts';
-import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
+import { warningLines, warningsOf } from '../../cli/present/plan.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { discardNotes } from '../../../shared/client/deploy/data-warnings.ts';
 
 export class ServiceUpdateCommand extends ClientCommand {
   static override summary = 'Update a service';
@@ -74,7 +74,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
       const { id } = service;
       const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
-      this.terminal.err(await discardNotes(cluster, [service.spec], [next]));
+      this.terminal.err(warningsOf(await discardNotes(cluster, [service.spec], [next])));
       await control.UpdateService({
         serviceId: id,
         serviceVersion: service.meta.version,
@@ -82,11 +82,12 @@ export class ServiceUpdateCommand extends ClientCommand {
         rollback: flags.rollback ? PREVIOUS : NONE,
       });
       this.print(id);
+      const warnings = deployWarnings(cluster, { services: [spec] });
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
-        this.terminal.err(await meshWarnings(cluster, [id]));
+        this.terminal.err(warningLines(await warnings.afterApply([id])));
       }
-      this.terminal.err(driverChangeNotes([service.spec], [spec]));
-      if (!flags.rollback) this.terminal.err(await deployNotes(cluster, [spec]));
+      this.terminal.err(warningsOf(driverChangeNotes([service.spec], [spec])));
+      if (!flags.rollback) this.terminal.err(warningLines(await warnings.afterRollout()));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;

@@ -5,17 +5,16 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
-import { planOf, summaryOf } from '../../cli/present/plan.ts';
+import { planOf, summaryOf, warningLines } from '../../cli/present/plan.ts';
 import { planStack } from '../../cli/stack-plan.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
-import { meshWarnings } from '../../cli/present/diagnoses.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
 import { desiredStack, desiredStackFlags } from '../../cli/stack-files.ts';
-import { deployNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { printRouteAddresses } from '../../cli/https/addresses.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 
 export class StackDeployCommand extends ClientCommand {
   static override summary = 'Deploy or update a stack from Compose files';
@@ -65,13 +64,13 @@ export class StackDeployCommand extends ClientCommand {
       this.terminal.err(planOf(plan.changes));
       const applied = await apply(cluster, plan);
       const ids = applied.services.map(({ id }) => id);
-      this.terminal.err(await meshWarnings(cluster, ids));
+      const warnings = deployWarnings(cluster, desired);
+      warn(warningLines(await warnings.afterApply(ids)));
       if (!flags.detach) {
         const progress = progressOn(this.terminal, flags.quiet);
         await waitForServices(cluster, applied.services, { timeoutMs, progress });
       }
-      // After the wait: a new volume has no record until its first task is placed.
-      this.terminal.err(await deployNotes(cluster, desired.services, desired.volumeProtections));
+      warn(warningLines(await warnings.afterRollout()));
       if (flags.detach) return printRouteAddresses(cluster, ids, flags, this.terminal);
       const changes = await removeKeptNetworks(cluster, desired, applied);
       if (changes.length > 0) this.terminal.err(summaryOf(changes));

@@ -1,9 +1,10 @@
 /** `skein stack rm`. */
 import { RemovalCommand } from '../../cli/removal-command.ts';
-import { removedDataNotes } from '../../cli/volume/node-data.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
+import { removedDataNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 export class StackRmCommand extends RemovalCommand {
   static override summary = 'Remove stacks with their services, networks, secrets and configs';
@@ -16,7 +17,7 @@ export class StackRmCommand extends RemovalCommand {
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
     const { services } = await cluster.control.ListServices({});
     const specs = ofStack(reference, services).map(({ spec }) => spec);
-    this.terminal.err(await removedDataNotes(cluster, specs));
+    this.terminal.err(warningsOf(await removedDataNotes(cluster, specs)));
     await removeStack(cluster, reference);
   }
 }

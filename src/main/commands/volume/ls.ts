@@ -6,7 +6,7 @@ import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
-import { looseHint, placeNotes, protectionNotes, workNotes } from '../../cli/volume/notes.ts';
+import { placeNotes, workNotes } from '../../cli/volume/notes.ts';
 import {
   keptRows,
   REASON_COLUMN,
@@ -14,6 +14,8 @@ import {
   VOLUME_COLUMNS,
   volumeJson,
 } from '../../cli/volume/present.ts';
+import { looseHint, protectionNotes } from '../../../shared/client/deploy/volume-warnings.ts';
+import { printedLines } from '../../../shared/kit/message-lines.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
   name: ({ name }, value) => name.startsWith(value),
@@ -52,13 +54,13 @@ export class VolumeLsCommand extends ClientCommand {
     if (flags.quiet || flags.format !== 'table') return;
     for (const hint of new Set(
       rows.flatMap((row) => [
-        looseHint(row),
+        looseHint(row) && `Note: ${looseHint(row)}`,
         ...placeNotes(row),
         ...workNotes(row),
-        ...protectionNotes(row),
+        ...protectionNotes(row).map((text) => `Warning: ${text}`),
       ]),
     )) {
-      if (hint !== undefined) this.terminal.err(`${hint}\n`);
+      if (hint !== undefined) this.terminal.err(printedLines([hint]));
     }
   }
 }

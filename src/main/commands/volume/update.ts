@@ -9,13 +9,14 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { eachReference } from '../../cli/each-reference.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
-import { protectionNotes } from '../../cli/volume/notes.ts';
 import {
   hasSettingsFlag,
   type SettingsFlags,
   settingsFlags,
   withFlags,
 } from '../../cli/volume/settings-flags.ts';
+import { protectionNotes } from '../../../shared/client/deploy/volume-warnings.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 /** Returns whether anything has changed. */
 async function updateSettings(
@@ -87,7 +88,7 @@ export class VolumeUpdateCommand extends ClientCommand {
           (volume) =>
             volume.name === name || (name.includes('{{') && mayExpandTo(name, volume.name)),
         );
-        for (const note of affected.flatMap(protectionNotes)) this.terminal.err(`${note}\n`);
+        this.terminal.err(warningsOf(affected.flatMap(protectionNotes)));
         this.print(name);
       });
     });

@@ -14,6 +14,7 @@ import { connect, createConsoleLogin, createToken, listTokens, removeToken } fro
 import type { TokenOptions } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { COMMANDS } from '../../commands/index.ts';
+import { findService } from '../../../shared/client/lookup.ts';
 
 const upload = (stack: string, command: string, password: string): DeployInput => ({
   stack,
@@ -109,6 +110,26 @@ test('the web console', async (t) => {
     assert.deepEqual((await admin.apply(plan.id)).at(-1), deployed);
     await assert.rejects(admin.apply(plan.id), /404/);
     assert.partialDeepStrictEqual((await admin.apply(outdated.id)).at(-1), { outcome: 'failed' });
+  });
+
+  await t.test('[CNS10] a deploy shows the warnings that depend on its result', async () => {
+    const text = `services:
+  web:
+    image: none
+    deploy: { mode: global, placement: { constraints: [node.hostname==none] } }
+    volumes: ['data:/data']
+volumes:
+  data: { x-skein: { copies: 1 } }
+`;
+    const files = [{ name: 'compose.yaml', text }];
+    const plan = await admin.call('plan', { ...upload('warned', '', ''), files });
+    assert.deepEqual(plan.errors, []);
+    const frames = await admin.apply(plan.id);
+    const texts = frames.flatMap((frame) => (frame.type === 'warnings' ? frame.texts : []));
+    assert.match(texts.join('\n'), /^volume warned_data: /m);
+    await cluster.control.RemoveService({
+      serviceId: (await findService(cluster.control, 'warned_web')).id,
+    });
   });
 
   await t.test('[CNS4] views follow the cluster, in pages', async () => {

@@ -1,4 +1,4 @@
-/** What a stack's author has to know of this cluster before its services come into it. */
+/** Warnings about services that would be more exposed, or more powerful, than their author may expect. */
 import { mountsSocket, SOCKET_LABEL } from '../../model/docker-socket.ts';
 import { portOptionsOf } from '../../model/port-options.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -8,28 +8,27 @@ import { PortMesh } from '../published-ports.ts';
 import { portText } from '../../spec/syntax/ports.ts';
 
 /**
- * Ports with an address, where Docker Engines serve them to everybody: a warning; empty where there are none.
+ * Warns about ports with an address, which Docker Engines publish on all addresses.
  *
- * @throws ClientError where nobody but engines would serve them
+ * @throws ClientError if only Docker Engines would serve them
  */
 export async function openPorts(
   clients: Pick<Cluster, 'control' | 'routes'>,
   specs: readonly ServiceSpec[],
-): Promise<string> {
+): Promise<readonly string[]> {
   const bound = specs.flatMap(({ annotations, endpoint }) =>
     (endpoint?.ports ?? []).flatMap((port) => {
       const { address } = portOptionsOf(annotations.labels, port);
       return address === '' ? [] : [`${annotations.name} (${portText(port, address)})`];
     }),
   );
-  if (bound.length === 0) return '';
+  if (bound.length === 0) return [];
   const { engines } = await PortMesh.of(clients);
-  if (engines === 'none') return '';
+  if (engines === 'none') return [];
   const text =
     'Docker Engine nodes ignore the host address and publish these ports on all addresses: ' +
     bound.join(', ');
-  if (engines === 'some')
-    return `Warning: ${text}; restrict access with a firewall on those nodes\n`;
+  if (engines === 'some') return [`${text}; restrict access with a firewall on those nodes`];
   throw new ClientError(
     'refused',
     `${text}; remove the address and restrict access with a firewall, or add a Skein worker`,

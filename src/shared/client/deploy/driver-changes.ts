@@ -18,7 +18,7 @@ const driversOf = (spec: ServiceSpec): readonly (readonly [string, Driver])[] =>
 export function driverChangeNotes(
   stored: readonly ServiceSpec[],
   specs: readonly ServiceSpec[],
-): string {
+): readonly string[] {
   const byName = new Map(stored.map((spec) => [spec.annotations.name, spec]));
   const changed = specs.flatMap((spec) => {
     const old = byName.get(spec.annotations.name);
@@ -31,21 +31,19 @@ export function driverChangeNotes(
       .filter(isChanged)
       .map(([volume]) => volume);
   });
-  return [...new Set(changed)]
-    .map(
-      (volume) =>
-        `Warning: the new driver or driver options of volume ${volume} do not apply on nodes that already ` +
-        `have it: tasks there keep using the old data. Give the volume a new name\n`,
-    )
-    .join('');
+  return [...new Set(changed)].map(
+    (volume) =>
+      `the new driver or driver options of volume ${volume} do not apply on nodes that already ` +
+      `have it: tasks there keep using the old data. Give the volume a new name`,
+  );
 }
 
 /** Before these specs are applied. */
 export async function driverChangesIn(
   control: Control,
   specs: readonly ServiceSpec[],
-): Promise<string> {
-  if (specs.every((spec) => driversOf(spec).length === 0)) return '';
+): Promise<readonly string[]> {
+  if (specs.every((spec) => driversOf(spec).length === 0)) return [];
   const { services } = await control.ListServices({});
   return driverChangeNotes(
     services.map(({ spec }) => spec),

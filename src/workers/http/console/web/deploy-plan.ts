@@ -1,6 +1,4 @@
 /** Plans the deploy of an upload, and starts a plan. Plans stay on the manager, because their steps contain secrets. */
-import { openPorts, socketNotes } from '../../../../shared/client/deploy/cautions.ts';
-import { driverChangesIn } from '../../../../shared/client/deploy/driver-changes.ts';
 import { planDeploy } from '../../../../shared/client/deploy/plan.ts';
 import { hasClientCode } from '../../../../shared/client/errors.ts';
 import type { DeployInput, DeployPlan } from '../../../../shared/console/protocol.ts';
@@ -13,6 +11,7 @@ import { eventStream } from './event-stream.ts';
 import { requireAccess, requireWholeCluster } from './session.ts';
 import { SingleUse } from './single-use.ts';
 import { readInThread } from './upload-thread.ts';
+import { deployWarnings } from '../../../../shared/client/deploy/warnings.ts';
 
 const plans = new SingleUse<Planned>(600_000, 4);
 
@@ -20,9 +19,6 @@ export function requireDeployer({ token }: ConsoleRequest): void {
   requireAccess(token, 'admin', 'deploy');
   requireWholeCluster(token, 'deploy');
 }
-
-const linesOf = (text: string): readonly string[] =>
-  text.split('\n').flatMap((line) => line.replace(/^Warning: /, '') || []);
 
 export async function planUpload(request: ConsoleRequest, input: DeployInput): Promise<DeployPlan> {
   const { cluster, token, signal } = request;
@@ -37,22 +33,17 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
   try {
     const plan = await planDeploy(cluster, desired, { prune: input.prune });
     if (plan.refusals.length > 0) return refusal(plan.refusals.map(({ text }) => text));
-    const cautions = [
-      ...(plan.warnings ?? []),
-      ...linesOf(await openPorts(cluster, desired.services)),
-      ...socketNotes(desired.services),
-      ...linesOf(await driverChangesIn(cluster.control, desired.services)),
-    ];
+    const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
     const id = plans.add(token.id, { desired, plan, prune: input.prune });
     return {
       id,
       errors,
-      warnings: [...warnings, ...cautions],
+      warnings: [...warnings, ...cautions.map(({ text }) => text)],
       changes: plan.changes.map(changeRow),
     };
   } catch (error) {
     if (!hasClientCode(error, 'refused')) throw error;
-    return refusal(linesOf(error.message));
+    return refusal(error.message.split('\n'));
   }
 }
 

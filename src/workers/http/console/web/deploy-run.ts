@@ -15,6 +15,7 @@ import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../../shared/client/features.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { deployWarnings, type Warning } from '../../../../shared/client/deploy/warnings.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
@@ -105,6 +106,11 @@ export class DeployRun implements FrameSource {
     this.#wake();
   }
 
+  #warn(key: string, warnings: readonly Warning[]): void {
+    const texts = warnings.map(({ text }) => text);
+    if (texts.length > 0) this.#set(key, frame({ type: 'warnings', texts }));
+  }
+
   /** Returns the last frame. */
   async #run(
     cluster: ConsoleRequest['cluster'],
@@ -112,6 +118,8 @@ export class DeployRun implements FrameSource {
   ): Promise<string> {
     const applied = await apply(cluster, plan);
     this.#set('applied', frame({ type: 'applied', changes: applied.changes.map(changeRow) }));
+    const warnings = deployWarnings(cluster, desired);
+    this.#warn('ports', await warnings.afterApply(applied.services.map(({ id }) => id)));
     const services = new Map<string, DeployedService>();
     const failures: Extract<RolloutEvent, { type: 'failed' }>[] = [];
     for await (const event of followRollout(cluster, applied.services, { timeoutMs: TIMEOUT_MS })) {
@@ -141,6 +149,7 @@ export class DeployRun implements FrameSource {
         message: clipped(error.message) + more,
       });
     }
+    this.#warn('volumes', await warnings.afterRollout());
     if (prune) await removeKeptNetworks(cluster, desired, applied);
     const count = services.size === 1 ? '1 service is' : `${services.size} services are`;
     return frame({ type: 'result', outcome: 'deployed', message: `${count} up to date` });
