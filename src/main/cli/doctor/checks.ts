@@ -1,5 +1,4 @@
 /** What `skein doctor` looks at on this machine. It changes nothing but a file of its own, which it removes. */
-import { spawnSync } from 'node:child_process';
 import {
   accessSync,
   closeSync,
@@ -15,6 +14,7 @@ import {
 import { isIP } from 'node:net';
 import { networkInterfaces, release } from 'node:os';
 import { dirname, join } from 'node:path';
+import { runSync } from '../../../shared/host/run.ts';
 import { descriptorLimit } from '../../kit/descriptors.ts';
 import { findEngine } from '../engine.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
@@ -45,10 +45,8 @@ const FREE_BYTES_MIN = 1024 ** 3;
 export function clock(nowMs: number): Seen {
   const text = new Date(nowMs).toISOString();
   if (nowMs < EPOCH_MS) return bad(text, 'set the clock: certificates are not valid at this time');
-  const { stdout, status } = spawnSync('timedatectl', ['show', '-p', 'NTPSynchronized'], {
-    encoding: 'utf8',
-  });
-  if (status !== 0 || !stdout.includes('=no')) return good(text);
+  const shown = runSync('timedatectl', ['show', '-p', 'NTPSynchronized'], { timeoutMs: 30_000 });
+  if (typeof shown !== 'string' || !shown.includes('=no')) return good(text);
   return weak(`${text}, not synchronized`, 'run a time service, e.g. systemd-timesyncd or chrony');
 }
 
