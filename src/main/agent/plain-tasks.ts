@@ -9,7 +9,7 @@ import { open as openFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { open } from 'lmdb';
-import { syncDirectory } from '../kit/directories.ts';
+import { syncDirectory } from '../../shared/host/files.ts';
 import { checkLmdbFile, LmdbFileError } from '../kit/lmdb-file.ts';
 import type { Log } from '../log.ts';
 

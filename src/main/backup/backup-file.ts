@@ -5,13 +5,13 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { type FileHandle, link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { syncDirectory } from '../../shared/host/files.ts';
 import {
   BackupEnd,
   BackupHeader,
   type BackupPart,
   BackupSeal,
 } from '../../shared/wire/gen/operations.ts';
-import { syncDirectory } from '../kit/directories.ts';
 import {
   assertEnds,
   BackupError,

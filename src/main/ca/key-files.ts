@@ -9,6 +9,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncDirectory } from '../../shared/host/files.ts';
 import { formatPem, parsePem } from '../x509/core/pem.ts';
 import { CertificateError } from '../x509/certificates.ts';
 import { decryptHeaders, encryptHeaders } from './encrypted-headers.ts';
@@ -63,14 +64,10 @@ async function readIfThere(path: string): Promise<string | undefined> {
 }
 
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {
-  const file = await open(path, 'w', mode);
-  try {
-    await file.chmod(mode);
-    await file.writeFile(text);
-    await file.sync();
-  } finally {
-    await file.close();
-  }
+  await using file = await open(path, 'w', mode);
+  await file.chmod(mode);
+  await file.writeFile(text);
+  await file.sync();
 }
 
 function fits(certificatePem: string | undefined, keyPem: string): boolean {
@@ -166,7 +163,7 @@ export class KeyFiles implements KeyStore {
     await this.#prepare();
     await writeDurably(this.#temporary(FILES.root), rootPem, MODES.public);
     await rename(this.#temporary(FILES.root), this.#path(FILES.root));
-    await this.#syncDirectory();
+    await syncDirectory(this.#directory);
   };
 
   readonly load = (): Promise<StoredIdentity | undefined> => this.#alone(() => this.#load());
@@ -201,7 +198,7 @@ export class KeyFiles implements KeyStore {
   async #replaceKey(keyText: string): Promise<void> {
     await writeDurably(this.#temporary(FILES.key), keyText, MODES.secret);
     await rename(this.#temporary(FILES.key), this.#path(FILES.key));
-    await this.#syncDirectory();
+    await syncDirectory(this.#directory);
   }
 
   #alone<T>(run: () => Promise<T>): Promise<T> {
@@ -217,7 +214,7 @@ export class KeyFiles implements KeyStore {
     await writeDurably(this.#temporary(FILES.key), keyText, MODES.secret);
     await rename(this.#temporary(FILES.key), this.#path(FILES.key));
     await rename(this.#temporary(FILES.certificate), this.#path(FILES.certificate));
-    await this.#syncDirectory();
+    await syncDirectory(this.#directory);
   }
 
   /** The certificate that fits the key: the one in place, or one that a crash left half renamed. */
@@ -245,15 +242,6 @@ export class KeyFiles implements KeyStore {
   async #prepare(): Promise<void> {
     const made = await mkdir(this.#directory, { recursive: true, mode: MODES.directory });
     if (made !== undefined) await chmod(this.#directory, MODES.directory);
-  }
-
-  async #syncDirectory(): Promise<void> {
-    const directory = await open(this.#directory, 'r');
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
   }
 
   #path(file: string): string {

@@ -1,9 +1,10 @@
 /** The companion's state directory: its own file, and the log store. */
 import { randomBytes, randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import type { Log } from '../log.ts';
 
 const FILE = 'companion.json';
@@ -47,8 +48,7 @@ export async function openState(
       await deleteState(stateDir);
     }
     stored = { clusterId, instance: randomUUID(), key: randomBytes(32).toString('hex') };
-    await writeFile(`${path}.new`, JSON.stringify(stored), { mode: 0o600, flush: true });
-    await rename(`${path}.new`, path);
+    await writeFileAtomic(path, JSON.stringify(stored));
   }
   const recordsDirectory = join(stateDir, RECORDS);
   await mkdir(recordsDirectory, { recursive: true, mode: 0o700 });

@@ -2,8 +2,8 @@
 import { constants } from 'node:fs';
 import { copyFile, mkdir, open, readdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { syncDirectory } from '../../shared/host/files.ts';
 import { PARTIAL } from '../../shared/lanes/images.ts';
-import { syncDirectory } from '../kit/directories.ts';
 import type { View } from '../store/view.ts';
 import { blobFileName, blobOfFileName, blobsDirectory } from './files.ts';
 import { blobsOf, imageRecords, imageUsers } from './records.ts';

@@ -1,10 +1,10 @@
 /** The blobs on this manager's disk. */
 import { mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { syncDirectory } from '../../shared/host/files.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { type Blob, PARTIAL } from '../../shared/lanes/images.ts';
 import { IMAGE_STORE } from '../../shared/model/stored-images.ts';
-import { syncDirectory } from '../kit/directories.ts';
 import type { Log } from '../log.ts';
 import { blobFileName, blobOfFileName } from './files.ts';
 import { ImagesThread, isCorrupt, TransferError } from './thread.ts';

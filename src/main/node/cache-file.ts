@@ -1,8 +1,8 @@
 /** An encrypted file in the state directory that follows something in memory. The node works without it. */
-import { readFile, rename, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import { syncDirectory } from '../kit/directories.ts';
 import type { Log } from '../log.ts';
 import { Cipher } from '../raft/log/cipher.ts';
 
@@ -75,9 +75,7 @@ export class CacheFile {
     try {
       const bytes = this.#cipher.encrypt(name, encode());
       this.#pauseFor(PAUSE.minimumMs + bytes.length / PAUSE.bytesPerMs);
-      await writeFile(`${this.path}.new`, bytes, { mode: 0o600, flush: true });
-      await rename(`${this.path}.new`, this.path);
-      await syncDirectory(dirname(this.path));
+      await writeFileAtomic(this.path, bytes);
       this.#hasFailed = false;
     } catch (error) {
       this.#isDirty = true;

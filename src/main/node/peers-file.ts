@@ -1,7 +1,8 @@
 /** The managers that a node knows, on its disk: `state.json` (NODE4). */
-import { open, readFile, rename } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { Peer } from '../../shared/wire/gen/types.ts';
 
 const FILE = 'state.json';
@@ -32,12 +33,5 @@ export async function writePeers(stateDir: string, peers: readonly Peer[]): Prom
   const rows = peers
     .map((peer) => ({ node_id: peer.nodeId, addr: peer.addr }))
     .toSorted((a, b) => (a.node_id < b.node_id ? -1 : Number(a.node_id > b.node_id)));
-  const file = await open(`${path}.new`, 'w', 0o600);
-  try {
-    await file.writeFile(JSON.stringify(rows));
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await rename(`${path}.new`, path);
+  await writeFileAtomic(path, JSON.stringify(rows));
 }

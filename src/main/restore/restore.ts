@@ -6,6 +6,7 @@
  */
 import { chmod, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
+import { syncDirectory } from '../../shared/host/files.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import { durationMs } from '../../shared/model/time.ts';
 import { Cluster } from '../../shared/wire/gen/objects.ts';
@@ -18,7 +19,6 @@ import { CertificateError, certificateRequest, newKey } from '../x509/certificat
 import { KeyFiles } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import { type NodeIdentity, readIdentity } from '../ca/security-context.ts';
-import { syncDirectory } from '../kit/directories.ts';
 import { newNode } from '../manager/bootstrap.ts';
 import {
   dataKeysOf,

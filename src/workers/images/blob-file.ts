@@ -1,7 +1,8 @@
 /** Writes a blob's file, which exists only once it is complete, verified and synced. */
 import { randomUUID } from 'node:crypto';
-import { type FileHandle, open, rename, rm, statfs } from 'node:fs/promises';
+import { type FileHandle, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { type Blob, PARTIAL } from '../../shared/lanes/images.ts';
 import { unpack } from './unpack.ts';
 import { sizeText } from '../../shared/kit/size-text.ts';
@@ -44,16 +45,7 @@ export async function writeBlobFile(
   blob: Blob,
   path: string,
 ): Promise<void> {
-  const partial = `${path}.${randomUUID()}${PARTIAL}`;
-  try {
-    await using file = await open(partial, 'ax', 0o600);
-    await unpack(writing(source, file, dirname(path)), blob);
-    await file.sync();
-    await rename(partial, path);
-  } catch (error) {
-    await rm(partial, { force: true });
-    throw error;
-  }
-  await using directory = await open(dirname(path), 'r');
-  await directory.sync();
+  await writeFileAtomic(path, (file) => unpack(writing(source, file, dirname(path)), blob), {
+    uniqueSuffix: `.${randomUUID()}${PARTIAL}`,
+  });
 }

@@ -5,10 +5,11 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { DIRECTORY_LABEL } from '../../shared/model/volume-marker.ts';
 import { directoryVolumeName } from '../../shared/model/volumes.ts';
 import type { VolumeEngine } from './engine.ts';
-import { clear, readText, writeDurably } from './files.ts';
+import { clear, readText } from './files.ts';
 
 const STATE_FILE = 'skein-copy.json';
 
@@ -72,7 +73,7 @@ export class Directory {
   }
 
   setState(state: DirectoryState): Promise<void> {
-    return writeDurably(this.#stateFile, `${JSON.stringify(state)}\n`);
+    return writeFileAtomic(this.#stateFile, `${JSON.stringify(state)}\n`, { mode: 0o644 });
   }
 
   /** Works on a full disk. */

@@ -1,18 +1,8 @@
-/** Small file operations that survive a crash. */
-import { mkdir, open, opendir, readFile, rename, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+/** Small operations on the files and directories of volumes. */
+import { mkdir, opendir, readFile } from 'node:fs/promises';
 import { codeOf, runChecked } from './programs.ts';
 
-export async function syncDirectory(path: string): Promise<void> {
-  await using directory = await open(path, 'r');
-  await directory.sync();
-}
-
-export async function writeDurably(path: string, text: string): Promise<void> {
-  await writeFile(`${path}.new`, text, { flush: true });
-  await rename(`${path}.new`, path);
-  await syncDirectory(dirname(path));
-}
+const CLEAR_TIMEOUT_MS = 24 * 60 * 60_000;
 
 /** Undefined if the file does not exist. */
 export async function ifExists<T>(read: Promise<T>): Promise<T | undefined> {
@@ -35,7 +25,7 @@ export async function isEmpty(path: string): Promise<boolean> {
 
 /** Replaces the directory with an empty one. */
 export async function clear(path: string): Promise<void> {
-  const { signal } = new AbortController();
+  const signal = AbortSignal.timeout(CLEAR_TIMEOUT_MS);
   await runChecked('rm', ['-rf', '--one-file-system', '--', path], { signal, lowPriority: true });
   await mkdir(path);
 }

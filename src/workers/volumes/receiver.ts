@@ -2,13 +2,13 @@
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { CANNOT_VERIFY } from '../../shared/model/volume-moves.ts';
 import type { JobVolume } from '../../shared/wire/gen/volume_jobs.ts';
 import { CopyReader } from './copy-reader.ts';
 import { Directory, type DirectoryState } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
-import { writeDurably } from './files.ts';
 import { Locks } from './locks.ts';
 import { hasLz4, MODULE, splice, STALL_MS } from './pass.ts';
 import { run, syncFileSystem } from './programs.ts';
@@ -161,7 +161,9 @@ export class Receiver {
     const verifiedMs = token !== '' && state.token === token ? state.verifiedMs : undefined;
     const hasBaseline = verifiedMs !== undefined;
     await directory.setState({ labels, ...(hasBaseline && { token, verifiedMs }) });
-    await writeDurably(join(dirname(directory.path), CONFIG_FILE), configOf(directory.path));
+    await writeFileAtomic(join(dirname(directory.path), CONFIG_FILE), configOf(directory.path), {
+      mode: 0o644,
+    });
     const reader = await CopyReader.open(directory.path, verifiedMs);
     this.#passes.set(recordId, { directory, reader });
     return { verifies, hasBaseline, hasHardLinks: present.hasHardLinks, hasLz4: await hasLz4() };

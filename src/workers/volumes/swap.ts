@@ -2,11 +2,12 @@
 import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
 import { readMarker } from '../tasks/executors/docker/volume-files.ts';
 import { Directory, directoryName } from './directories.ts';
 import type { EngineVolume, VolumeEngine } from './engine.ts';
-import { ifExists, isEmpty, syncDirectory, writeDurably } from './files.ts';
+import { ifExists, isEmpty } from './files.ts';
 import { markNow, survey } from './survey.ts';
 import type { VolumeRef } from './tools.ts';
 
@@ -83,7 +84,9 @@ async function replaceData(engine: VolumeEngine, order: Swap): Promise<void> {
   // A running container keeps the old directory. Its service replaces it.
   const tasks = (await engine.users([name])).filter(({ isTask }) => isTask);
   await Promise.all(tasks.map(({ id }) => engine.stop(id)));
-  await writeDurably(join(dirname(volume.path), MARKER_FILE), markerText({ record, epoch }));
+  await writeFileAtomic(join(dirname(volume.path), MARKER_FILE), markerText({ record, epoch }), {
+    mode: 0o644,
+  });
 }
 
 /** On a former home: moves the volume's data to the directory. Returns its size. */

@@ -1,7 +1,8 @@
 /** The user's contexts: names for remote clusters, in `~/.config/skein/contexts.yaml`. */
-import { mkdirSync, readFileSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { writeFileAtomic } from '../../../shared/host/files.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 
@@ -71,8 +72,7 @@ export async function updateContexts(
     mkdirSync(dirname(path), { recursive: true });
     // The file may be a link into a repository of dotfiles.
     const file = canResolve(path) ? realpathSync(path) : path;
-    writeFileSync(`${file}.${process.pid}`, text, { mode: 0o600, flush: true });
-    renameSync(`${file}.${process.pid}`, file);
+    await writeFileAtomic(file, text, { uniqueSuffix: `.${process.pid}.${Date.now()}` });
   } catch (error) {
     throw new CommandError(`cannot write ${path}: ${whyOf(error)}`);
   }

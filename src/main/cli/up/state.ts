@@ -1,10 +1,11 @@
 /** What `skein up` keeps of a cluster on this machine: where it is, and which processes it is made of. */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { access, constants, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { access, constants, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
+import { writeFileAtomic } from '../../../shared/host/files.ts';
 import { CommandError } from '../command-error.ts';
 
 const PROCESS = v.object({
@@ -75,9 +76,7 @@ export async function readRecord(stateDir: string): Promise<ClusterRecord | unde
 
 export async function writeRecord(stateDir: string, record: ClusterRecord): Promise<void> {
   await mkdir(stateDir, { recursive: true, mode: 0o700 });
-  const next = `${recordPath(stateDir)}.next`;
-  await writeFile(next, `${JSON.stringify(record, undefined, 2)}\n`, { mode: 0o600 });
-  await rename(next, recordPath(stateDir));
+  await writeFileAtomic(recordPath(stateDir), `${JSON.stringify(record, undefined, 2)}\n`);
 }
 
 /** Forgets the cluster: its log, its identities, its tasks' records. */

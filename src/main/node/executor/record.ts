@@ -1,9 +1,9 @@
 /** What a state directory holds about the node's executor: `worker/executor.json`, and older traces. */
 import { existsSync } from 'node:fs';
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
-import { syncDirectory } from '../../kit/directories.ts';
+import { writeFileAtomic } from '../../../shared/host/files.ts';
 
 const Record = v.object({
   executor: v.picklist(['docker', 'process', 'simulated', 'none']),
@@ -44,8 +44,5 @@ export async function readExecutorHistory(stateDir: string): Promise<ExecutorHis
 
 /** Replaces the record atomically. */
 export async function writeExecutorRecord(stateDir: string, record: ExecutorRecord): Promise<void> {
-  const path = executorRecordPath(stateDir);
-  await writeFile(`${path}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600, flush: true });
-  await rename(`${path}.new`, path);
-  await syncDirectory(dirname(path));
+  await writeFileAtomic(executorRecordPath(stateDir), `${JSON.stringify(record)}\n`);
 }

@@ -6,9 +6,10 @@
  * the ring's values (32-bit floats). Numbers are little-endian.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { writeFileAtomic } from '../../../shared/host/files.ts';
 import { History, newSeries, type Series } from './history.ts';
 import type { Ring } from './ring.ts';
 
@@ -66,10 +67,5 @@ export const loadHistory = (path: string): History =>
 export async function saveHistory(path: string, history: History): Promise<void> {
   const bytes = encode(history);
   await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  try {
-    await writeFile(`${path}.new`, bytes, { mode: 0o600, flush: true });
-    await rename(`${path}.new`, path);
-  } finally {
-    await rm(`${path}.new`, { force: true });
-  }
+  await writeFileAtomic(path, bytes);
 }

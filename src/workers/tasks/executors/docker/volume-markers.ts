@@ -3,8 +3,9 @@
  * both it notices a volume that was deleted and then created again, empty, by something else (VAPI15).
  */
 import { randomUUID } from 'node:crypto';
-import { mkdir, open, readFile, rename, stat } from 'node:fs/promises';
+import { mkdir, readFile, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { writeFileAtomic } from '../../../../shared/host/files.ts';
 import {
   MARKER_FILE,
   markerText,
@@ -36,15 +37,8 @@ async function read(path: string): Promise<VolumeMarker | undefined> {
 }
 
 /** Several threads and workers may write the same file at once. */
-async function write(path: string, marker: VolumeMarker): Promise<void> {
-  const temporary = `${path}.${randomUUID()}`;
-  await using file = await open(temporary, 'wx', 0o644);
-  await file.writeFile(markerText(marker));
-  await file.sync();
-  await rename(temporary, path);
-  await using directory = await open(dirname(path), 'r');
-  await directory.sync();
-}
+const write = (path: string, marker: VolumeMarker): Promise<void> =>
+  writeFileAtomic(path, markerText(marker), { mode: 0o644, uniqueSuffix: `.${randomUUID()}` });
 
 /** A higher epoch means that the cluster's state was restored from an older backup. */
 const covers = (found: VolumeMarker | undefined, wanted: VolumeMarker): boolean =>
