@@ -1,10 +1,11 @@
-/** The leader's backups component. The code in leader/ is loaded when the cluster uses backups. */
+/** The leader's `Backups` service and job. Their code is loaded when the cluster uses backups. */
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { implement } from '../rpc/service.ts';
+import type { Job, JobTerm } from '../store/controller.ts';
 import type { TermStore } from '../store/term-store.ts';
 import { backupStates } from '../volumes/backup-state.ts';
-import { volumePolicies } from '../volumes/records.ts';
 import type { BackupsContext } from './context.ts';
+import { backupsController } from './leader/controller.ts';
 import type { BackupLeader } from './leader/leader.ts';
 
 export class Backups {
@@ -36,25 +37,16 @@ export class Backups {
     Resume: async () => (await this.#load()).resume(),
   });
 
-  start(store: TermStore): void {
-    this.#store = store;
-    const wake = (): void => {
-      this.#load().catch((error: unknown) =>
-        this.#context.log.error({ error }, 'cannot start scheduling backups'),
-      );
+  job(term: JobTerm & { readonly store: TermStore }): Job {
+    return {
+      ...backupsController(term, async () => (await this.#load()).scheduler),
+      start: () => void (this.#store = term.store),
+      drain: async () => {
+        const leader = this.#leader;
+        this.#store = this.#leader = undefined;
+        await (await leader)?.stop();
+      },
     };
-    store.watch(({ changes }) => {
-      if (this.#leader !== undefined) return;
-      if (changes.some((change) => volumePolicies.of(change)?.value.settings?.backup)) wake();
-    });
-    const policies = store.view((view) => volumePolicies.all(view));
-    if (policies.some(({ value }) => value.settings?.backup)) wake();
-  }
-
-  async stop(): Promise<void> {
-    const leader = this.#leader;
-    this.#store = this.#leader = undefined;
-    await (await leader)?.stop();
   }
 
   #term(): TermStore {

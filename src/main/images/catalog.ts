@@ -1,11 +1,9 @@
 /** The leader's `Images` service, which adds and removes the records of images. */
 import { promisify } from 'node:util';
 import { zstdCompress } from 'node:zlib';
-import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import type { Blob } from '../../shared/lanes/images.ts';
 import {
   IMAGE_STORE,
-  imageKeepOf,
   storedImageReference,
   storedNameProblem,
 } from '../../shared/model/stored-images.ts';
@@ -22,19 +20,16 @@ import type {
 } from '../../shared/wire/gen/images.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { Transaction } from '../store/transaction.ts';
-import type { View } from '../store/view.ts';
 import type { BlobStore } from './blob-store.ts';
 import { type ImageConfig, invalidImage, readConfigs } from './configs.ts';
 import type { ImagesContext } from './context.ts';
 import { digestOf, manifestsOf } from './manifests.ts';
 import { blobsOf, digestsOf, imageRecords, IMAGES, imageUsers } from './records.ts';
 import type { Copies, Replicas } from './replicas.ts';
-import { expired, inOrder, matching } from './retention.ts';
+import { inOrder, matching, prunable, referenceOf, removeUnused } from './retention.ts';
 
 /** A push beyond this drops the image's oldest tag. */
 const TAGS_MAX = 16;
-/** Records per raft entry. */
-const REMOVALS_MAX = 32;
 
 const sizeOf = (blobs: readonly Blob[]): number => blobs.reduce((sum, { size }) => sum + size, 0);
 
@@ -42,17 +37,12 @@ function describe(record: ImageRecord, users?: Iterable<string>, copies?: Copies
   const holders = [...(copies?.held.values() ?? [])].filter((held) => held.has(record.digest));
   return {
     record,
-    reference: storedImageReference({ ...record, tag: record.tags.at(-1) ?? '' }),
+    reference: referenceOf(record),
     size: sizeOf(blobsOf([record])),
     usedBy: [...(users ?? [])].toSorted(),
     copies: holders.length,
     managers: copies?.managers ?? 0,
   };
-}
-
-function unused(view: View, records: readonly ImageRecord[]): ImageRecord[] {
-  const users = records.length === 0 ? undefined : imageUsers(view);
-  return records.filter(({ digest }) => users?.has(digest) !== true).toSorted(inOrder);
 }
 
 export class Catalog implements Handlers<'Images'> {
@@ -106,17 +96,15 @@ export class Catalog implements Handlers<'Images'> {
         `cannot remove image ${image}: it is in use by ${[...services].toSorted().join(', ')}, to run or to roll back to`,
       );
     }
-    return { removed: (await this.#remove(records)).map((record) => describe(record)) };
+    const removed = await removeUnused(this.#context.store, records);
+    return { removed: removed.map((record) => describe(record)) };
   }
 
   async PruneImages({ dryRun, all }: PruneImagesRequest): Promise<PruneImagesResponse> {
     const { store, env } = this.#context;
     const before = store.view(imageRecords);
-    const keep = store.view((view) => imageKeepOf([...view.clusters.all()].at(0)?.spec));
-    const due = store.view((view) =>
-      unused(view, all ? before : expired(before, keep, env.nowMs())),
-    );
-    const removed = dryRun ? due : await this.#remove(due);
+    const due = store.view((view) => prunable(view, env.nowMs(), all));
+    const removed = dryRun ? due : await removeUnused(store, due);
     const gone = new Set(removed);
     const kept = new Set(digestsOf(blobsOf(before.filter((record) => !gone.has(record)))));
     const size = sizeOf(blobsOf(removed).filter(({ digest }) => !kept.has(digest)));
@@ -160,23 +148,5 @@ export class Catalog implements Handlers<'Images'> {
     if (same === undefined) IMAGES.create(tx, env.newId(), record);
     else IMAGES.update(tx, same.id, record);
     return record;
-  }
-
-  /** Spares the images that were deployed or pushed again meanwhile. Returns the others. */
-  async #remove(records: readonly ImageRecord[]): Promise<ImageRecord[]> {
-    const removed: ImageRecord[] = [];
-    for (let at = 0; at < records.length; at += REMOVALS_MAX) {
-      const batch = records.slice(at, at + REMOVALS_MAX);
-      const removeBatch = (tx: Transaction): ImageRecord[] =>
-        unused(tx, batch).filter((record) => {
-          const stored = IMAGES.find(tx, record.digest).find(({ value }) =>
-            deepEqual(value, record),
-          );
-          if (stored !== undefined) IMAGES.remove(tx, stored.id);
-          return stored !== undefined;
-        });
-      removed.push(...(await this.#context.store.update(removeBatch)));
-    }
-    return removed;
   }
 }

@@ -5,7 +5,9 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { stopping } from '../../shared/rpc/unavailable.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
+import type { Job, JobTerm } from '../store/controller.ts';
 import type { ImagesContext } from './context.ts';
+import { ImagesController } from './controller.ts';
 import type { ImageStore } from './image-store.ts';
 import { imageRecords, IMAGES } from './records.ts';
 
@@ -19,7 +21,7 @@ export class ImagesComponent {
   readonly #watches = new DisposableStack();
   #loading: Promise<ImageStore> | undefined;
   #store: ImageStore | undefined;
-  #term: AbortController | undefined;
+  #controller: ImagesController | undefined;
 
   constructor(context: ImagesContext) {
     this.#context = context;
@@ -57,10 +59,9 @@ export class ImagesComponent {
     await this.#store?.stop();
   }
 
-  lead(isLeader: boolean): void {
-    this.#term?.abort();
-    this.#term = isLeader ? new AbortController() : undefined;
-    if (this.#term !== undefined) this.#store?.lead(this.#term.signal);
+  job(term: JobTerm): Job {
+    const isOpen = (): boolean => this.#store !== undefined;
+    return (this.#controller = new ImagesController(term, { ...this.#context, isOpen }));
   }
 
   /** Copies the missing blobs before a manager leaves. @throws Error if it would take an image's last copy along */
@@ -71,7 +72,7 @@ export class ImagesComponent {
   }
 
   companionsChanged(): void {
-    this.#store?.companionsChanged();
+    this.#controller?.checkLabels();
   }
 
   #loadIfUsed(): void {
@@ -96,7 +97,7 @@ export class ImagesComponent {
       throw new RpcError(Code.FAILED_PRECONDITION, text);
     }
     this.#store = store;
-    if (this.#term !== undefined) store.lead(this.#term.signal);
+    this.#controller?.checkLabels();
     return store;
   }
 }

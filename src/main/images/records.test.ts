@@ -8,9 +8,11 @@ import { ImageRecord } from '../../shared/wire/gen/images.ts';
 import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
+import { silentLog as log } from '../log.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
+import { reconcileOnce } from '../store/testing/reconcile.ts';
 import { blobFilesInUse } from './backup.ts';
-import { ABSENCE_MS, EngineLabels } from './engine-labels.ts';
+import { ABSENCE_MS, ImagesController } from './controller.ts';
 import { IMAGES, imagesOfNode, imageUsers, pinStoredImage } from './records.ts';
 import { expired, matching } from './retention.ts';
 
@@ -106,14 +108,14 @@ test("[IMG9] an engine's label outlasts a short absence of its companion, and it
   });
   await store.update((tx) => tx.nodes.create(node));
   const world: { nowMs: number; serves: boolean | undefined } = { nowMs: 0, serves: undefined };
-  const labels = new EngineLabels({
-    store,
-    companionServes: () => world.serves,
-    env: { ...realEnv, nowMs: () => world.nowMs },
-  });
+  const env = { ...realEnv, nowMs: () => world.nowMs };
+  const controller = new ImagesController(
+    { store, env, log, signal: new AbortController().signal },
+    { companionServes: () => world.serves, isOpen: () => true },
+  );
   const labelledAfter = async (ms: number, serves: boolean | undefined): Promise<boolean> => {
     Object.assign(world, { nowMs: world.nowMs + ms, serves });
-    await labels.reconcile();
+    await reconcileOnce(store, controller, 'labels');
     return store.view(
       (view) => IMAGE_ENDPOINT_LABEL in (view.nodes.get('e')?.spec.annotations.labels ?? {}),
     );

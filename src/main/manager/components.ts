@@ -41,7 +41,7 @@ import { ProblemsService } from '../problems/service.ts';
 import { StoredLogs } from '../records/stored-logs.ts';
 import type { RegistriesContext } from '../registries/context.ts';
 import { MixedImages } from '../registries/mixed-images.ts';
-import { registriesService, upkeepComponent } from '../registries/registries.ts';
+import { registriesJobs, registriesService } from '../registries/registries.ts';
 import { readEdgeSupply } from '../https/supply.ts';
 import { EdgeService } from '../routes/edge-service.ts';
 import { Routes } from '../routes/routes.ts';
@@ -140,6 +140,7 @@ export class ManagerComponents {
   readonly #secretDrivers: SecretDrivers;
   readonly #nodeVolumes: NodeVolumes;
   readonly #images: ImagesComponent;
+  readonly #backups: Backups;
   #companions: Companions | undefined;
   readonly #volumeJobs: JobBoard;
   #threads: LeaderThreads | undefined;
@@ -174,6 +175,7 @@ export class ManagerComponents {
     this.problems = this.#newProblems();
     this.alerts = this.#newAlerts();
     this.#images = this.#newImages();
+    this.#backups = this.#newBackups();
     this.always = this.#onEveryManager();
     this.#leading = this.#onLeader();
   }
@@ -243,7 +245,8 @@ export class ManagerComponents {
       { name: 'volumes API', services: [volumes, mountsService(store, env)] },
       { name: 'task access', services: [taskAccess({ store, links: this.links, hasLostAccess })] },
       { name: 'tokens', services: [tokensService({ store, nowMs: env.nowMs })] },
-      { name: 'registries', services: [registriesService(this.#registries(store))] },
+      { name: 'registries', services: [registriesService(this.#registries())] },
+      { name: 'backups API', services: [this.#backups.implementation] },
       { name: 'console', services: [logins, pagesService(store)] },
       { name: 'certificates API', services: [certificatesService(this.#certificates())] },
       { name: 'attachments', services: [attachments({ store, env })] },
@@ -301,13 +304,6 @@ export class ManagerComponents {
         start: ({ controllers }) => this.dispatcher.start(controllers.nodes),
         stop: (term) => this.dispatcher.stop(!term.store.signal.aborted),
       },
-      upkeepComponent((term) => this.#registries(term)),
-      this.#backups(),
-      {
-        name: 'images',
-        start: () => this.#images.lead(true),
-        stop: () => this.#images.lead(false),
-      },
       {
         name: 'certificates',
         start: (term) => leadCertificates(this.#certificates(), term.store),
@@ -322,20 +318,24 @@ export class ManagerComponents {
   }
 
   /** The controllers of the features, for one term. */
-  #jobs(_term: JobTerm): readonly Job[] {
-    return [];
+  #jobs(term: JobTerm & { readonly store: TermStore }): readonly Job[] {
+    return [
+      ...registriesJobs(term, this.#registries()),
+      this.#images.job(term),
+      this.#backups.job(term),
+    ];
   }
 
-  #registries(store: RegistriesContext['store']): RegistriesContext {
-    const { clusterEnv: env, log, gate } = this.#context;
+  #registries(): RegistriesContext {
+    const { store, clusterEnv: env, log, gate } = this.#context;
     const requireSupport = () => gate.require([{ feature: 'registry-logins', of: 'managers' }]);
     return { store, links: this.links, env, log, variables: process.env, requireSupport };
   }
 
-  #backups(): LeaderComponent {
+  #newBackups(): Backups {
     const { clusterEnv: env, log, security, managers, gate, call } = this.#context;
     const { nodeId, organization: clusterId } = security.identity;
-    const backups = new Backups({
+    return new Backups({
       env,
       log,
       servesBackups: (id) => this.links.get(id)?.services.includes('NodeBackups') === true,
@@ -347,12 +347,6 @@ export class ManagerComponents {
       call,
       requireSupport: () => gate.require([{ feature: 'backups', of: 'managers' }]),
     });
-    return {
-      name: 'backups',
-      services: [backups.implementation],
-      start: (term) => backups.start(term.store),
-      stop: () => backups.stop(),
-    };
   }
 
   #metrics(): MetricsService {

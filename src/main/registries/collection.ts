@@ -1,18 +1,17 @@
 /** The leader's part in removing unused images: it tells each node which of its pulled images no service needs. */
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { imageUnusedMs } from '../../shared/model/registries.ts';
 import { engineTagOf, parseStoredImage } from '../../shared/model/stored-images.ts';
 import { durationOf } from '../../shared/model/time.ts';
+import type { ServiceClient } from '../../shared/rpc/service.ts';
 import { pulledName } from '../../shared/spec/image-names.ts';
 import type { PulledImage } from '../../shared/wire/gen/registries.ts';
 import type { TaskSpec } from '../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
+import type { JobTerm } from '../store/controller.ts';
 import type { View } from '../store/view.ts';
-import type { RegistriesContext } from './context.ts';
 
 /** Removing an image with many files takes its engine a while. */
 const TIMEOUT_MS = 5 * 60_000;
-const NODES_AT_ONCE = 16;
 
 type Needs = (image: PulledImage) => boolean;
 
@@ -43,13 +42,13 @@ function unneeded(view: View, nodeId: string, images: readonly PulledImage[]): s
   return images.filter((image) => !byService(image) && !byTask(image)).map(({ id }) => id);
 }
 
-async function collectOn(
-  { store, links }: RegistriesContext,
+export async function collectImages(
+  { store, signal }: JobTerm,
   nodeId: string,
-  signal: AbortSignal,
+  client: () => ServiceClient<'EngineImages'>,
 ): Promise<void> {
   const options = { timeoutMs: TIMEOUT_MS, signal: AbortSignal.any([signal]) };
-  const { images } = await links.client(nodeId, 'EngineImages').ListPulledImages({}, options);
+  const { images } = await client().ListPulledImages({}, options);
   if (images.length === 0) return;
   const request = store.view((view) => {
     const [cluster] = view.clusters.all();
@@ -57,22 +56,5 @@ async function collectOn(
     if (unusedMs === undefined) return {};
     return { unneededIds: unneeded(view, nodeId, images), unused: durationOf(unusedMs) };
   });
-  await links.client(nodeId, 'EngineImages').CollectImages(request, options);
-}
-
-export async function collectImages(
-  context: RegistriesContext,
-  signal: AbortSignal,
-): Promise<void> {
-  const nodes = context.links.list('EngineImages').values();
-  const work = async (): Promise<void> => {
-    for (const { nodeId } of nodes) {
-      await collectOn(context, nodeId, signal).catch((error: unknown) => {
-        signal.throwIfAborted();
-        context.log.info({ error, node: nodeId }, 'cannot remove unused images on a node');
-      });
-      await nextTurn();
-    }
-  };
-  await Promise.all(Array.from({ length: NODES_AT_ONCE }, work));
+  await client().CollectImages(request, options);
 }

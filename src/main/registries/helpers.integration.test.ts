@@ -11,8 +11,9 @@ import { NodeLinks } from '../link/node-links.ts';
 import { silentLog as log } from '../log.ts';
 import { failingLogins } from '../problems/images.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
+import { reconcileOnce } from '../store/testing/reconcile.ts';
 import { login, logout } from './handlers.ts';
-import { renewLogins } from './helpers.ts';
+import { registriesJobs } from './registries.ts';
 import { loginFor } from './stored.ts';
 
 test('[REG3] a helper renews its login, and one that fails keeps it', async () => {
@@ -41,9 +42,14 @@ test('[REG3] a helper renews its login, and one that fails keeps it', async () =
     );
   const giving = (secret: string) => install(`echo '{"Username":"ana","Secret":"${secret}"}'`);
   const problems = failingLogins({ store, nowMs: env.nowMs, turns: REAL_TURNS });
+  const [controller = assert.fail()] = registriesJobs({ store, env, log, signal }, context);
   const after = async (minutes: number): Promise<readonly unknown[]> => {
     nowMs += minutes * 60_000;
-    await renewLogins(context, signal);
+    await reconcileOnce(
+      store,
+      controller,
+      store.view((view) => loginFor(view, host)?.id ?? ''),
+    );
     const reasons = (await problems.read()).found.map(({ reason }) => reason);
     return [store.view((view) => loginFor(view, host)?.password), ...reasons];
   };

@@ -15,8 +15,9 @@ import { type Linked, linked } from '../link/testing/linked.ts';
 import { silentLog as log } from '../log.ts';
 import { mixedImages } from '../problems/images.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
-import { collectImages } from './collection.ts';
+import { reconcileOnce } from '../store/testing/reconcile.ts';
 import { MixedImages } from './mixed-images.ts';
+import { registriesJobs } from './registries.ts';
 
 const DAY_MS = 86_400_000;
 const idOf = (digit: string): string => `sha256:${digit.repeat(64)}`;
@@ -83,12 +84,14 @@ test('[REG6] [REG7] which images a node removes, and when', async () => {
   });
   const { links } = cluster;
   const context = { store, links, env, log, variables: {}, requireSupport: async () => undefined };
+  const { signal } = new AbortController();
+  const [, controller = assert.fail()] = registriesJobs({ store, env, log, signal }, context);
   const left = async (setting: string | undefined): Promise<string> => {
     await store.update((tx) => {
       const old = tx.clusters.get('c') ?? assert.fail();
       tx.clusters.update({ ...old, spec: withLabel(old.spec, IMAGE_UNUSED_LABEL, setting) });
     });
-    await collectImages(context, new AbortController().signal);
+    await reconcileOnce(store, controller, 'n1');
     return [...node.images.keys()].map((id) => id.at(-1)).join('');
   };
 

@@ -1,12 +1,10 @@
-/** A manager's `Registries` service, and the leader's periodic work. Their code is loaded when it is needed. */
-import { REAL_TURNS } from '../kit/turns.ts';
+/** A manager's `Registries` service, and the leader's jobs. Their code is loaded when it is needed. */
 import { implement, type Implementation } from '../rpc/service.ts';
+import type { Job, JobTerm } from '../store/controller.ts';
 import type { RegistriesContext } from './context.ts';
+import { loginsController, unusedImagesController } from './controller.ts';
 import { MixedImages } from './mixed-images.ts';
 import { allLogins } from './stored.ts';
-
-const HELPERS_CHECK_MS = 60_000;
-const COLLECT_MS = 10 * 60_000;
 
 const handlers = () => import('./handlers.ts');
 
@@ -31,43 +29,15 @@ export const registriesService = (context: RegistriesContext): Implementation =>
     },
   });
 
-/** Renews the logins that have a helper, and has the nodes remove unused images, until it is disposed. */
-function startUpkeep(context: RegistriesContext): Disposable {
-  const { store, links, log } = context;
-  const stack = new DisposableStack();
-  const { signal } = stack.adopt(new AbortController(), (each) => each.abort());
-  const repeat = (periodMs: number, failure: string, work: () => Promise<void>): (() => void) => {
-    let running: Promise<void> | undefined;
-    const run = (): void => {
-      running ??= work()
-        .catch((error: unknown) => void (signal.aborted || log.warn({ error }, failure)))
-        .finally(() => (running = undefined));
-    };
-    stack.defer(REAL_TURNS.every(periodMs, run));
-    return run;
-  };
-  const renew = repeat(HELPERS_CHECK_MS, 'cannot renew registry logins', async () => {
-    if (store.view(allLogins).every(({ login }) => login.helper === '')) return;
-    await (await import('./helpers.ts')).renewLogins(context, signal);
-  });
-  repeat(COLLECT_MS, 'cannot remove unused images', async () => {
-    if (links.list('EngineImages').length === 0) return;
-    await (await import('./collection.ts')).collectImages(context, signal);
-  });
-  renew();
-  return stack;
-}
-
-/** For the leader's list of components. */
-export function upkeepComponent(
-  contextOf: (store: RegistriesContext['store']) => RegistriesContext,
-) {
-  let upkeep: Disposable | undefined;
-  return {
-    name: 'image upkeep',
-    start: ({ store }: Pick<RegistriesContext, 'store'>): void => {
-      upkeep = startUpkeep(contextOf(store));
+export const registriesJobs = (term: JobTerm, context: RegistriesContext): Job[] => [
+  loginsController(term, async (login) =>
+    (await import('./helpers.ts')).runHelper(context, login, term.signal),
+  ),
+  unusedImagesController(term, {
+    list: () => context.links.list('EngineImages').map(({ nodeId }) => nodeId),
+    collect: async (nodeId) => {
+      const client = () => context.links.client(nodeId, 'EngineImages');
+      await (await import('./collection.ts')).collectImages(term, nodeId, client);
     },
-    stop: (): void => upkeep?.[Symbol.dispose](),
-  };
-}
+  }),
+];

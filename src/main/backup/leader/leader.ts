@@ -1,5 +1,4 @@
 /** The leader's backups during one term: the scheduler, and the calls of the `Backups` service. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type {
   BackupSelector,
@@ -22,26 +21,23 @@ import { Scheduler } from './scheduler.ts';
 import { createTarget, listTargets, removeTarget } from './targets.ts';
 import { KeyedQueue, type Term } from './term.ts';
 
-const TICK_MS = 2000;
-
 export class BackupLeader {
+  readonly scheduler: Scheduler;
   readonly #term: Term;
   readonly #cluster: ClusterState;
   readonly #stopped = new AbortController();
   readonly #signal: AbortSignal;
-  readonly #scheduling: Promise<void>;
 
   constructor(context: BackupsContext, store: TermStore) {
     this.#term = { ...context, store, queue: new KeyedQueue() };
     this.#signal = AbortSignal.any([store.signal, this.#stopped.signal]);
     this.#cluster = new ClusterState(this.#term);
-    this.#scheduling = this.#schedule();
+    this.scheduler = new Scheduler(this.#term, this.#cluster, this.#signal);
   }
 
   /** Cancels what is running. The next leader repeats scheduled work, because it is still due. */
   async stop(): Promise<void> {
     this.#stopped.abort(new RpcError(Code.UNAVAILABLE, 'this manager is no longer the leader'));
-    await this.#scheduling;
     await this.#term.queue.drain();
   }
 
@@ -89,17 +85,5 @@ export class BackupLeader {
 
   #until(signal: AbortSignal): AbortSignal {
     return AbortSignal.any([signal, this.#signal]);
-  }
-
-  async #schedule(): Promise<void> {
-    const signal = this.#signal;
-    const scheduler = new Scheduler(this.#term, this.#cluster, signal);
-    const report = (error: unknown): void => {
-      if (!signal.aborted) this.#term.log.warn({ error }, 'cannot schedule backups');
-    };
-    while (!signal.aborted) {
-      await scheduler.tick().catch(report);
-      await sleep(TICK_MS, undefined, { signal }).catch(report);
-    }
   }
 }

@@ -26,11 +26,14 @@ import type { Init } from '../../../shared/wire/runtime.ts';
 import { Bench } from '../../control/testing/bench.ts';
 import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
+import type { Job } from '../../store/controller.ts';
+import { reconcileOnce } from '../../store/testing/reconcile.ts';
 import { backupHealthOf, backupStateOf, changeBackupState } from '../../volumes/backup-state.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
 import { holdBackups, resumeBackups } from '../hold.ts';
 import { putTarget } from '../targets.ts';
 import { finishRestore } from './after-restore.ts';
+import { backupsController } from './controller.ts';
 import { createBackups } from './create.ts';
 import { Scheduler } from './scheduler.ts';
 import { KeyedQueue, type Term } from './term.ts';
@@ -53,7 +56,7 @@ class World {
   abilities: VolumeAbilities | undefined;
   answer: Init<NodeBackupResponse> = {};
   #nowMs = MIDNIGHT;
-  #scheduler: Scheduler;
+  #controller: Job;
 
   readonly #term: Term = {
     store: this.bench.context.store,
@@ -94,7 +97,7 @@ class World {
   };
 
   constructor() {
-    this.#scheduler = this.elect();
+    this.#controller = this.elect();
   }
 
   static async create(backup: Init<VolumeBackupSettings> = {}): Promise<World> {
@@ -114,9 +117,11 @@ class World {
   }
 
   /** A new leader. */
-  elect(): Scheduler {
+  elect(): Job {
     const save = async () => void this.calls.push('cluster');
-    return (this.#scheduler = new Scheduler(this.#term, { save }, new AbortController().signal));
+    const { signal } = new AbortController();
+    const scheduler = new Scheduler(this.#term, { save }, signal);
+    return (this.#controller = backupsController({ ...this.#term, signal }, async () => scheduler));
   }
 
   addVolume(name: string, service: string, backup: Init<VolumeBackupSettings>): Promise<void> {
@@ -183,9 +188,11 @@ class World {
   /** Resolves with the number of backups that the node was asked for at this time after midnight. */
   async at(ms: number): Promise<number> {
     const before = this.backups.length;
+    const { store } = this.#term;
     this.#nowMs = MIDNIGHT + ms;
     for (let ticks = 0; ticks < 3; ticks += 1) {
-      await this.#scheduler.tick();
+      for (const { id } of store.view((view) => volumeRecords.all(view)))
+        await reconcileOnce(store, this.#controller, id);
       await this.#term.queue.drain();
     }
     return this.backups.length - before;

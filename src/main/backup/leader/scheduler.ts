@@ -1,7 +1,9 @@
 /** Starts the backups, the maintenance and the `after_restore` commands that are due. */
 import { hasHooks } from '../../../shared/model/backup-hooks.ts';
 import type { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
-import { VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
+import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
+import type { Write } from '../../store/controller.ts';
+import type { Stored } from '../../store/record-kind.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../../volumes/backup-hooks.ts';
 import { awaitsAfterRestore, backupStateOf } from '../../volumes/backup-state.ts';
@@ -22,11 +24,15 @@ const CONNECT_MS = 30_000;
 
 type Entry = Member & { readonly state: VolumeBackupState | undefined };
 
-const entriesOf = (view: View): Entry[] =>
-  volumeRecords.all(view).flatMap(({ id, value: record }) => {
-    const backup = settingsOf(view, record)?.backup;
-    return backup === undefined ? [] : [{ id, record, backup, state: backupStateOf(view, id) }];
-  });
+/** Undefined for a volume without backups, or that no task has used yet. */
+function entryOf(view: View, stored: Stored<VolumeRecord> | undefined): Entry | undefined {
+  if (stored === undefined || stored.value.state === VolumeRecordState.NEW) return undefined;
+  const { id, value: record } = stored;
+  const backup = settingsOf(view, record)?.backup;
+  return backup && { id, record, backup, state: backupStateOf(view, id) };
+}
+
+const nodeOf = ({ record }: Member): string => record.home?.nodeId ?? '';
 
 export class Scheduler {
   readonly #term: Term;
@@ -43,62 +49,70 @@ export class Scheduler {
     this.#startedMs = term.env.nowMs();
   }
 
-  /** Does not wait for the work that it starts. */
-  async tick(): Promise<void> {
-    const { store, env, queue } = this.#term;
-    await this.#followSchedules();
-    await this.#followSurroundings();
-    const nowMs = env.nowMs();
-    const idle = store
-      .view(entriesOf)
-      .filter(({ id, record }) => !queue.isBusy(id) && record.operation === undefined)
-      .filter(({ record }) => record.state !== VolumeRecordState.NEW)
-      .filter(
-        ({ record }) => nowMs >= this.#startedMs + CONNECT_MS || linkedHome(this.#term, record),
-      );
-    for (const entry of idle) {
-      const step = entry.state && dueAfterRestore(this.#term, entry, entry.state, this.#signal);
-      if (step !== undefined) this.#start([entry], step);
-    }
-    // The others stay due.
-    const writable = store.view((view) => {
-      const readOnly = readOnlyTargets(view).map((name) => name.toLowerCase());
-      return idle.filter(
-        ({ id, record, backup }) =>
-          !readOnly.includes(backup.to.toLowerCase()) &&
-          !awaitsAfterRestore(view, { id, value: record }),
-      );
-    });
-    const due = writable.filter(
-      ({ id, state }) => !queue.isBusy(id) && state && isBackupDue(state, nowMs),
-    );
-    for (const group of captureGroups(due)) this.#startLimited(group, () => this.#backUp(group));
-    for (const entry of writable) {
-      if (queue.isBusy(entry.id) || !entry.state || !isMaintenanceDue(entry.state)) continue;
-      if (this.#isBeingRestored(entry)) continue;
-      this.#startLimited([entry], () => maintain(this.#term, entry, this.#signal));
-    }
+  /**
+   * Does not wait for the work that it starts, because long backups would use up the loop's 16 reconciles. That
+   * work runs in the term's queue, which users' requests share.
+   */
+  *reconcile(id: string): Generator<Write, void> {
+    const { store } = this.#term;
+    const read = (view: View) => entryOf(view, volumeRecords.get(view, id));
+    const latest = store.head(read);
+    if (latest === undefined) return;
+    yield* this.#followSchedule(latest);
+    yield* this.#followSurroundings(latest);
+    // Nodes are asked to act only on what is committed.
+    const entry = store.view(read);
+    if (entry?.state === undefined || !this.#isIdle(entry)) return;
+    const step = dueAfterRestore(this.#term, entry, entry.state, this.#signal);
+    if (step !== undefined) return this.#start([entry], step);
+    if ((this.#runs.get(nodeOf(entry)) ?? 0) >= RUNS_PER_NODE) return;
+    const needsMaintenance = isMaintenanceDue(entry.state) && this.#mayWrite(entry);
+    if (!needsMaintenance && !this.#isDue(entry)) return;
+    const due = store
+      .view((view) => volumeRecords.all(view).flatMap((each) => entryOf(view, each) ?? []))
+      .filter((each) => nodeOf(each) === nodeOf(entry) && this.#isDue(each));
+    const group = captureGroups(due).find((members) => members.some((each) => each.id === id));
+    if (group !== undefined) return this.#startCounted(group, () => this.#backUp(group));
+    // The node's backups go first.
+    if (!needsMaintenance || due.length > 0 || this.#isBeingRestored(entry)) return;
+    this.#startCounted([entry], () => maintain(this.#term, entry, this.#signal));
   }
 
-  /** Stores the next time of each new or changed schedule. A volume has none until a task has used it. */
-  async #followSchedules(): Promise<void> {
-    const { store, env } = this.#term;
-    const changed = store
-      .view(entriesOf)
-      .filter(({ record }) => record.state !== VolumeRecordState.NEW)
-      .filter(({ backup, state }) => scheduleText(backup) !== (state?.schedule ?? ''));
-    await Promise.all(
-      changed.map((entry) =>
-        store.update((tx) =>
-          changeState(tx, entry, ({ failure }) => {
-            const due = nextDue(scheduleText(entry.backup), env.nowMs());
-            if (due.schedule === '' || due.dueAt !== undefined) return due;
-            const text = `cannot back up volume ${entry.record.name}: its schedule has no next time`;
-            return { ...due, failure: failedAgain(failure, text, env.nowMs()) };
-          }),
-        ),
-      ),
+  #isIdle({ id, record }: Entry): boolean {
+    const { queue, env } = this.#term;
+    if (queue.isBusy(id) || record.operation !== undefined) return false;
+    return env.nowMs() >= this.#startedMs + CONNECT_MS || !!linkedHome(this.#term, record);
+  }
+
+  /** Work that may not write to its target stays due. */
+  #mayWrite({ id, record, backup }: Entry): boolean {
+    return this.#term.store.view(
+      (view) =>
+        !readOnlyTargets(view).some((name) => name.toLowerCase() === backup.to.toLowerCase()) &&
+        !awaitsAfterRestore(view, { id, value: record }),
     );
+  }
+
+  #isDue(entry: Entry): boolean {
+    const { state, backup } = entry;
+    if (state?.schedule !== scheduleText(backup)) return false;
+    return (
+      isBackupDue(state, this.#term.env.nowMs()) && this.#isIdle(entry) && this.#mayWrite(entry)
+    );
+  }
+
+  /** Stores the next time of a new or changed schedule. */
+  *#followSchedule(entry: Entry): Generator<Write, void> {
+    const schedule = scheduleText(entry.backup);
+    if (schedule === (entry.state?.schedule ?? '')) return;
+    const nowMs = this.#term.env.nowMs();
+    yield (tx) =>
+      changeState(tx, entry, ({ failure }) => {
+        const due = nextDue(schedule, nowMs);
+        if (due.schedule === '' || due.dueAt !== undefined) return due;
+        const text = `cannot back up volume ${entry.record.name}: its schedule has no next time`;
+        return { ...due, failure: failedAgain(failure, text, nowMs) };
+      });
   }
 
   async #backUp(group: Group): Promise<void> {
@@ -113,34 +127,25 @@ export class Scheduler {
   }
 
   /** Stores in which service hooks run while only one can, and why a node that is up cannot make backups. */
-  async #followSurroundings(): Promise<void> {
+  *#followSurroundings(entry: Entry): Generator<Write, void> {
     const { store, env, abilitiesOf } = this.#term;
-    const changes = store.view((view) =>
-      entriesOf(view).flatMap((entry) => {
-        const { id, record, backup, state } = entry;
-        if (record.state === VolumeRecordState.NEW) return [];
-        const isOpen = hasHooks(backup) && backup.service === '' && !state?.hookService;
-        const { service = '' } = isOpen ? hookServiceOf(view, { id, value: record }, backup) : {};
-        const error = whyNodeCannot(view, record, backup, abilitiesOf);
-        if (service === '' && error === state?.nodeFailure?.error) return [];
-        return [{ entry, service, error }];
-      }),
-    );
-    for (const { entry, service, error } of changes) {
-      await store.update((tx) =>
-        changeState(tx, entry, ({ hookService, nodeFailure }) => ({
-          hookService: hookService || service,
-          nodeFailure:
-            error === undefined ? undefined : failedAgain(nodeFailure, error, env.nowMs()),
-        })),
-      );
-    }
+    const { id, record, backup, state } = entry;
+    const isOpen = hasHooks(backup) && backup.service === '' && !state?.hookService;
+    const { service = '' } = isOpen
+      ? store.view((view) => hookServiceOf(view, { id, value: record }, backup))
+      : {};
+    const error = store.view((view) => whyNodeCannot(view, record, backup, abilitiesOf));
+    if (service === '' && error === state?.nodeFailure?.error) return;
+    yield (tx) =>
+      changeState(tx, entry, ({ hookService, nodeFailure }) => ({
+        hookService: hookService || service,
+        nodeFailure: error === undefined ? undefined : failedAgain(nodeFailure, error, env.nowMs()),
+      }));
   }
 
-  #startLimited(group: Group, work: () => Promise<void>): void {
-    const nodeId = group[0].record.home?.nodeId ?? '';
+  #startCounted(group: Group, work: () => Promise<void>): void {
+    const nodeId = nodeOf(group[0]);
     const count = (by: number) => this.#runs.set(nodeId, (this.#runs.get(nodeId) ?? 0) + by);
-    if ((this.#runs.get(nodeId) ?? 0) >= RUNS_PER_NODE) return;
     count(1);
     this.#start(group, () => work().finally(() => count(-1)));
   }
