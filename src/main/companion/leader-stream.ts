@@ -6,13 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { COMPANION } from '../../shared/model/companion.ts';
 import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import type { CompanionUpdate, ConnectCompanionRequest } from '../../shared/wire/gen/companions.ts';
+import { retryDelayMs } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import { Channel } from '../rpc/client.ts';
 import type { Credentials } from '../rpc/listener.ts';
 import { StatusLog } from './status-log.ts';
 
-/** The delay after all managers have failed is random, below a bound that doubles. */
-const RETRY_MS = { first: 250, max: 5000 } as const;
 const SILENCE_MS = 3 * COMPANION.heartbeatMs;
 
 export type LeaderStreamOptions = {
@@ -57,7 +56,7 @@ export class LeaderStream {
   async #run(): Promise<void> {
     const { managers, randBelow } = this.#options;
     const { signal } = this.#stopped;
-    for (let boundMs: number = RETRY_MS.first; !signal.aborted;) {
+    for (let retries = 0; !signal.aborted; retries += 1) {
       const addresses = managers();
       const first = randBelow(Math.max(1, addresses.length));
       const failures: RpcError[] = [];
@@ -67,12 +66,9 @@ export class LeaderStream {
         failures.push(failure);
       }
       if (signal.aborted) return;
-      if (failures.length < addresses.length) boundMs = RETRY_MS.first;
+      if (failures.length < addresses.length) retries = 0;
       else this.#explain(failures);
-      await sleep(boundMs / 2 + randBelow(boundMs / 2), undefined, { signal }).catch(
-        () => undefined,
-      );
-      boundMs = Math.min(2 * boundMs, RETRY_MS.max);
+      await sleep(retryDelayMs(retries), undefined, { signal }).catch(() => undefined);
     }
   }
 

@@ -1,5 +1,4 @@
 /** The leader's `Companions` service. It keeps them in memory; they connect again to the next leader. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { COMPANION } from '../../shared/model/companion.ts';
 import { companionAddress, isEngineNode } from '../../shared/model/engines.ts';
 import { ANY_ROUTE } from '../../shared/model/http-routes.ts';
@@ -13,7 +12,7 @@ import {
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskSpec } from '../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
-import { WakeFlag } from '../kit/wake-flag.ts';
+import { Feed, type FeedStream } from '../link/feed.ts';
 import { VERSION } from '../link/hello.ts';
 import { nodeName } from '../link/no-link.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
@@ -31,15 +30,15 @@ export type CompanionsOptions = {
   readonly onMeshPort: (nodeId: string, port: number) => void;
 };
 
-type Connected = ConnectCompanionRequest & {
-  readonly flag: WakeFlag;
-  readonly changedTasks: Set<string>;
-  readonly sentRevoked: Set<string>;
-  isToRemove: boolean;
-  areRoutesStale: boolean;
-};
-
-const notLeading = (): RpcError => new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
+type Connected = ConnectCompanionRequest &
+  FeedStream<CompanionUpdate> & {
+    readonly key: string;
+    readonly changedTasks: Set<string>;
+    readonly sentRevoked: Set<string>;
+    isFirstUpdate: boolean;
+    isToRemove: boolean;
+    areRoutesStale: boolean;
+  };
 
 /** What a companion needs of a task. The rest can be large, and has credentials. */
 function brief(task: Task): Task {
@@ -55,8 +54,7 @@ function brief(task: Task): Task {
 export class Companions {
   readonly implementation: Implementation;
   readonly #options: CompanionsOptions;
-  readonly #connected = new Map<string, Connected>();
-  #unwatch: (() => void) | undefined;
+  readonly #feed = new Feed<CompanionUpdate, Connected>(() => GATHER_MS);
 
   constructor(options: CompanionsOptions) {
     this.#options = options;
@@ -68,47 +66,42 @@ export class Companions {
   }
 
   start(): void {
-    this.#unwatch = this.#options.store.watch(({ changes }) => {
-      if (this.#connected.size > 0) for (const change of changes) this.#onChange(change);
+    const unwatch = this.#options.store.watch(({ changes }) => {
+      if (this.#feed.size > 0) for (const change of changes) this.#onChange(change);
     });
+    this.#feed.start(unwatch);
   }
 
   stop(): void {
-    this.#unwatch?.();
-    this.#unwatch = undefined;
-    for (const { flag } of this.#connected.values()) flag.fail(notLeading());
-    this.#connected.clear();
+    this.#feed.stop();
   }
 
   /** Undefined if the node has no connected companion. */
   servesImages(nodeId: string): boolean | undefined {
-    return this.#connected.get(nodeId)?.servesImages;
+    return this.#feed.get(nodeId)?.servesImages;
   }
 
   #onChange({ kind, action, object }: Change): void {
     if (kind === 'task') {
-      const companion = this.#connected.get(object.nodeId);
-      companion?.changedTasks.add(object.id);
-      companion?.flag.set();
+      this.#feed.get(object.nodeId)?.changedTasks.add(object.id);
+      this.#feed.wake(object.nodeId);
     } else if (kind === 'service') {
-      for (const companion of this.#connected.values()) {
-        companion.areRoutesStale = true;
-        companion.flag.set();
-      }
+      for (const companion of this.#feed.streams()) companion.areRoutesStale = true;
+      this.#feed.wakeAll();
     } else if (kind === 'cluster') {
-      for (const { flag } of this.#connected.values()) flag.set();
+      this.#feed.wakeAll();
     } else if (kind === 'node' && action === 'remove') {
       const removed = new RpcError(Code.PERMISSION_DENIED, 'the node was removed from the cluster');
-      this.#connected.get(object.id)?.flag.fail(removed);
+      this.#feed.end(object.id, removed);
     }
   }
 
   #view<T>(read: (view: View) => T): T {
-    if (this.#unwatch === undefined) throw notLeading();
+    this.#feed.requireLeader();
     return this.#options.store.view(read);
   }
 
-  #admit(nodeId: string, request: ConnectCompanionRequest): Connected {
+  #admit(nodeId: string, request: ConnectCompanionRequest): void {
     const { version, instance, meshPort } = request;
     if (!VERSION.test(version) || !INSTANCE.test(instance) || meshPort > 65_535) {
       throw new RpcError(Code.INVALID_ARGUMENT, 'invalid version, instance or port');
@@ -118,14 +111,11 @@ export class Companions {
     if (node === undefined || !isEngineNode(node)) {
       throw new RpcError(Code.FAILED_PRECONDITION, `node ${name} is not known as a Docker Engine`);
     }
-    const first = this.#connected.get(nodeId);
+    const first = this.#feed.get(nodeId);
     if (first !== undefined && first.instance !== instance) {
       const text = `node ${name} already has a companion (Skein ${first.version}); stop one of the two`;
       throw new RpcError(Code.ALREADY_EXISTS, text);
     }
-    first?.flag.fail(new RpcError(Code.ABORTED, 'the companion has connected again'));
-    const sets = { changedTasks: new Set<string>(), sentRevoked: new Set<string>() };
-    return { ...request, ...sets, flag: new WakeFlag(), isToRemove: false, areRoutesStale: true };
   }
 
   async #serve(
@@ -133,28 +123,27 @@ export class Companions {
     request: ConnectCompanionRequest,
     sink: Sink<CompanionUpdate>,
   ): Promise<void> {
-    const companion = this.#admit(nodeId, request);
-    this.#connected.set(nodeId, companion);
-    this.#options.onMeshPort(nodeId, request.meshPort);
-    using _ = setInterval(() => companion.flag.set(), COMPANION.heartbeatMs);
-    try {
-      for (let complete = true; ; complete = false) {
-        await sink.write(this.#view((view) => updateFor(view, nodeId, companion, complete)));
-        await companion.flag.next(sink.signal);
-        await sleep(GATHER_MS, undefined, { signal: sink.signal });
-      }
-    } finally {
-      if (this.#connected.get(nodeId) === companion) {
-        this.#connected.delete(nodeId);
-        this.#options.onMeshPort(nodeId, 0);
-      }
-    }
+    this.#admit(nodeId, request);
+    const companion: Connected = {
+      ...request,
+      key: nodeId,
+      changedTasks: new Set(),
+      sentRevoked: new Set(),
+      isFirstUpdate: true,
+      isToRemove: false,
+      areRoutesStale: true,
+      next: () => [this.#view((view) => updateFor(view, companion))],
+      onOpen: () => this.#options.onMeshPort(nodeId, request.meshPort),
+      onClose: () => this.#options.onMeshPort(nodeId, 0),
+    };
+    using _ = setInterval(() => this.#feed.wake(nodeId), COMPANION.heartbeatMs);
+    await this.#feed.serve(sink, companion);
   }
 
   /** The stream of a host that lost power stays open for a while, so nodes that are down are left out. */
   #list(): Companion[] {
     return this.#view((view) =>
-      [...this.#connected].flatMap(([nodeId, { version, meshPort, removable }]) => {
+      this.#feed.streams().flatMap(({ key: nodeId, version, meshPort, removable }) => {
         const node = view.nodes.get(nodeId);
         if (node === undefined || node.status.state === NodeStatusState.DOWN) return [];
         return { nodeId, version, removable, meshAddress: companionAddress(node, meshPort) };
@@ -164,7 +153,7 @@ export class Companions {
 
   #remove(nodeId: string): void {
     const name = this.#view((view) => nodeName(nodeId, view.nodes.get(nodeId)));
-    const companion = this.#connected.get(nodeId);
+    const companion = this.#feed.get(nodeId);
     if (companion === undefined) {
       throw new RpcError(Code.NOT_FOUND, `node ${name} has no connected companion`);
     }
@@ -175,7 +164,7 @@ export class Companions {
       );
     }
     companion.isToRemove = true;
-    companion.flag.set();
+    this.#feed.wake(nodeId);
   }
 }
 
@@ -186,19 +175,15 @@ const routedServices = (view: View) =>
   }));
 
 /** What the companion has not been sent yet; it counts as sent afterwards. */
-function updateFor(
-  view: View,
-  nodeId: string,
-  companion: Connected,
-  complete: boolean,
-): CompanionUpdate {
-  const { changedTasks, sentRevoked, isToRemove: remove } = companion;
+function updateFor(view: View, companion: Connected): CompanionUpdate {
+  const { key, changedTasks, sentRevoked, isFirstUpdate: complete, isToRemove: remove } = companion;
   const ids = [...changedTasks];
   changedTasks.clear();
+  companion.isFirstUpdate = false;
   companion.isToRemove = false;
   const routed = companion.areRoutesStale ? { services: routedServices(view) } : undefined;
   companion.areRoutesStale = false;
-  const rows = complete ? view.tasks.byNode(nodeId) : ids.flatMap((id) => view.tasks.get(id) ?? []);
+  const rows = complete ? view.tasks.byNode(key) : ids.flatMap((id) => view.tasks.get(id) ?? []);
   const revokedNodes = [...view.clusters.all()]
     .flatMap(({ blacklistedCertificates }) => Object.keys(blacklistedCertificates))
     .filter((id) => !sentRevoked.has(id));

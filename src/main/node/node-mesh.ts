@@ -1,9 +1,9 @@
 /**
- * The mesh as a part of its node: hears of tasks from their controllers and of routes from the leader,
- * and sees to it that a task ends only when it gets no new connections.
+ * The mesh as a part of its node. It receives local tasks from their controllers and routes from the leader,
+ * and lets a task stop only when it gets no new connections.
  */
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { abortable } from '../../shared/kit/abortable.ts';
 import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
 import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
@@ -20,7 +20,7 @@ import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts'
 import type { AgentControllers } from '../agent/agent.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import { programStatus } from '../kit/programs/status.ts';
-import { WakeFlag } from '../kit/wake-flag.ts';
+import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import type { NodeEdge } from './edge/node-edge.ts';
 import { MeshThread } from './mesh.ts';
@@ -29,8 +29,6 @@ import { wireGuardKeyPlugins } from './wireguard-keys.ts';
 import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel } from '../rpc/client.ts';
-import type { ServiceClient } from '../../shared/rpc/service.ts';
-import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import { DRAIN_LABEL } from '../../shared/model/port-options.ts';
 import { parseTimerMs } from '../../shared/model/quantities.ts';
 
@@ -62,18 +60,12 @@ const DRAIN_MS = 250;
 const ANSWER_MS = 2000;
 /** How long a task may take to finish the requests that came by HTTP routes. */
 const REQUESTS_MS = 30_000;
-/** Ports are reported when something changes, but never more often. */
+/** The least time between two reports of the ports. */
 const REPORT_PERIOD_MS = 1000;
-const AGAIN_MS = 1000;
-const REPORT_TIMEOUT_MS = 5000;
 
 /** Replaces `DRAIN_MS` and `REQUESTS_MS`. An invalid value, which an older leader may have stored, does not. */
 const labelledDrainMs = ({ serviceAnnotations }: Task): number | undefined =>
   parseTimerMs(serviceAnnotations.labels[DRAIN_LABEL] ?? '');
-
-const aborted = async (signal: AbortSignal): Promise<void> => {
-  if (!signal.aborted) await once(signal, 'abort');
-};
 
 export class NodeMesh {
   /** Set before `stop`, unless the node has failed. */
@@ -88,10 +80,11 @@ export class NodeMesh {
   readonly #ending = new Map<string, Promise<void>>();
   /** Resolves when this node has containers on a network: only then do others there matter. */
   readonly #isBridged = Promise.withResolvers<void>();
-  #ports: readonly MeshPort[] = [];
+  /** Undefined until the node first serves a port. */
+  #ports: readonly MeshPort[] | undefined;
   /** Why nft has failed its trial, although the mesh may have seen no error. */
   #nftTrial = '';
-  #news = new WakeFlag();
+  #onPortsChanged: (() => void) | undefined;
 
   constructor(options: NodeMeshOptions) {
     const { settings, security, file, log } = options;
@@ -104,8 +97,8 @@ export class NodeMesh {
       log,
       tables: file.tables,
       onPorts: (ports) => {
-        this.#ports = ports;
-        this.#news.set();
+        if (ports.length > 0 || this.#ports !== undefined) this.#ports = ports;
+        this.#onPortsChanged?.();
       },
     });
     this.#networks = new NetworkStream(this.#thread, log);
@@ -265,64 +258,34 @@ export class NodeMesh {
     await this.#thread.drain([taskId], ANSWER_MS);
   }
 
-  /**
-   * Follows the routes that a manager tells, and tells it of this node's ports, until the session is
-   * over. SwarmKit's managers know no routes: then this node serves the ports of its own tasks.
-   */
-  async follow(channel: Channel, signal: AbortSignal): Promise<void> {
+  /** Runs during a session. Under a leader that knows no routes, such as SwarmKit, the node serves only its own tasks' ports. */
+  async follow(channel: Channel, session: AbortSignal): Promise<void> {
     const routes = channel.service('Routes');
-    const over = new AbortController();
-    const both = AbortSignal.any([signal, over.signal]);
-    const beside = [
-      this.#report(routes, both),
-      this.#listen(both, async () => {
-        await Promise.race([this.#isBridged.promise, aborted(both)]);
-        for await (const { tasks } of routes.WatchNeighbours({}, { signal: both })) {
+    const unsupported = new AbortController();
+    const signal = AbortSignal.any([session, unsupported.signal]);
+    const scope = { signal, log: this.#options.log };
+    const networkFeeds = [
+      follow(scope, 'receive neighbours', async () => {
+        await abortable(this.#isBridged.promise, signal);
+        for await (const { tasks } of routes.WatchNeighbours({}, { signal }))
           this.#thread.neighbours(tasks);
-        }
       }),
-      this.#listen(both, async () => {
-        await Promise.race([this.#isBridged.promise, aborted(both)]);
-        await this.#networks.follow({ routes, signal: both });
+      follow(scope, 'receive networks', async () => {
+        await abortable(this.#isBridged.promise, signal);
+        await this.#networks.follow({ routes, signal });
       }),
     ];
-    await this.#listen(signal, async () => {
+    const outcome = await follow(scope, 'receive routes', async (stream) => {
+      report(stream, 'published ports', {
+        watch: (changed) => (this.#onPortsChanged = changed),
+        read: () => this.#ports && { ports: this.#ports },
+        send: routes.Report,
+        pauseMs: REPORT_PERIOD_MS,
+      });
       for await (const changes of routes.Watch({}, { signal })) this.#thread.routes(changes);
     });
-    if (!signal.aborted) this.#thread.noRoutes();
-    over.abort();
-    await Promise.all(beside);
-  }
-
-  /** Asks again whenever the answers end, but of a manager that does not know the question. */
-  async #listen(signal: AbortSignal, receive: () => Promise<void>): Promise<void> {
-    while (!signal.aborted) {
-      try {
-        await receive();
-      } catch (error) {
-        if (hasCode(error, Code.UNIMPLEMENTED)) return;
-        if (!signal.aborted)
-          this.#options.log.debug({ error }, 'the route stream failed; retrying');
-      }
-      await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined);
-    }
-  }
-
-  async #report(routes: ServiceClient<'Routes'>, signal: AbortSignal): Promise<void> {
-    // The mark of an earlier session may have ended with it.
-    this.#news = new WakeFlag();
-    const news = this.#news;
-    let isLoaded = this.#ports.length === 0;
-    while (!signal.aborted) {
-      try {
-        if (isLoaded) await news.next(signal);
-        isLoaded = true;
-        await routes.Report({ ports: this.#ports }, { signal, timeoutMs: REPORT_TIMEOUT_MS });
-      } catch {
-        // Unknown to this manager, or on the way to another: whoever comes next is told.
-        isLoaded = false;
-      }
-      await sleep(REPORT_PERIOD_MS, undefined, { signal }).catch(() => undefined);
-    }
+    if (outcome === 'unsupported') this.#thread.noRoutes();
+    unsupported.abort();
+    await Promise.all(networkFeeds);
   }
 }

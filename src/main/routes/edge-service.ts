@@ -2,7 +2,6 @@
  * The leader's `Edge` service: sends routes, certificates and backends to the nodes, and keeps their reports in
  * memory. Nodes report again to the next leader.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isEngineNode } from '../../shared/model/engines.ts';
 import { routeLabels } from '../../shared/model/http-routes.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
@@ -16,7 +15,7 @@ import {
 } from '../../shared/wire/gen/edge.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { WakeFlag } from '../kit/wake-flag.ts';
+import { Feed } from '../link/feed.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
@@ -44,13 +43,11 @@ const NOTHING: Readonly<Parts> = {
   backends: encode({ backends: {} }),
 };
 
-const notLeading = (): RpcError => new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
-
 export class EdgeService {
   readonly implementation: Implementation;
   readonly #store: Pick<Store, 'view' | 'watch'>;
   readonly #readSupply: ReadEdgeSupply;
-  readonly #streams = new Set<WakeFlag>();
+  readonly #feed = new Feed<EdgeUpdate>((streams) => Math.max(GATHER_MS, streams));
   readonly #reported = new Map<string, ReportEdgeRequest>();
   readonly #companionPorts = new Map<string, number>();
   readonly #forEntries = { ...NOTHING };
@@ -59,7 +56,6 @@ export class EdgeService {
   #supply: EdgeSupply | undefined;
   #isTableStale = true;
   #areBackendsStale = true;
-  #unwatch: (() => void) | undefined;
 
   constructor(store: Pick<Store, 'view' | 'watch'>, readSupply: ReadEdgeSupply) {
     this.#store = store;
@@ -73,18 +69,17 @@ export class EdgeService {
 
   start(): void {
     this.#isTableStale = true;
-    this.#unwatch = this.#store.watch(({ changes }) => {
+    const unwatch = this.#store.watch(({ changes }) => {
       for (const change of changes) this.#note(change);
-      if (this.#isTableStale || this.#areBackendsStale) this.#wake();
+      if (this.#isTableStale || this.#areBackendsStale) this.#feed.wakeAll();
     });
+    this.#feed.start(unwatch);
   }
 
   stop(): void {
-    this.#unwatch?.();
-    this.#unwatch = undefined;
+    this.#feed.stop();
     this.#reported.clear();
     this.#companionPorts.clear();
-    for (const flag of this.#streams) flag.fail(notLeading());
   }
 
   /** The port is 0 for a node without a companion. */
@@ -92,11 +87,7 @@ export class EdgeService {
     if (port === 0) this.#companionPorts.delete(nodeId);
     else this.#companionPorts.set(nodeId, port);
     this.#areBackendsStale = true;
-    this.#wake();
-  }
-
-  #wake(): void {
-    for (const flag of this.#streams) flag.set();
+    this.#feed.wakeAll();
   }
 
   #note({ kind, object }: Change): void {
@@ -110,28 +101,17 @@ export class EdgeService {
   }
 
   async #watch(nodeId: string, listens: boolean, sink: Sink<EdgeUpdate>): Promise<void> {
-    const flag = new WakeFlag();
     if (!listens) this.#report(nodeId, { listeners: [], outages: [] });
-    this.#streams.add(flag);
-    try {
-      for (let sent: Partial<Parts> = {}; ;) {
-        const parts = { ...this.#view((view) => this.#partsFor(nodeId, listens, view)) };
-        const changed = PART_NAMES.flatMap((name) =>
-          parts[name] === sent[name] ? [] : [parts[name]],
-        );
-        sent = parts;
-        if (changed.length > 0) await sink.write(new Encoded(Buffer.concat(changed)));
-        await flag.next(sink.signal);
-        await sleep(Math.max(GATHER_MS, this.#streams.size), undefined, { signal: sink.signal });
-      }
-    } finally {
-      this.#streams.delete(flag);
-    }
-  }
-
-  #view<T>(read: (view: View) => T): T {
-    if (this.#unwatch === undefined) throw notLeading();
-    return this.#store.view(read);
+    let sent: Partial<Parts> = {};
+    const next = (): Encoded[] => {
+      const parts = { ...this.#store.view((view) => this.#partsFor(nodeId, listens, view)) };
+      const changed = PART_NAMES.flatMap((name) =>
+        parts[name] === sent[name] ? [] : [parts[name]],
+      );
+      sent = parts;
+      return changed.length === 0 ? [] : [new Encoded(Buffer.concat(changed))];
+    };
+    await this.#feed.serve(sink, { next });
   }
 
   /** Only entry nodes get routes and keys (EDG10). */
@@ -163,7 +143,7 @@ export class EdgeService {
   }
 
   #report(nodeId: string, { listeners, outages }: ReportEdgeRequest): void {
-    if (this.#unwatch === undefined) throw notLeading();
+    this.#feed.requireLeader();
     const isTooLong = ({ scheme, host, error }: EdgeListener): boolean =>
       scheme.length + host.length + error.length > REPORT_MAX.text;
     if (
@@ -178,7 +158,8 @@ export class EdgeService {
   }
 
   #list(): EntryNode[] {
-    return this.#view((view) =>
+    this.#feed.requireLeader();
+    return this.#store.view((view) =>
       [...this.#reported].flatMap(([nodeId, report]) => {
         const state = view.nodes.get(nodeId)?.status.state;
         if (state === undefined) this.#reported.delete(nodeId);

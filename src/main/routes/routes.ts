@@ -1,15 +1,12 @@
 /**
- * The `Routes` service of the leader: tells Skein's nodes which way published ports lead, and keeps what
- * they say of the ports that they serve. That is in memory alone: after a change of leadership every
- * node says it again.
+ * The leader's `Routes` service: sends Skein's nodes the backends of published ports and the tasks on their networks,
+ * and keeps their reports of the ports that they serve.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { isUnresponsive } from '../../shared/model/node-status.ts';
 import { NetworkChanges, type PortState } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
-import { WakeFlag } from '../kit/wake-flag.ts';
+import { Feed, notLeader } from '../link/feed.ts';
 import type { Caller } from '../rpc/authorise.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Encoded } from '../../shared/rpc/service.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
@@ -21,31 +18,28 @@ import { NeighbourIndex } from './core/neighbours.ts';
 import { VirtualIpIndex } from './core/virtual-ip-index.ts';
 import { NetworkSync, type SyncedStream } from './network-sync.ts';
 
-/** How long changes gather at least, and for each node that is told: at most a twentieth of a core. */
-const GATHER_MS = { least: 100, aNode: 1 } as const;
+/** Changes are gathered for this long, and for a millisecond per node in a large cluster: at most a twentieth of a core. */
+const GATHER_MS = 100;
 
-const gatherMs = ({ size }: ReadonlySet<WakeFlag>): number =>
-  Math.max(GATHER_MS.least, GATHER_MS.aNode * size);
+const gatherMs = (streams: number): number => Math.max(GATHER_MS, streams);
 
-const report = (streams: ReadonlySet<WakeFlag>, isNews: boolean | undefined): void => {
-  if (isNews === true) for (const flag of streams) flag.set();
+type Indexes = {
+  readonly routes: RouteIndex;
+  readonly neighbours: NeighbourIndex;
+  readonly machines: MachineIndex;
+  readonly virtualIps: VirtualIpIndex;
 };
-
-const notHere = (): RpcError => new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
 
 export class Routes {
   readonly implementation: Implementation;
   readonly #store: Store;
   readonly #reported = new Map<string, readonly PortState[]>();
-  readonly #streams = new Set<WakeFlag>();
-  readonly #neighbourStreams = new Set<WakeFlag>();
-  readonly #networkStreams = new Set<WakeFlag>();
+  readonly #routes = new Feed<RouteChanges>(gatherMs);
+  readonly #neighbours = new Feed<Neighbours>(() => GATHER_MS);
+  readonly #networks = new Feed<NetworkChanges>(gatherMs);
   readonly #sync = new NetworkSync();
-  #index: RouteIndex | undefined;
-  #neighbours: NeighbourIndex | undefined;
-  #machines: MachineIndex | undefined;
-  #virtualIps: VirtualIpIndex | undefined;
-  #unwatch: (() => void) | undefined;
+  /** Set while this manager leads. */
+  #indexes: Indexes | undefined;
 
   constructor(store: Store) {
     this.#store = store;
@@ -67,128 +61,107 @@ export class Routes {
     });
   }
 
-  /** Begins to lead. */
   start(): void {
-    this.#index = this.#store.view((view) => new RouteIndex(view));
-    this.#neighbours = this.#store.view((view) => new NeighbourIndex(view));
-    this.#machines = this.#store.view((view) => new MachineIndex(view));
-    this.#virtualIps = this.#store.view((view) => new VirtualIpIndex(view));
-    this.#unwatch = this.#store.watch(({ changes }) =>
-      this.#store.view((view) => {
-        report(this.#streams, this.#index?.commit(changes, view));
-        report(this.#neighbourStreams, this.#neighbours?.commit(changes));
-        report(this.#networkStreams, this.#machines?.commit(changes, view));
-        report(this.#networkStreams, this.#virtualIps?.commit(changes, view));
+    const store = this.#store;
+    const { routes, neighbours, machines, virtualIps } = (this.#indexes = store.view((view) => ({
+      routes: new RouteIndex(view),
+      neighbours: new NeighbourIndex(view),
+      machines: new MachineIndex(view),
+      virtualIps: new VirtualIpIndex(view),
+    })));
+    const unwatch = store.watch(({ changes }) =>
+      store.view((view) => {
+        if (routes.commit(changes, view)) this.#routes.wakeAll();
+        if (neighbours.commit(changes)) this.#neighbours.wakeAll();
+        if (machines.commit(changes, view)) this.#networks.wakeAll();
+        if (virtualIps.commit(changes, view)) this.#networks.wakeAll();
       }),
     );
+    this.#routes.start(unwatch);
+    this.#neighbours.start();
+    this.#networks.start();
   }
 
   stop(): void {
-    this.#unwatch?.();
-    this.#index = undefined;
-    this.#neighbours = undefined;
-    this.#machines = undefined;
-    this.#virtualIps = undefined;
+    for (const feed of [this.#routes, this.#neighbours, this.#networks]) feed.stop();
+    this.#indexes = undefined;
     this.#reported.clear();
-    const streams = [this.#streams, this.#neighbourStreams, this.#networkStreams];
-    for (const flags of streams) for (const flag of flags) flag.fail(notHere());
   }
 
   /** The port is 0 for a node without a companion. */
   setCompanionPort(nodeId: string, port: number): void {
-    const index = this.#index;
-    if (index === undefined) return;
-    report(
-      this.#streams,
-      this.#store.view((view) => index.setCompanionPort(nodeId, port, view)),
-    );
+    const routes = this.#indexes?.routes;
+    if (routes && this.#store.view((view) => routes.setCompanionPort(nodeId, port, view)))
+      this.#routes.wakeAll();
   }
 
-  async #watch(sink: Sink<RouteChanges>): Promise<void> {
-    const flag = new WakeFlag();
-    this.#streams.add(flag);
-    try {
-      for (let known = 0; ;) {
-        if (this.#index === undefined) throw notHere();
-        const news = this.#index.newsSince(known);
-        known = this.#index.edition;
-        if (news !== undefined) await sink.write(new Encoded(news));
-        await flag.next(sink.signal);
-        await sleep(gatherMs(this.#streams), undefined, { signal: sink.signal });
-      }
-    } finally {
-      this.#streams.delete(flag);
-    }
+  #requireIndexes(): Indexes {
+    if (this.#indexes === undefined) throw notLeader();
+    return this.#indexes;
   }
 
-  async #watchNeighbours(nodeId: string, sink: Sink<Neighbours>): Promise<void> {
-    const flag = new WakeFlag();
-    this.#neighbourStreams.add(flag);
-    try {
-      for (let reported: Uint8Array | undefined; ;) {
-        const index = this.#neighbours;
-        if (index === undefined) throw notHere();
-        const news = this.#store.view((view) => index.tasksFor(nodeId, view));
-        if (reported === undefined || !Buffer.from(news).equals(reported))
-          await sink.write(new Encoded(news));
-        reported = news;
-        await flag.next(sink.signal);
-        await sleep(GATHER_MS.least, undefined, { signal: sink.signal });
-      }
-    } finally {
-      this.#neighbourStreams.delete(flag);
-    }
+  #watch(sink: Sink<RouteChanges>): Promise<void> {
+    let known = 0;
+    const next = (): Encoded[] => {
+      const { routes } = this.#requireIndexes();
+      const news = routes.newsSince(known);
+      known = routes.edition;
+      return news === undefined ? [] : [new Encoded(news)];
+    };
+    return this.#routes.serve(sink, { next });
   }
 
-  async #watchNetworks(
+  #watchNeighbours(nodeId: string, sink: Sink<Neighbours>): Promise<void> {
+    let sent: Uint8Array | undefined;
+    const next = (): Encoded[] => {
+      const tasks = this.#store.view((view) =>
+        this.#requireIndexes().neighbours.tasksFor(nodeId, view),
+      );
+      if (sent !== undefined && Buffer.compare(tasks, sent) === 0) return [];
+      return [new Encoded((sent = tasks))];
+    };
+    return this.#neighbours.serve(sink, { next });
+  }
+
+  #watchNetworks(
     nodeId: string,
     wantsVirtualIps: boolean,
     sink: Sink<NetworkChanges>,
   ): Promise<void> {
-    const flag = new WakeFlag();
     let served: Known | undefined;
+    let known: Known | undefined;
     const stream: SyncedStream = {
       nodeId,
       hasNetwork: (id) => served?.has(id) === true,
-      wake: () => flag.set(),
+      wake: () => this.#networks.wake(stream),
+    };
+    const next = (): Encoded[] => {
+      const indexes = this.#requireIndexes();
+      const virtual = wantsVirtualIps ? indexes.virtualIps.changesFor(nodeId, served) : undefined;
+      const confirm = this.#sync.takeToken(stream);
+      const news = indexes.machines.newsFor(nodeId, known, confirm > 0 || virtual?.hasChanged);
+      served = virtual?.known;
+      if (news === undefined) return [];
+      known = news.known;
+      // Protobuf merges messages that follow each other.
+      const virtualIps = virtual && { ...virtual.changes, confirm };
+      const rest = NetworkChanges.encode({ ...NetworkChanges.create({}), virtualIps });
+      return [new Encoded(Buffer.concat([news.message, rest]))];
     };
     this.#editMachines((machines, view) => machines.reinstate(nodeId, view));
     this.#sync.add(stream);
-    this.#networkStreams.add(flag);
-    try {
-      for (let known: Known | undefined; ;) {
-        if (this.#machines === undefined) throw notHere();
-        const virtual = wantsVirtualIps ? this.#virtualIps?.changesFor(nodeId, served) : undefined;
-        const confirm = this.#sync.takeToken(stream);
-        const news = this.#machines.newsFor(nodeId, known, confirm > 0 || virtual?.hasChanged);
-        served = virtual?.known;
-        known = news?.known ?? known;
-        if (news !== undefined) {
-          // Protobuf merges messages that follow each other.
-          const virtualIps = virtual && { ...virtual.changes, confirm };
-          const rest = NetworkChanges.encode({ ...NetworkChanges.create({}), virtualIps });
-          await sink.write(new Encoded(Buffer.concat([news.message, rest])));
-        }
-        await flag.next(sink.signal);
-        await sleep(gatherMs(this.#networkStreams), undefined, { signal: sink.signal });
-      }
-    } finally {
-      this.#networkStreams.delete(flag);
-      this.#sync.remove(stream);
-    }
+    return this.#networks
+      .serve(sink, { key: stream, next })
+      .finally(() => this.#sync.remove(stream));
   }
 
   #editMachines(edit: (machines: MachineIndex, view: View) => boolean): void {
-    const machines = this.#machines;
-    if (machines === undefined) return;
-    report(
-      this.#networkStreams,
-      this.#store.view((view) => edit(machines, view)),
-    );
+    const machines = this.#indexes?.machines;
+    if (machines && this.#store.view((view) => edit(machines, view))) this.#networks.wakeAll();
   }
 
   async #syncNetworks(networkIds: readonly string[]): Promise<{ lateNodes: readonly string[] }> {
-    if (this.#index === undefined) throw notHere();
+    this.#routes.requireLeader();
     const isResponsive = (nodeId: string): boolean => {
       const node = this.#store.view((view) => view.nodes.get(nodeId));
       return node !== undefined && !isUnresponsive(node);
@@ -197,7 +170,7 @@ export class Routes {
   }
 
   #report({ nodeId }: Caller, ports: readonly PortState[]): Record<string, never> {
-    if (this.#index === undefined) throw notHere();
+    this.#routes.requireLeader();
     if (ports.length === 0) this.#reported.delete(nodeId);
     else this.#reported.set(nodeId, ports);
     return {};

@@ -9,10 +9,10 @@ import type {
   ReportVolumesRequest,
   VolumeOrder,
 } from '../../shared/wire/gen/volumes.ts';
-import { WakeFlag } from '../kit/wake-flag.ts';
+import { Feed, type FeedStream } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { implement, type Implementation, type Sink } from '../rpc/service.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';
 import type { VolumeHolder, VolumeInventory } from './inventory.ts';
@@ -27,10 +27,8 @@ type Report = {
   readonly volumes: ReadonlyMap<string, ReportedVolume>;
   readonly isComplete: boolean;
 };
-type OrderStream = { readonly flag: WakeFlag; readonly unsent: VolumeOrder[] };
+type OrderStream = FeedStream<VolumeOrder> & { readonly unsent: VolumeOrder[] };
 type PendingOrder = { readonly nodeId: string; readonly complete: (error: string) => void };
-
-const notLeader = (): RpcError => new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
 
 export class NodeVolumes implements VolumeInventory {
   readonly implementation: Implementation;
@@ -38,10 +36,8 @@ export class NodeVolumes implements VolumeInventory {
   readonly #env: Env;
   readonly #log: Log;
   readonly #reports = new Map<string, Report>();
-  readonly #streams = new Map<string, OrderStream>();
+  readonly #feed = new Feed<VolumeOrder, OrderStream>();
   readonly #pending = new Map<string, PendingOrder>();
-  /** Set while this manager leads. */
-  #unwatch: (() => void) | undefined;
 
   constructor(store: Store, env: Env, log: Log) {
     this.#store = store;
@@ -52,7 +48,10 @@ export class NodeVolumes implements VolumeInventory {
         await this.report(nodeId, request);
         return {};
       },
-      WatchOrders: (_request, { nodeId }, sink) => this.#watchOrders(nodeId, sink),
+      WatchOrders: (_request, { nodeId }, sink) => {
+        const unsent: VolumeOrder[] = [];
+        return this.#feed.serve(sink, { key: nodeId, unsent, next: () => unsent.splice(0) });
+      },
       CompleteOrder: ({ id, error }, { nodeId }) => {
         const order = this.#pending.get(id);
         if (order?.nodeId === nodeId) order.complete(error);
@@ -63,14 +62,12 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   start(): void {
-    this.#unwatch = this.#store.watch(({ changes }) => this.#onChanges(changes));
+    this.#feed.start(this.#store.watch(({ changes }) => this.#onChanges(changes)));
   }
 
   stop(): void {
-    this.#unwatch?.();
-    this.#unwatch = undefined;
+    this.#feed.stop();
     this.#reports.clear();
-    for (const { flag } of this.#streams.values()) flag.fail(notLeader());
     for (const { complete } of this.#pending.values())
       complete('the leader changed before the node responded');
   }
@@ -100,11 +97,11 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   takesOrders(nodeId: string): boolean {
-    return this.#streams.has(nodeId);
+    return this.#feed.get(nodeId) !== undefined;
   }
 
   async report(nodeId: string, { volumes, truncated }: ReportVolumesRequest): Promise<void> {
-    if (this.#unwatch === undefined) throw notLeader();
+    this.#feed.requireLeader();
     if (volumes.length > REPORTED_VOLUMES_MAX) {
       throw new RpcError(
         Code.INVALID_ARGUMENT,
@@ -124,14 +121,14 @@ export class NodeVolumes implements VolumeInventory {
 
   /** Has the node delete a volume. Resolves with the reason if it did not, and otherwise with ''. */
   async delete(nodeId: string, name: string, recordId: string): Promise<string> {
-    const stream = this.#streams.get(nodeId);
+    const stream = this.#feed.get(nodeId);
     if (stream === undefined) return 'the node is not connected';
     const id = this.#env.newId();
     const { promise, resolve } = Promise.withResolvers<string>();
     const timer = setTimeout(() => resolve('the node did not respond'), ORDER_TIMEOUT_MS);
     this.#pending.set(id, { nodeId, complete: resolve });
     stream.unsent.push({ id, name, recordId });
-    stream.flag.set();
+    this.#feed.wake(nodeId);
     const error = await promise;
     clearTimeout(timer);
     this.#pending.delete(id);
@@ -146,23 +143,6 @@ export class NodeVolumes implements VolumeInventory {
     const volumes = new Map(report.volumes);
     volumes.delete(name);
     this.#reports.set(nodeId, { ...report, volumes });
-  }
-
-  async #watchOrders(nodeId: string, sink: Sink<VolumeOrder>): Promise<void> {
-    if (this.#unwatch === undefined) throw notLeader();
-    const stream: OrderStream = { flag: new WakeFlag(), unsent: [] };
-    this.#streams
-      .get(nodeId)
-      ?.flag.fail(new RpcError(Code.ABORTED, 'the node has opened another stream'));
-    this.#streams.set(nodeId, stream);
-    try {
-      for (;;) {
-        await stream.flag.next(sink.signal);
-        for (const order of stream.unsent.splice(0)) await sink.write(order);
-      }
-    } finally {
-      if (this.#streams.get(nodeId) === stream) this.#streams.delete(nodeId);
-    }
   }
 
   async #believe(nodeId: string): Promise<void> {

@@ -2,24 +2,19 @@
  * The HTTP proxy as a part of its node. It follows the leader's routes, saves them for a restart without a manager
  * (EDG11), and starts the edge thread with the first route.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { EdgeThreadData } from '../../../shared/lanes/edge.ts';
 import type { OpenTask } from '../../../shared/lanes/mesh.ts';
-import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import { type EdgeListener, type EdgeOutage, EdgeUpdate } from '../../../shared/wire/gen/edge.ts';
 import type { SecurityContext } from '../../ca/security-context.ts';
-import { WakeFlag } from '../../kit/wake-flag.ts';
+import { follow, report } from '../../link/feed.ts';
 import type { Log } from '../../log.ts';
 import { implement, type Implementation } from '../../rpc/service.ts';
 import { EdgeThread } from './edge-thread.ts';
 import type { GatewayLink } from './gateway-link.ts';
 import { RoutedTasks } from './routed-tasks.ts';
-
-const AGAIN_MS = 1000;
-const REPORT_TIMEOUT_MS = 5000;
 
 const NO_ROUTES = EdgeUpdate.create({ table: {}, certificates: {}, backends: {} });
 
@@ -55,7 +50,7 @@ export class NodeEdge {
   #unwatch: (() => void) | undefined;
   #listeners: readonly EdgeListener[] = [];
   #outages: readonly EdgeOutage[] = [];
-  #reportChanged = new WakeFlag();
+  #onReportChanged: (() => void) | undefined;
 
   constructor(options: NodeEdgeOptions) {
     this.#options = options;
@@ -111,20 +106,16 @@ export class NodeEdge {
   /** Runs during a session. Under a leader that knows no routes, the node keeps those that it has. */
   async follow(edge: Pick<ServiceClient<'Edge'>, 'Watch' | 'Report'>, session: AbortSignal) {
     const { listen, log } = this.#options;
-    const over = new AbortController();
-    const signal = AbortSignal.any([session, over.signal, this.#stopped.signal]);
-    const reporting = this.#report(edge, signal);
+    const signal = AbortSignal.any([session, this.#stopped.signal]);
     const listens = listen.http.length + listen.https.length > 0;
-    while (!signal.aborted) {
-      try {
-        for await (const update of edge.Watch({ listens }, { signal })) this.#receive(update);
-      } catch (error) {
-        if (hasCode(error, Code.UNIMPLEMENTED)) over.abort();
-        else if (!signal.aborted) log.debug({ error }, 'the HTTP route stream failed; retrying');
-      }
-      await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined);
-    }
-    await reporting;
+    await follow({ signal, log }, 'receive HTTP routes', async (stream) => {
+      report(stream, 'the HTTP listeners', {
+        watch: (changed) => (this.#onReportChanged = changed),
+        read: () => this.#thread && { listeners: this.#listeners, outages: this.#outages },
+        send: edge.Report,
+      });
+      for await (const update of edge.Watch({ listens }, { signal })) this.#receive(update);
+    });
   }
 
   #receive(update: EdgeUpdate): void {
@@ -181,29 +172,12 @@ export class NodeEdge {
       else log.warn({ host, port, reason }, `cannot listen for ${name}; retrying`);
     }
     this.#listeners = listeners;
-    this.#reportChanged.set();
+    this.#onReportChanged?.();
   }
 
   #setOutages(outages: readonly EdgeOutage[]): void {
     if (deepEqual(outages, this.#outages)) return;
     this.#outages = outages;
-    this.#reportChanged.set();
-  }
-
-  async #report(edge: Pick<ServiceClient<'Edge'>, 'Report'>, signal: AbortSignal): Promise<void> {
-    const changed = (this.#reportChanged = new WakeFlag());
-    if (this.#thread !== undefined) changed.set();
-    while (!signal.aborted) {
-      try {
-        await changed.next(signal);
-        const report = { listeners: this.#listeners, outages: this.#outages };
-        await edge.Report(report, { signal, timeoutMs: REPORT_TIMEOUT_MS });
-      } catch (error) {
-        if (signal.aborted) return;
-        this.#options.log.debug({ error }, 'cannot report the HTTP listeners; retrying');
-        changed.set();
-        await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined);
-      }
-    }
+    this.#onReportChanged?.();
   }
 }

@@ -14,7 +14,7 @@ import {
   VolumeJobStatusState,
 } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { WakeFlag } from '../../kit/wake-flag.ts';
+import { Feed } from '../../link/feed.ts';
 import { implement, type Implementation, type Sink } from '../../rpc/service.ts';
 import type { Change, Store } from '../../store/transaction.ts';
 import { volumeDiscards, volumeRecords } from '../records.ts';
@@ -58,12 +58,10 @@ type Report = {
 
 export type JobBoardOptions = JobSecrets & { readonly store: Store; readonly env: Env };
 
-const notLeader = (): RpcError => new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
-
 export class JobBoard implements JobReports {
   readonly implementation: Implementation;
   readonly #options: JobBoardOptions;
-  readonly #streams = new Map<string, WakeFlag>();
+  readonly #feed = new Feed<VolumeJobList>();
   readonly #reports = new Map<string, Report>();
   readonly #silentSinceMs = new Map<string, number>();
   readonly #listeners = new Set<() => void>();
@@ -72,7 +70,7 @@ export class JobBoard implements JobReports {
   /** The volumes by their home; undefined at the same times. */
   #homes: ReadonlyMap<string, readonly VolumeRecord[]> | undefined;
   /** Set while this manager leads. */
-  #term: { readonly sinceMs: number; readonly unwatch: () => void } | undefined;
+  #term: { readonly sinceMs: number } | undefined;
 
   constructor(options: JobBoardOptions) {
     this.#options = options;
@@ -87,23 +85,21 @@ export class JobBoard implements JobReports {
 
   start(): void {
     const { store, env } = this.#options;
-    const unwatch = store.watch(({ changes }) => this.#onChanges(changes));
-    this.#term = { sinceMs: env.nowMs(), unwatch };
+    this.#feed.start(store.watch(({ changes }) => this.#onChanges(changes)));
+    this.#term = { sinceMs: env.nowMs() };
     this.#jobs = undefined;
     this.#homes = undefined;
   }
 
   stop(): void {
-    this.#term?.unwatch();
+    this.#feed.stop();
     this.#term = undefined;
-    for (const flag of this.#streams.values()) flag.fail(notLeader());
-    this.#streams.clear();
     this.#reports.clear();
     this.#silentSinceMs.clear();
   }
 
   readonly abilitiesOf = (nodeId: string): VolumeAbilities | undefined =>
-    this.#streams.has(nodeId) ? this.#reports.get(nodeId)?.abilities : undefined;
+    this.#feed.get(nodeId) ? this.#reports.get(nodeId)?.abilities : undefined;
 
   readonly sizeOf = (nodeId: string, name: string): number | undefined =>
     this.#reports.get(nodeId)?.sizes.get(name);
@@ -140,7 +136,7 @@ export class JobBoard implements JobReports {
     if (!changes.some((change) => volumeRecords.of(change) ?? volumeDiscards.of(change))) return;
     this.#jobs = undefined;
     this.#homes = undefined;
-    for (const flag of this.#streams.values()) flag.set();
+    this.#feed.wakeAll();
   }
 
   #jobsOf(nodeId: string): readonly NodeJob[] {
@@ -160,7 +156,7 @@ export class JobBoard implements JobReports {
   }
 
   #report(nodeId: string, { abilities, jobs, sizes }: ReportVolumeJobsRequest): void {
-    if (this.#term === undefined) throw notLeader();
+    this.#feed.requireLeader();
     if (jobs.length > JOBS_MAX) {
       throw new RpcError(Code.INVALID_ARGUMENT, `cannot report more than ${JOBS_MAX} volume jobs`);
     }
@@ -182,29 +178,23 @@ export class JobBoard implements JobReports {
     if (isNews) this.#notify();
   }
 
-  async #watchJobs(nodeId: string, sink: Sink<VolumeJobList>): Promise<void> {
-    if (this.#term === undefined) throw notLeader();
-    const flag = new WakeFlag();
-    this.#streams
-      .get(nodeId)
-      ?.fail(new RpcError(Code.ABORTED, 'the node has opened another stream'));
-    this.#streams.set(nodeId, flag);
-    // The node tries its programs before its first report, and a move should wait for that.
-    this.#silentSinceMs.set(nodeId, this.#options.env.nowMs());
-    this.#notify();
-    try {
-      for (let sent: VolumeJobList | undefined; ; await flag.next(sink.signal)) {
+  #watchJobs(nodeId: string, sink: Sink<VolumeJobList>): Promise<void> {
+    let sent: VolumeJobList | undefined;
+    return this.#feed.serve(sink, {
+      key: nodeId,
+      next: () => {
         const jobs = this.#jobsOf(nodeId).flatMap(({ job, error }) =>
           error === undefined ? [job] : [],
         );
         const list = { jobs, measure: this.#volumesOn(nodeId) };
-        if (!deepEqual(list, sent)) await sink.write((sent = list));
-      }
-    } finally {
-      if (this.#streams.get(nodeId) === flag) {
-        this.#streams.delete(nodeId);
+        return deepEqual(list, sent) ? [] : [(sent = list)];
+      },
+      onOpen: () => {
+        // The node tries its programs before its first report, and a move should wait for that.
         this.#silentSinceMs.set(nodeId, this.#options.env.nowMs());
-      }
-    }
+        this.#notify();
+      },
+      onClose: () => this.#silentSinceMs.set(nodeId, this.#options.env.nowMs()),
+    });
   }
 }

@@ -1,20 +1,18 @@
 /** A worker's side of `NodeVolumes`: it reports its engine's volumes and carries out orders (VAPI9, VAPI11). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../shared/lanes/volumes.ts';
 import type { ReportVolumesRequest, VolumeOrder } from '../../../shared/wire/gen/volumes.ts';
-import { WakeFlag } from '../../kit/wake-flag.ts';
+import { follow, report } from '../../link/feed.ts';
 import type { Log } from '../../log.ts';
 import type { Channel } from '../../rpc/client.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
-import { Code, hasCode, RpcError, unless } from '../../../shared/rpc/errors.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ThreadVolumes } from './thread-volumes.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;
 
-const RETRY_MS = 2000;
-/** The least time between two reports. */
-const REPORT_PAUSE_MS = 200;
+/** How long changes are gathered before the volumes are listed again. */
+const GATHER_MS = 200;
 const CALL_TIMEOUT_MS = 10_000;
 /** `skein leave` waits 5 s for its response. */
 const HELD_TIMEOUT_MS = 2000;
@@ -30,38 +28,26 @@ export class VolumeAgent {
   }
 
   /** Runs for the length of one session, and never rejects. */
-  async follow(channel: Channel, session: AbortSignal): Promise<void> {
-    const leader = channel.service('NodeVolumes');
-    const unsupported = new AbortController();
-    const signal = AbortSignal.any([session, unsupported.signal]);
-    const keepUp = async (what: string, work: () => Promise<void>): Promise<void> => {
-      while (!signal.aborted) {
-        try {
-          await work();
-        } catch (error) {
-          if (hasCode(error, Code.UNIMPLEMENTED)) unsupported.abort();
-          // The session and the executor report an unreachable manager or engine.
-          else if (!signal.aborted) this.#log.debug({ error }, `cannot ${what}; retrying`);
-        }
-        await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
-      }
-    };
-    const changed = new WakeFlag();
-    this.#volumes.onChange = () => changed.set();
-    this.#leader = leader;
-    await Promise.all([
-      keepUp('report volumes', () => this.#report(leader, changed, signal)),
-      keepUp('report mounts', () =>
-        this.#volumes.mounts.report((tasks) => {
-          const options = { signal, timeoutMs: CALL_TIMEOUT_MS };
-          return unless(Code.UNIMPLEMENTED, channel.service('Mounts').Report({ tasks }, options));
-        }, signal),
-      ),
-      keepUp('receive volume requests', async () => {
-        for await (const order of leader.WatchOrders({}, { signal }))
-          void this.#obey(leader, order, signal);
-      }),
-    ]);
+  async follow(channel: Channel, signal: AbortSignal): Promise<void> {
+    const leader = (this.#leader = channel.service('NodeVolumes'));
+    const { mounts } = this.#volumes;
+    await follow({ signal, log: this.#log }, 'receive volume requests', async (stream) => {
+      report<ReportVolumesRequest>(stream, 'volumes', {
+        watch: (changed) => (this.#volumes.onChange = changed),
+        read: async (sent) => {
+          if (sent !== undefined) await sleep(GATHER_MS, undefined, { signal: stream.signal });
+          return this.#inventory(stream.signal);
+        },
+        send: leader.Report,
+      });
+      report(stream, 'mounts', {
+        watch: (changed) => mounts.restart(changed),
+        read: () => mounts.takeUnsent(),
+        send: channel.service('Mounts').Report,
+      });
+      for await (const order of leader.WatchOrders({}, { signal }))
+        void this.#obey(leader, order, signal);
+    });
   }
 
   /** The volumes whose only data this node has. Without a leader to ask, every volume with a marker counts. */
@@ -81,17 +67,6 @@ export class VolumeAgent {
     } catch (error) {
       this.#log.warn({ error }, 'cannot list the volumes of this node before it leaves');
       return [];
-    }
-  }
-
-  async #report(leader: Leader, changed: WakeFlag, signal: AbortSignal): Promise<void> {
-    for (let sent: ReportVolumesRequest | undefined; ;) {
-      const report = await this.#inventory(signal);
-      if (!deepEqual(report, sent))
-        await leader.Report(report, { signal, timeoutMs: CALL_TIMEOUT_MS });
-      sent = report;
-      await changed.next(signal);
-      await sleep(REPORT_PAUSE_MS, undefined, { signal });
     }
   }
 

@@ -1,17 +1,13 @@
 /** A node's side of `VolumeJobs`, on workers and in companions: receives jobs, and reports them and its abilities. */
 import { constants, openSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { Code, hasCode } from '../../../shared/rpc/errors.ts';
-import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import type {
   ReportVolumeJobsRequest,
   VolumeAbilities,
 } from '../../../shared/wire/gen/volume_jobs.ts';
 import { type EngineStorage, engineStorage } from '../../kit/engine-info.ts';
 import { SOCKET_PATH_BYTES_MAX } from '../../kit/socket-path.ts';
-import { WakeFlag } from '../../kit/wake-flag.ts';
+import { follow, report } from '../../link/feed.ts';
 import type { Log } from '../../log.ts';
 import type { Channel } from '../../rpc/client.ts';
 import type { Implementation } from '../../rpc/service.ts';
@@ -20,8 +16,6 @@ import { nodeBackups } from './node-backups.ts';
 import { VolumeSizes } from './sizes.ts';
 import { type VolumeIdentity, VolumeThread } from './volume-thread.ts';
 
-const RETRY_MS = 1000;
-const CALL_TIMEOUT_MS = 10_000;
 const ABILITIES_EVERY_MS = 20_000;
 /** A smaller change of the free space is not reported by itself. */
 const FREE_SHARE = 0.02;
@@ -73,53 +67,31 @@ export class VolumeWork {
   /** Runs until the signal aborts, and never rejects. Jobs continue afterwards. */
   async follow(channel: Channel, signal: AbortSignal): Promise<void> {
     const leader = channel.service('VolumeJobs');
-    while (!signal.aborted) {
-      const ended = new AbortController();
-      const both = AbortSignal.any([signal, ended.signal]);
-      try {
-        await this.#exchange(leader, both);
-      } catch (error) {
-        if (hasCode(error, Code.UNIMPLEMENTED)) return this.thread.setJobs([]);
-        // The session and the executor report an unreachable manager or engine.
-        if (!signal.aborted) this.#options.log.debug({ error }, 'cannot get volume jobs; retrying');
-      } finally {
-        ended.abort();
-      }
-      await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
-    }
-  }
-
-  /** Ends when either direction does, so that a new leader always gets a report. */
-  async #exchange(leader: ServiceClient<'VolumeJobs'>, signal: AbortSignal): Promise<void> {
-    const changed = new WakeFlag();
-    this.#onChange = () => changed.set();
-    const receive = async (): Promise<void> => {
+    const { engineSocket, log } = this.#options;
+    const outcome = await follow({ signal, log }, 'get volume jobs', async (stream) => {
+      let hasJobs = false;
+      let storage: EngineStorage | undefined;
+      report<ReportVolumeJobsRequest>(stream, 'volume jobs', {
+        watch: (changed) => (this.#onChange = changed),
+        read: async (sent) => {
+          // The statuses must be those of the jobs that this leader has sent.
+          if (!hasJobs) return undefined;
+          storage ??= await engineStorage(engineSocket, stream.signal);
+          const abilities = await this.#abilities(storage, sent?.abilities);
+          if (abilities.problem === '') void this.#sizes.refresh(storage.root ?? '', stream.signal);
+          return { abilities, jobs: this.thread.statuses, sizes: this.#sizes.measured };
+        },
+        send: leader.ReportJobs,
+      });
+      using _ = setInterval(() => this.#onChange(), ABILITIES_EVERY_MS);
       for await (const list of leader.WatchJobs({}, { signal })) {
         this.thread.setJobs(list.jobs);
         this.#sizes.want(list.measure);
-        changed.set();
+        hasJobs = true;
+        this.#onChange();
       }
-    };
-    using _ = setInterval(() => changed.set(), ABILITIES_EVERY_MS);
-    await Promise.race([receive(), this.#report(leader, changed, signal)]);
-  }
-
-  async #report(
-    leader: ServiceClient<'VolumeJobs'>,
-    changed: WakeFlag,
-    signal: AbortSignal,
-  ): Promise<void> {
-    let storage: EngineStorage | undefined;
-    for (let sent: ReportVolumeJobsRequest | undefined; ;) {
-      await changed.next(signal);
-      storage ??= await engineStorage(this.#options.engineSocket, signal);
-      const abilities = await this.#abilities(storage, sent?.abilities);
-      if (abilities.problem === '') void this.#sizes.refresh(storage.root ?? '', signal);
-      const report = { abilities, jobs: this.thread.statuses, sizes: this.#sizes.measured };
-      if (deepEqual(report, sent)) continue;
-      await leader.ReportJobs(report, { signal, timeoutMs: CALL_TIMEOUT_MS });
-      sent = report;
-    }
+    });
+    if (outcome === 'unsupported') this.thread.setJobs([]);
   }
 
   async #abilities(
