@@ -1,4 +1,4 @@
-/** Waiting for an abort, to race it against work that knows nothing of signals. */
+/** A promise for an abort, to race against work that does not accept a signal. */
 
 /** Rejects with the signal's reason once it is aborted. */
 export function aborted(signal: AbortSignal): Promise<never> {

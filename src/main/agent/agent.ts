@@ -1,6 +1,6 @@
 /**
- * The agent of a node: keeps a session with a manager, runs what it is assigned, and reports.
- * It goes on with its tasks while no manager can be reached.
+ * A node's agent. It keeps a session with a manager, runs its assigned tasks and reports their
+ * statuses. Tasks keep running while no manager is reachable.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../shared/kit/abortable.ts';
@@ -21,10 +21,10 @@ import { Reporter } from './reporter.ts';
 import { type Farewell, Session, SESSION, type SessionParts } from './session.ts';
 import type { TaskStorage } from './task-database.ts';
 
-/** How often the node looks whether its description has changed. */
+/** How often the node checks whether its description has changed. */
 const DESCRIBE_PERIOD_MS = 20_000;
 
-/** How long a node that leaves or stops tries to tell a manager, and how often: it may have no session just then. */
+/** Timeout and retry delay for announcing a leave or stop; there may be no session just then. */
 const DEPART = { timeoutMs: 2000, pauseMs: 50 } as const;
 
 /** What the agent needs of the controller threads. */
@@ -37,9 +37,9 @@ export type AgentOptions = {
   readonly dependencies: Dependencies;
   readonly controllers: AgentControllers;
   readonly remotes: Remotes;
-  /** `host:port` where this node was told to join, if it was. */
+  /** The `host:port` given for joining, if any. */
   readonly joinAddress: string | undefined;
-  /** Instead of the executor's own; empty to keep that. */
+  /** Overrides the executor's host name, unless it is empty. */
   readonly hostname: string;
   readonly tlsInfo: () => NodeTLSInfo;
   /** Connects to a manager; on a manager's own node, to itself. */
@@ -49,14 +49,14 @@ export type AgentOptions = {
     opened(address: string): void;
     failed(address: string, error: Error): void;
   };
-  /** The set of managers changed. */
+  /** Called when the set of managers changes. */
   readonly onRemotes: (peers: readonly Peer[]) => Promise<void>;
-  /** What else this node speaks of with its manager while it has a session. */
+  /** Other streams to run alongside each session. */
   readonly beside?: SessionParts['beside'];
-  /** This node as the cluster sees it. */
+  /** Called with this node's stored object. */
   readonly onNode: (node: Node) => Promise<void>;
   readonly onRootCa: (pem: Uint8Array) => Promise<void>;
-  /** First registration of this process. */
+  /** Called on this process's first registration. */
   readonly onReady: () => void;
 };
 
@@ -70,12 +70,12 @@ export class Agent {
   readonly #backoff = new Backoff();
   readonly #stop = new AbortController();
   #session: Session | undefined;
-  /** Addresses of managers with which no session came to be. */
+  /** Managers tried since the last registration, by address. */
   readonly #tried = new Set<string>();
   #isReady = false;
   #sessionId = '';
   #description: Uint8Array = new Uint8Array();
-  /** The call that says this node leaves or stops, while it is in flight. */
+  /** The call that announces a leave or stop, while it is in flight. */
   #farewell: Promise<boolean> | undefined;
   #leaving: { readonly ids: Set<string>; readonly done: () => void } | undefined;
 
@@ -89,13 +89,13 @@ export class Agent {
     this.#logs = new LogPublisher(controllers, log);
   }
 
-  /** New statuses of this node's tasks: kept here first, then told to the manager. */
+  /** Stores new task statuses, then reports them to the manager. */
   async statuses(updates: readonly StatusUpdate[]): Promise<void> {
     await this.#options.database.setStatuses(updates);
     for (const { taskId, status } of updates) this.#reporter.report(taskId, status);
   }
 
-  /** Nothing of these tasks is left on this machine. */
+  /** Called when these tasks have been removed from this host. */
   removed(ids: readonly string[]): void {
     const leaving = this.#leaving;
     if (leaving === undefined) return;
@@ -103,7 +103,7 @@ export class Agent {
     if (leaving.ids.size === 0) leaving.done();
   }
 
-  /** Holds sessions until `stop`. */
+  /** Opens one session after another until `stop`. */
   async run(): Promise<void> {
     const { env, log } = this.#options;
     const { signal } = this.#stop;
@@ -118,7 +118,7 @@ export class Agent {
     }
   }
 
-  /** Ends the session and stops; tasks go on running. */
+  /** Ends the session and stops; tasks keep running. */
   stop(): void {
     const reason = new Error('the agent is stopping');
     this.#stop.abort(reason);
@@ -126,8 +126,8 @@ export class Agent {
   }
 
   /**
-   * The node leaves: its tasks end and are taken away. When nothing is left a manager is told, and the agent
-   * stops. Resolves when that is done, or in time.
+   * Leaves the cluster: stops and removes all tasks, then notifies a manager and stops the agent.
+   * Waits at most `timeoutMs` for the tasks.
    */
   async leave(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -146,7 +146,7 @@ export class Agent {
     return this.#sendFarewell(reason);
   }
 
-  /** Managers that are not told find out by its heartbeats. */
+  /** If this fails, the managers notice the missing heartbeats. */
   async #sendFarewell(reason: Farewell): Promise<void> {
     const deadline = AbortSignal.timeout(DEPART.timeoutMs);
     const { signal } = this.#stop;
@@ -157,12 +157,12 @@ export class Agent {
     }
   }
 
-  /** The way to the managers is another from now on: the session goes on over that. */
+  /** Reopens the session after the connection to the managers has changed. */
   reconnect(): void {
     this.#session?.close(new Error('the connection to the managers has changed'));
   }
 
-  /** The description has to be looked at: a certificate was renewed, say. */
+  /** Checks the description for changes, for example after a certificate renewal. */
   refresh(): void {
     this.#redescribe().catch((error: unknown) =>
       this.#options.log.warn({ error }, "cannot collect this node's description"),
@@ -189,7 +189,7 @@ export class Agent {
   async #runSession(): Promise<void> {
     const { remotes, connect } = this.#options;
     const peer = this.#nextManager();
-    // An executor may take its time; who stops the agent does not wait for it.
+    // The executor may be slow, and stopping the agent must not wait for it.
     const description = await abortable(this.#describe(), this.#stop.signal);
     this.#description = NodeDescription.encode(description);
     const channel = connect(peer);
@@ -217,7 +217,7 @@ export class Agent {
         this.#options.sessions?.failed(channel.address, asError(error));
       throw error;
     } finally {
-      // A manager may end the session before it answers that this node has left.
+      // A manager may end the session before it responds to the farewell.
       if ((await this.#farewell) === true) this.stop();
       clearInterval(watch);
       this.#session = undefined;
@@ -230,7 +230,7 @@ export class Agent {
     }
   }
 
-  /** One that was not tried since the last registration, or since all were: of three one may be left. */
+  /** Picks a manager not yet tried in this round, since only one of several may be up. */
   #nextManager(): Peer | undefined {
     const { remotes, env, joinAddress } = this.#options;
     const unit = (): number => env.randBelow(1_000_000) / 1_000_000;
@@ -243,7 +243,7 @@ export class Agent {
     return remotes.select(unit);
   }
 
-  /** A session stands: everything this node knows of its tasks is told again. */
+  /** Called when a session opens: reports all task statuses again. */
   #registered(sessionId: string): void {
     const { database, onReady } = this.#options;
     this.#sessionId = sessionId;
@@ -257,7 +257,7 @@ export class Agent {
     this.#isReady = true;
   }
 
-  /** Only adds to those that are known: who has no leader may know less than this node. */
+  /** Only adds managers, because one without a leader may know less than this node. */
   async #onManagers(managers: readonly Peer[]): Promise<void> {
     const { remotes, onRemotes } = this.#options;
     const known = new Set(remotes.peers().map(({ addr }) => addr));

@@ -1,6 +1,6 @@
 /**
- * Applies assignments to this node: secrets and configs first, then tasks (AGT4 to AGT6). A
- * task is handed to its controller only when it stands in the database, so that a restart finds it.
+ * Applies assignments to this node: secrets and configs first, then tasks (AGT4 to AGT6). A task
+ * reaches its controller only after it is in the database, so that a restart finds it.
  */
 import {
   AssignmentChangeAssignmentAction,
@@ -12,7 +12,7 @@ import type { TaskThreads } from './tasks.ts';
 import type { Dependencies } from './dependencies.ts';
 import type { TaskStorage } from './task-database.ts';
 
-/** A message does not follow the one before: the stream must be opened anew. */
+/** A message is out of sequence, so the stream must be reopened. */
 export class AssignmentGap extends Error {
   override readonly name = 'AssignmentGap';
 }
@@ -74,10 +74,10 @@ export class Assignments {
   readonly #onRemove: (taskId: string) => void;
   #last = '';
   #left = false;
-  /** A session that has ended may still be applying its last message: one after the other. */
+  /** Serializes messages, because an ended session may still be applying its last one. */
   #turn: Promise<void> = Promise.resolve();
 
-  /** `onRemove` hears of each task that is no longer this node's. */
+  /** `onRemove` is called for each task that is no longer assigned to this node. */
   constructor(
     database: TaskStorage,
     dependencies: Dependencies,
@@ -90,15 +90,15 @@ export class Assignments {
     this.#onRemove = onRemove;
   }
 
-  /** A new stream begins: the first message is complete. */
+  /** Starts a new stream, whose first message is a complete set. */
   open(): void {
     this.#last = '';
   }
 
   /**
-   * Applies a message, after those before it; none once this node leaves.
+   * Applies a message in order. Does nothing after `leave`.
    *
-   * @throws AssignmentGap before anything was applied
+   * @throws AssignmentGap before applying anything
    */
   apply(message: AssignmentsMessage): Promise<void> {
     return this.#next(() => this.#apply(message));
@@ -106,7 +106,7 @@ export class Assignments {
 
   #next(work: () => Promise<void>): Promise<void> {
     const done = this.#turn.then(work);
-    this.#turn = done.then(nothing, nothing); // whoever asked for the work hears of its failure
+    this.#turn = done.then(nothing, nothing); // the caller gets the error
     return done;
   }
 
@@ -156,7 +156,7 @@ export class Assignments {
     this.#controllers.remove(ids);
   }
 
-  /** The node leaves: every task ends and is taken away with its secrets, and no other is taken on. */
+  /** Stops and removes all tasks and their secrets, and accepts no more assignments. */
   leave(): Promise<void> {
     return this.#next(async () => {
       this.#left = true;

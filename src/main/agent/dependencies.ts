@@ -1,4 +1,4 @@
-/** The secrets and configs that this node's tasks may need: in memory, and nowhere else. */
+/** The secrets and configs of this node's tasks, which are kept only in memory. */
 import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
 
 export class Dependencies {
@@ -13,7 +13,7 @@ export class Dependencies {
     return this.#configs.values();
   }
 
-  /** A complete set follows. */
+  /** Called before a complete set is applied. */
   clear(): void {
     this.#secrets.clear();
     this.#configs.clear();

@@ -1,4 +1,4 @@
-/** Sends the logs that managers ask for, each subscription on a call of its own (AGT12). */
+/** Publishes the task logs that managers subscribe to, with one call per subscription (AGT12). */
 import type { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import type { Log } from '../log.ts';
 import type { TaskLogs } from './task-logs.ts';
@@ -17,7 +17,7 @@ export class LogPublisher {
     this.#log = log;
   }
 
-  /** A subscription begins or ends; one that runs already is left alone. */
+  /** Starts or closes a subscription; a duplicate start is ignored. */
   handle(message: SubscriptionMessage, broker: ServiceClient<'LogBroker'>): void {
     if (message.close) {
       this.#running.get(message.id)?.logs.close();
@@ -46,7 +46,7 @@ export class LogPublisher {
     await upload.finish();
   }
 
-  /** Ends every subscription: the session is over. The next one may bring them again. */
+  /** Ends all subscriptions with the session. The next session may resend them. */
   stop(): void {
     for (const { logs, controller } of this.#running.values()) {
       controller.abort();

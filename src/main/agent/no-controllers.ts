@@ -1,6 +1,6 @@
 /**
- * The controllers of a manager that runs no tasks (`--executor none`): the node still registers, so
- * that it is seen, and refuses what is assigned to it with a clear word.
+ * The controllers of a manager that runs no tasks (`--executor none`). The node still registers, so
+ * that it is listed, and rejects assigned tasks with an explanation.
  */
 import { arch, hostname } from 'node:os';
 import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';

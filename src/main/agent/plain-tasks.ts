@@ -1,8 +1,8 @@
 /**
- * The task database of before it was sealed: what it holds is taken over once, and no readable copy of it stays.
+ * Migrates the old, unencrypted task database, and leaves no readable copy.
  *
- * Whatever a crash comes between, the next start goes on: the file has its old name until all that it holds
- * is on the disk elsewhere, and another one while it is being overwritten.
+ * The next start resumes after a crash at any point: the file keeps its name until its content is
+ * durable in the new database, and is renamed before it is overwritten.
  */
 import { existsSync } from 'node:fs';
 import { open as openFile, rename, rm } from 'node:fs/promises';
@@ -16,19 +16,19 @@ import type { Log } from '../log.ts';
 const FILE = 'tasks.mdb';
 const SPENT = 'tasks.spent';
 
-/** Begins the checksum at the end of a record; the oldest ones have none. */
+/** Precedes the checksum at the end of a record; the oldest records have none. */
 const SUM_HEAD = Buffer.from([0xc5, 0x3e]);
 const SUM_BYTES = SUM_HEAD.length + 4;
 
 const ZEROS = Buffer.alloc(64 * 1024);
 
 export type PlainTasks = {
-  /** Encoded tasks by id, and what this node saw of them. */
+  /** Encoded tasks and their local statuses, by ID. */
   readonly tasks: ReadonlyMap<string, Uint8Array>;
   readonly statuses: ReadonlyMap<string, Uint8Array>;
 };
 
-/** @param adopt resolves when everything is on the disk */
+/** @param adopt must resolve only when the data is durable */
 export async function takeOverPlainTasks(
   directory: string,
   log: Log,
@@ -46,7 +46,7 @@ export async function takeOverPlainTasks(
   if (existsSync(spent)) await wipe(spent);
 }
 
-/** Undefined when it is damaged: a manager says again what is to run here. */
+/** Undefined if the file is corrupt; the manager then resends the tasks. */
 async function readPlain(path: string, log: Log): Promise<PlainTasks | undefined> {
   try {
     checkLmdbFile(path);
@@ -67,18 +67,18 @@ async function readPlain(path: string, log: Log): Promise<PlainTasks | undefined
   }
 }
 
-/** The record without its checksum. @throws LmdbFileError when it is not as it was written */
+/** The record without its checksum. @throws LmdbFileError on a checksum mismatch */
 function recordIn(value: Buffer): Uint8Array {
   const end = value.length - SUM_BYTES;
   if (end < 0 || !value.subarray(end, end + SUM_HEAD.length).equals(SUM_HEAD)) {
-    return Buffer.from(value); // LMDB's own memory is gone when it closes
+    return Buffer.from(value); // copied, as LMDB unmaps its memory on close
   }
   const record = Buffer.from(value.subarray(0, end));
   if (crc32(record) === value.readUInt32LE(end + SUM_HEAD.length)) return record;
   throw new LmdbFileError('a record has a wrong checksum');
 }
 
-/** Overwrites a file before it goes: its name alone would leave what it held on the disk. */
+/** Overwrites a file before deleting it, because unlinking leaves the content on disk. */
 async function wipe(path: string): Promise<void> {
   const file = await openFile(path, 'r+');
   try {

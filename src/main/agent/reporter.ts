@@ -1,6 +1,6 @@
 /**
- * Tells the manager what became of tasks: the newest status of each, all that have gathered in one
- * call, one call at a time (AGT7).
+ * Reports task statuses to the manager: only each task's newest, in batches, with one call in
+ * flight at a time (AGT7).
  */
 import type { TaskStatus } from '../../shared/wire/gen/types.ts';
 import type { StatusUpdate } from './tasks.ts';
@@ -10,7 +10,7 @@ import { Code, hasCode } from '../../shared/rpc/errors.ts';
 /** Statuses in one call: far below the manager's limit of 4 MiB. */
 const STATUSES_PER_CALL = 2000;
 
-/** @throws when the call failed; NotFound drops what was sent. */
+/** @throws if the call fails; after NotFound the updates are dropped. */
 export type Send = (updates: readonly StatusUpdate[]) => Promise<void>;
 
 export class Reporter {
@@ -20,7 +20,7 @@ export class Reporter {
   #send: Send | undefined;
   #sending = false;
 
-  /** `onFailure` hears that a session can no longer report; what was not sent is kept. */
+  /** `onFailure` is called when a session can no longer report; unsent statuses are kept. */
   constructor(onFailure: (error: unknown) => void, turns: Turns = REAL_TURNS) {
     this.#onFailure = onFailure;
     this.#turns = turns;
@@ -53,7 +53,7 @@ export class Reporter {
     if (this.#sending) return;
     this.#sending = true;
     try {
-      // Gather what this turn brings.
+      // Batch the statuses of this turn.
       await new Promise<void>((resolve) => void this.#turns.soon(resolve));
       while (this.#send !== undefined && this.#newest.size > 0) await this.#sendSome(this.#send);
     } finally {

@@ -1,6 +1,6 @@
 /**
- * The tasks of a node whose disk may be full for a while. What it does not take is told once and tried again.
- * Only a new task waits for that: ends of tasks, and what is heard of them, go on meanwhile.
+ * Task storage that tolerates a temporarily full disk. A failed write is logged once and retried.
+ * Only assignments wait for the retry; removals and status reports continue.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Task } from '../../shared/wire/gen/objects.ts';
@@ -15,7 +15,7 @@ export class RetryingStorage implements TaskStorage {
   readonly #storage: TaskStorage;
   readonly #log: Log;
   readonly #retryMs: number;
-  /** The newest of each task that is not on the disk. */
+  /** Each task's newest status that is not on disk yet. */
   readonly #statuses = new Map<string, TaskStatus>();
   readonly #removed = new Set<string>();
   #isFailing = false;
@@ -47,12 +47,12 @@ export class RetryingStorage implements TaskStorage {
     return this.#storage.all();
   }
 
-  /** Resolves when they are on the disk, however long that takes. */
+  /** Resolves when the tasks are on disk, however long that takes. */
   async assign(tasks: readonly Task[]): Promise<void> {
     while (!(await this.#isDone(() => this.#storage.assign(tasks)))) await this.#pause();
   }
 
-  /** Resolves when they are on the disk, or it did not take them. */
+  /** Resolves after one attempt; a failed write is retried in the background. */
   async setStatuses(updates: readonly StatusUpdate[]): Promise<void> {
     for (const { taskId, status } of updates) this.#statuses.set(taskId, status);
     await this.#settle();

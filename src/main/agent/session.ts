@@ -1,6 +1,6 @@
 /**
- * One session with a manager: the four conversations that run side by side. The
- * first that ends, ends the session; the agent then opens another.
+ * One session with a manager, made of four concurrent streams. When any of them ends, the session
+ * ends and the agent opens another.
  */
 import type { StopReason } from '../../shared/model/node-status.ts';
 import { durationMs } from '../../shared/model/time.ts';
@@ -18,15 +18,15 @@ import type { LogPublisher } from './log-publisher.ts';
 export const SESSION = {
   initiationMs: 5000,
   heartbeatTimeoutMs: 5000,
-  /** A manager that names no period, or hardly any, is not asked more often than this. */
+  /** The minimum period, in case the manager sends none or a tiny one. */
   heartbeatPeriodMinMs: 100,
-  /** A manager that has not answered so long may have no leader: it is asked where the others are. */
+  /** A manager that is silent this long may have no leader, and is asked for the other managers. */
   findPeriodMs: 500,
-  /** Nor less often than this: a timer holds 24.8 days. */
+  /** The maximum period; a timer overflows at 24.8 days. */
   heartbeatPeriodMaxMs: 86_400_000,
 } as const;
 
-/** A list of all tasks, as assignments say it. */
+/** Converts a task list to a complete assignment. */
 const completeSet = (tasks: readonly Task[]): AssignmentsMessage =>
   AssignmentsMessage.create({
     changes: tasks.map((value) => ({ assignment: { item: { case: 'task', value } } })),
@@ -38,13 +38,13 @@ export type Farewell = 'depart' | StopReason;
 export type SessionParts = {
   readonly assignments: Assignments;
   readonly logs: LogPublisher;
-  /** Hears every session message, the first one included. */
+  /** Called for every session message, including the first. */
   readonly onMessage: (message: SessionMessage) => Promise<void>;
-  /** The manager opens no session yet, and says where the managers are. */
+  /** Called with the manager list of a manager that cannot open a session yet. */
   readonly onManagers: (managers: readonly Peer[]) => Promise<void>;
-  /** Goes on beside the session until the signal aborts; whatever befalls it does not end the session. */
+  /** Runs alongside the session until the signal aborts. Its failure does not end the session. */
   readonly beside?: ((channel: Channel, signal: AbortSignal) => Promise<void>) | undefined;
-  /** The manager has answered: this node is registered. */
+  /** Called when the manager has registered this node. */
   readonly onRegistered: (sessionId: string, dispatcher: ServiceClient<'Dispatcher'>) => void;
 };
 
@@ -55,7 +55,7 @@ export class Session {
   #id: string;
   #isRegistered = false;
 
-  /** `id` of the session before, or empty. */
+  /** `id` is that of the previous session, or empty. */
   constructor(channel: Channel, id: string, parts: SessionParts) {
     this.#channel = channel;
     this.#id = id;
@@ -71,7 +71,7 @@ export class Session {
     this.#controller.abort(reason);
   }
 
-  /** Runs the session to its end, which is always an error: why it ended. */
+  /** Runs the session. Always rejects, with the reason why it ended. */
   async run(description: NodeDescription): Promise<never> {
     const { signal } = this.#controller;
     const dispatcher = this.#channel.service('Dispatcher');
@@ -136,8 +136,8 @@ export class Session {
   }
 
   /**
-   * A manager opens a session only once there is a leader. By then all that this node knew may be
-   * elsewhere: they move one after the other, and nobody leads in between. Never rejects.
+   * Polls for manager addresses while waiting. A session needs a leader, and all addresses that
+   * this node knows may change before there is one. Never rejects.
    */
   async #findManagers(signal: AbortSignal): Promise<void> {
     const { FindManagers } = this.#channel.service('Operations');
@@ -148,7 +148,7 @@ export class Session {
         const { managers } = await FindManagers({}, call);
         if (!signal.aborted) await this.#parts.onManagers(managers);
       } catch (error) {
-        // A manager of Docker's tells nobody.
+        // Docker managers do not support this call.
         if (hasCode(error, Code.UNIMPLEMENTED)) return;
       }
     }
@@ -174,7 +174,7 @@ export class Session {
     }
   }
 
-  /** Follows the assignments; after a gap from the start again. Old managers only know task lists. */
+  /** Follows the assignment stream, reopening it after a gap. Old managers send only task lists. */
   async #assignments(dispatcher: ServiceClient<'Dispatcher'>): Promise<void> {
     try {
       while ((await this.#follow(dispatcher)) === 'gap') continue;
@@ -196,7 +196,7 @@ export class Session {
       }
       return 'end';
     } catch (error) {
-      // A stream that begins with a gap would do so again at once: that ends the session.
+      // A gap in the first message would recur immediately, so end the session.
       if (!(error instanceof AssignmentGap) || applied === 0) throw error;
       return 'gap';
     }
@@ -210,7 +210,7 @@ export class Session {
     }
   }
 
-  /** Old managers have no log broker: then nothing is asked. */
+  /** Does nothing with an old manager that has no log broker. */
   async #subscriptions(): Promise<void> {
     const { signal } = this.#controller;
     const broker = this.#channel.service('LogBroker');

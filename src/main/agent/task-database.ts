@@ -1,9 +1,10 @@
 /**
- * The tasks of this node on its own disk (LMDB), so that a restarted worker goes on with them
- * (AGT3). A task's status has a place of its own: it changes often, and what this node
- * saw counts more than what a manager repeats. Secrets and configs are never stored.
+ * Stores this node's tasks in LMDB, so that a restarted worker resumes them (AGT3). Statuses are
+ * stored separately, because they change often and the local status outranks the manager's copy.
+ * Secrets and configs are never stored.
  *
- * All of it is sealed: a task's spec has the environment of its program, and its status what that said.
+ * Everything is encrypted: a spec contains environment variables, and a status may contain the
+ * process's output.
  */
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,15 +34,15 @@ export function withStatus(task: Uint8Array, status: Uint8Array): Uint8Array {
   return writer.finish();
 }
 
-/** What the agent needs of it; a fleet of simulated workers keeps its tasks in memory instead. */
+/** The agent's storage interface. Simulated workers implement it in memory. */
 export type TaskStorage = Pick<
   TaskDatabase,
   'has' | 'ids' | 'get' | 'status' | 'all' | 'assign' | 'setStatuses' | 'remove'
 >;
 
 /**
- * Once it is being closed it is as if empty, and takes nothing more: LMDB must not be read then, and
- * what a stopping node still hears of its tasks the next start learns from their runtime.
+ * Once closing starts, it appears empty and ignores writes, because LMDB must not be used then. The
+ * next start recovers any missed statuses from the runtime.
  */
 export class TaskDatabase implements AsyncDisposable {
   readonly #path: string;
@@ -59,8 +60,8 @@ export class TaskDatabase implements AsyncDisposable {
   }
 
   /**
-   * As the constructor, but a damaged database, and one of another key, is begun anew: a manager says again
-   * what is to run here. One of before they were sealed is taken over.
+   * Like the constructor, but recreates a database that is corrupt or has another key; the manager
+   * then resends the tasks. Also migrates an unencrypted database.
    */
   static async open(directory: string, key: Uint8Array, log: Log): Promise<TaskDatabase> {
     const database = await TaskDatabase.#openWhole(directory, key, log);
@@ -88,7 +89,7 @@ export class TaskDatabase implements AsyncDisposable {
     }
   }
 
-  /** Why a record can't be read, if there is one. */
+  /** The error of the first unreadable record, if any. */
   #problem(): DecryptError | undefined {
     try {
       for (const table of [this.#tasks, this.#statuses]) {
@@ -101,7 +102,7 @@ export class TaskDatabase implements AsyncDisposable {
     }
   }
 
-  /** What is here already is older: only a version that knew none of it has run since. */
+  /** Replaces the content, which is stale: an older version wrote the plain database since. */
   async #adopt({ tasks, statuses }: PlainTasks): Promise<void> {
     await this.remove(this.ids());
     await this.#write(() => {
@@ -132,7 +133,7 @@ export class TaskDatabase implements AsyncDisposable {
     return status === undefined ? undefined : TaskStatus.decode(status);
   }
 
-  /** Stores assigned tasks; of a new one also its status. Resolves when they are on the disk. */
+  /** Stores assigned tasks, and the statuses of new ones. Resolves when they are on disk. */
   async assign(tasks: readonly Task[]): Promise<void> {
     if (this.#closing) return;
     await this.#write(() => {

@@ -1,6 +1,6 @@
 /**
- * One subscription to logs, merged over the controller threads. What was taken out gives its thread
- * credit for more, so that a slow consumer holds its own readers back and nothing else.
+ * One log subscription, merged from the controller threads. Consuming a record gives its thread
+ * credit for more, so a slow consumer slows only its own readers.
  */
 import { millisOf, timestampOf } from '../../shared/model/time.ts';
 import { LogMessage, type SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
@@ -8,15 +8,15 @@ import { LogMessage, type SubscriptionMessage } from '../../shared/wire/gen/logb
 export type TaskLogsOptions = {
   readonly message: SubscriptionMessage;
   readonly threads: number;
-  /** Lets a thread send so many more bytes. */
+  /** Allows a thread to send this many more bytes. */
   readonly credit: (index: number, bytes: number) => void;
-  /** Called once: nothing more is wanted. */
+  /** Called once, when the subscription ends. */
   readonly over: () => void;
 };
 
 export class TaskLogs implements AsyncIterable<LogMessage> {
   readonly #options: TaskLogsOptions;
-  /** Threads whose readers are not through. */
+  /** Threads that are still reading. */
   readonly #open: Set<number>;
   readonly #errors: string[] = [];
   /** The newest record of each thread. */
@@ -64,7 +64,7 @@ export class TaskLogs implements AsyncIterable<LogMessage> {
     }
   }
 
-  /** Records have come from a thread. */
+  /** Queues records from a thread. */
   take(index: number, records: readonly Uint8Array[]): void {
     for (const bytes of records) {
       this.#queue.push({ index, bytes });
@@ -79,7 +79,7 @@ export class TaskLogs implements AsyncIterable<LogMessage> {
     this.#wake?.();
   }
 
-  /** A thread has died: logs that were to be read to their end are waited for no longer. */
+  /** Called when a thread dies. Ends its part of a subscription that does not follow. */
   threadLost(index: number): void {
     if (this.#options.message.options?.follow !== true && this.#open.has(index)) {
       this.threadEnded(index, ['a controller thread crashed while reading logs']);
@@ -87,8 +87,8 @@ export class TaskLogs implements AsyncIterable<LogMessage> {
   }
 
   /**
-   * What to ask a thread's successor for: to follow on from where the dead one was. Lines of one
-   * millisecond may be lost then; none comes twice.
+   * The subscription for a replacement thread, resuming after the last record. Lines from the same
+   * millisecond may be lost, but none is duplicated.
    */
   resumed(index: number): SubscriptionMessage | undefined {
     const { message } = this.#options;

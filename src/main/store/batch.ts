@@ -1,7 +1,7 @@
 /**
- * Many small writes as few transactions: items are run one after the other, and whatever they have
- * written so far becomes a transaction whenever it reaches the limits. Each such transaction is
- * proposed at once, so all are in flight together.
+ * Runs many small writes as a few transactions. Items run in order, and their writes become a
+ * transaction whenever they reach the size limits. Each transaction is proposed immediately, so
+ * several are in flight together.
  */
 import type { Env } from '../../shared/kit/env.ts';
 import { ENTRY_OVERHEAD_BYTES_MAX } from './entry-codec.ts';
@@ -16,10 +16,10 @@ import type { PendingWrite } from './writes.ts';
 export type BatchHost = {
   readonly env: Env;
   readonly session: Session;
-  /** On the tables of now. */
+  /** Returns a transaction on the current tables. */
   readonly transaction: () => Transaction;
   readonly pipeline: Pipeline;
-  /** Shared by all batches: when it is spent, others have their turn of the event loop. */
+  /** Shared by all batches. When it is spent, they yield to the event loop. */
   readonly budget: TurnBudget;
 };
 
@@ -29,7 +29,7 @@ export type BatchWork<I> = {
   readonly failed: ((item: I, error: unknown) => void) | undefined;
 };
 
-/** Rejects when a transaction was not committed, or with the first item's error if nobody takes them. */
+/** Rejects if a transaction fails to commit or, without `failed`, with the first item's error. */
 export async function runBatch<I>(host: BatchHost, work: BatchWork<I>): Promise<void> {
   const batch = new Batch(host, work);
   const { budget, pipeline } = host;
@@ -64,7 +64,7 @@ class Batch<I> {
     this.#work = work;
   }
 
-  /** Whether going on is pointless. */
+  /** Whether a commit has failed. */
   get lost(): boolean {
     return this.#commitError !== undefined;
   }
@@ -116,7 +116,7 @@ class Batch<I> {
     return length;
   }
 
-  /** Sends what has been collected on its way. */
+  /** Submits the collected writes to the pipeline. */
   submit(): void {
     if (this.#writes.length === 0) return;
     const committed = this.#host.pipeline.add(this.#writes, this.#bytesMax);

@@ -1,6 +1,6 @@
 /**
- * Log entries and snapshots as bytes, taken apart and put together without looking into the objects:
- * what stands in them was encoded once, when it was written.
+ * Encodes and splits log entries and snapshots without decoding their objects, which are encoded
+ * once, when they are written.
  */
 import { Reader, WireError, Writer } from '../../shared/wire/runtime.ts';
 import { ClusterSnapshot } from '../../shared/wire/gen/snapshot.ts';
@@ -8,9 +8,9 @@ import { KINDS, WIRE_FIELDS } from './schema.ts';
 import type { Kind } from './view.ts';
 import { ACTION, type Action, type PendingWrite } from './writes.ts';
 
-/** Most bytes that an action takes beside its object: two tags, two lengths and the action itself. */
+/** An action's maximum size besides its object: two tags, two lengths and the action itself. */
 export const ACTION_OVERHEAD_BYTES_MAX = 14;
-/** Most bytes that an entry takes beside its actions. */
+/** An entry's maximum size besides its actions. */
 export const ENTRY_OVERHEAD_BYTES_MAX = 11;
 
 const LENGTH_DELIMITED = 2;
@@ -51,7 +51,7 @@ function writeActions(w: Writer, writes: readonly PendingWrite[]): void {
   }
 }
 
-/** One change of an entry, its object still in bytes (a view of the entry's). */
+/** One change of an entry. `bytes` is the encoded object, as a view into the entry. */
 export type EncodedChange = {
   readonly action: Action;
   readonly kind: Kind;
@@ -74,7 +74,7 @@ export function readEntry(bytes: Uint8Array): EncodedChange[] {
   return changes;
 }
 
-/** Undefined for an action or a kind of object that nobody here knows. */
+/** Undefined for an unknown action or object kind. */
 function readAction(bytes: Uint8Array): EncodedChange | undefined {
   const reader = new Reader(bytes);
   let action: Action | undefined;
@@ -99,11 +99,11 @@ function readAction(bytes: Uint8Array): EncodedChange | undefined {
 /** The parts of a `docker.swarmkit.v1.Snapshot`. */
 export type SnapshotParts = {
   readonly membership: ClusterSnapshot;
-  /** Bodies of `StoreSnapshot`, to be read as one. */
+  /** Encoded `StoreSnapshot` fragments, which concatenate to the whole. */
   readonly store: readonly Uint8Array[];
 };
 
-/** @throws WireError when the bytes are no snapshot or one of another version. */
+/** @throws WireError if the bytes are not a snapshot of a known version. */
 export function readSnapshot(bytes: Uint8Array): SnapshotParts {
   const reader = new Reader(bytes);
   const store: Uint8Array[] = [];
@@ -124,7 +124,7 @@ export function readSnapshot(bytes: Uint8Array): SnapshotParts {
   return { membership, store };
 }
 
-/** How long a snapshot is, as far as its beginning tells; undefined when that does not reach the store. */
+/** A snapshot's total length, read from its first bytes; undefined if they end too early. */
 export function announcedBytes(beginning: Uint8Array): number | undefined {
   const reader = new Reader(beginning);
   try {
@@ -134,13 +134,13 @@ export function announcedBytes(beginning: Uint8Array): number | undefined {
       reader.skip(tag, NO_FIELDS);
     }
   } catch (error) {
-    if (!(error instanceof WireError)) throw error; // cut within a field
+    if (!(error instanceof WireError)) throw error; // truncated within a field
   }
   return undefined;
 }
 
 /**
- * A body of `StoreSnapshot` in smaller ones of about `bytes` each, cut between objects; views of it.
+ * Splits an encoded `StoreSnapshot` between objects, into views of about `bytes` each.
  * @throws WireError
  */
 export function* cutStore(body: Uint8Array, bytes: number): Generator<Uint8Array, void> {
@@ -155,7 +155,7 @@ export function* cutStore(body: Uint8Array, bytes: number): Generator<Uint8Array
   if (from < body.length) yield body.subarray(from);
 }
 
-/** What stands before the store's slices in a snapshot; `storeBytes` is the sum of their lengths. */
+/** The snapshot's bytes before the store's slices; `storeBytes` is their total length. */
 export function snapshotHeader(membership: ClusterSnapshot, storeBytes: number): Uint8Array {
   const w = new Writer(1024);
   w.varint(storeBytes);
@@ -165,7 +165,7 @@ export function snapshotHeader(membership: ClusterSnapshot, storeBytes: number):
   return w.finish();
 }
 
-/** The objects of a `StoreSnapshot`, in order, still in bytes. @throws WireError */
+/** The encoded objects of a `StoreSnapshot`, in order. @throws WireError */
 export function* readStore(body: Uint8Array): Generator<Omit<EncodedChange, 'action'>> {
   const reader = new Reader(body);
   while (reader.position < reader.end) {

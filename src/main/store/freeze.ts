@@ -1,6 +1,6 @@
-/** Freezes whole objects, so that tests find whoever writes to a stored one. */
+/** Freezes stored objects, so that tests detect mutation. */
 
-/** Freezes `value` and whatever hangs on it, but for bytes, which cannot be; returns it. */
+/** Recursively freezes and returns `value`. Typed arrays cannot be frozen and are skipped. */
 export function deepFreeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
   if (Object.isFrozen(value)) return value;

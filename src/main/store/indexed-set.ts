@@ -1,12 +1,12 @@
 /**
- * Objects with their indices: by id, id prefix, name, name prefix, custom entries and whatever the
- * table declares. One such set holds what is committed, a second, small one what is proposed.
+ * A set of objects, indexed by ID, name, their prefixes, custom entries and the table's declared
+ * indices. One set holds the committed objects, and a second, small one the proposed ones.
  */
 import assert from 'node:assert/strict';
 import { PrefixMap } from './prefix-map.ts';
 import type { Stored, TableSchema } from './schema.ts';
 
-/** An object in the store with its bytes, which are made at most once. */
+/** A stored object with its lazily cached encoding. */
 export class Entry<T extends Stored> {
   readonly object: T;
   readonly #encode: (object: T) => Uint8Array;
@@ -21,7 +21,7 @@ export class Entry<T extends Stored> {
     return this.object.id;
   }
 
-  /** The object's protobuf bytes; not to be written to. */
+  /** The object's protobuf bytes, which must not be modified. */
   get bytes(): Uint8Array {
     return (this.#bytes ??= this.#encode(this.object));
   }
@@ -48,7 +48,7 @@ export class IndexedSet<T extends Stored> {
     return this.#byId.size;
   }
 
-  /** Another object as soon as the set holds something else. */
+  /** A token whose identity changes whenever the set does. */
   get edition(): object {
     return this.#edition;
   }
@@ -145,7 +145,7 @@ function addTo<V>(map: SetMap<V>, key: string, value: V): void {
   else values.add(value);
 }
 
-/** An object may stand twice under one key (two references to one secret): the first removal counts. */
+/** An object may have a key twice (two references to a secret), so a second removal is a no-op. */
 function removeFrom<V>(map: SetMap<V>, key: string, value: V): void {
   const values = map.get(key);
   if (values?.delete(value) === true && values.size === 0) map.delete(key);

@@ -1,4 +1,4 @@
-/** Log entries with the writes of transactions, made where there is no log yet. */
+/** Builds log entries from transactions before a raft log exists. */
 import type { Env } from '../../shared/kit/env.ts';
 import type { Log } from './proposals.ts';
 import { ReplicatedStore } from './store.ts';
@@ -8,8 +8,8 @@ import type { View } from './view.ts';
 type Write = (tx: Transaction) => void;
 
 /**
- * The bytes of the entries from `index` on, with one transaction for each write.
- * @param snapshot the state before them, as bodies of `StoreSnapshot`
+ * The encoded entries from `index` on, with one transaction per write.
+ * @param snapshot the preceding state, as `StoreSnapshot` fragments
  * @throws what a write throws
  */
 export async function entriesAfter(
@@ -36,8 +36,8 @@ export async function entriesAfter(
 }
 
 /**
- * The bytes of an entry to stand at `index`. The transaction sees an empty store.
- * @throws what `write` throws; Error when it writes nothing, or more than one entry holds
+ * The encoded entry for `index`. The transaction sees an empty store.
+ * @throws what `write` throws; Error if it writes nothing, or more than fits in one entry
  */
 export async function loneEntry(index: number, env: Env, write: Write): Promise<Uint8Array> {
   const [entry, ...more] = await entriesAfter([], index, env, () => [write]);

@@ -1,9 +1,9 @@
 /**
- * One table of whole objects: the committed set, the overlay of what is proposed, and the writes that
- * move objects from the one to the other.
+ * One table of whole objects: the committed set, the overlay of proposed changes, and the writes
+ * that move objects from the overlay to the committed set.
  *
- * The overlay says for every id with pending writes what the head holds, or that it holds nothing. A
- * look-up on the head is the committed result without the ids of the overlay, plus the overlay's.
+ * For each ID with pending writes, the overlay has the head's object or records its removal. A
+ * lookup on the head returns the committed matches without those IDs, plus the overlay's matches.
  */
 import assert from 'node:assert/strict';
 import type { Writer } from '../../shared/wire/runtime.ts';
@@ -14,7 +14,7 @@ import type { Stored, TableSchema } from './schema.ts';
 import type { Change } from './transaction.ts';
 import { nextVersion, type Action, type PendingWrite, type WriteContext } from './writes.ts';
 
-/** What the latest pending write of an id leaves on the head: an entry, or nothing after a removal. */
+/** The result of an ID's latest pending write; `entry` is undefined after a removal. */
 type Pending<T extends Stored> = { readonly entry: Entry<T> | undefined };
 
 export class ObjectCore<T extends Stored> {
@@ -28,7 +28,7 @@ export class ObjectCore<T extends Stored> {
   #headSize = 0;
   #headEdition: object = {};
 
-  /** `freeze` sees every object before it is stored; tests freeze there. */
+  /** `freeze` is applied to every object before it is stored; tests use it. */
   constructor(schema: TableSchema<T>, freeze: (object: T) => T) {
     this.schema = schema;
     this.committed = new IndexedSet(schema);
@@ -41,7 +41,7 @@ export class ObjectCore<T extends Stored> {
     return this.#headSize;
   }
 
-  /** Another object as soon as the head holds something else. */
+  /** A token whose identity changes whenever the head does. */
   get headEdition(): object {
     return this.#headEdition;
   }
@@ -51,7 +51,7 @@ export class ObjectCore<T extends Stored> {
     return pending === undefined ? this.committed.get(id) : pending.entry;
   }
 
-  /** The head's answer to a look-up, given how one set answers it. */
+  /** Runs a lookup on the head, by merging its results from both sets. */
   *head(lookUp: (set: IndexedSet<T>) => Iterable<Entry<T>>): Generator<Entry<T>> {
     if (this.#pending.size === 0) {
       yield* lookUp(this.committed);
@@ -91,8 +91,8 @@ export class ObjectCore<T extends Stored> {
   }
 
   /**
-   * Applies a change that was made elsewhere: no checks, meta as it comes. Undefined when there was
-   * nothing to remove.
+   * Applies a change from another manager, without validation and with its meta unchanged.
+   * Undefined if there was nothing to remove.
    * @throws WireError
    */
   apply(action: Action, bytes: Uint8Array): Change | undefined {
@@ -112,7 +112,7 @@ export class ObjectCore<T extends Stored> {
     return this.#change(old === undefined ? 'create' : 'update', entry, old);
   }
 
-  /** Takes in an object of a snapshot; the entry of `former`, if that one has the same. @throws WireError */
+  /** Loads a snapshot's object, reusing the entry of `former` if it is equal. @throws WireError */
   load(bytes: Uint8Array, former: ObjectCore<T>): void {
     const known = former.committed.get(peekId(bytes));
     const isSame = known !== undefined && Buffer.compare(known.bytes, bytes) === 0;
@@ -124,7 +124,7 @@ export class ObjectCore<T extends Stored> {
     this.#headEdition = {};
   }
 
-  /** What became of the objects of `former`, and what is new: a change, or nothing, for each of both. */
+  /** Diffs against `former`. Yields a change, or undefined, for each object of both tables. */
   *changesSince(former: ObjectCore<T>): Generator<Change | undefined, void> {
     for (const entry of this.committed.values()) {
       const old = former.committed.get(entry.id);
@@ -137,7 +137,7 @@ export class ObjectCore<T extends Stored> {
     }
   }
 
-  /** Forgets whatever is proposed. */
+  /** Discards all proposed changes. */
   dropOverlay(): void {
     if (this.#pending.size > 0) this.#headEdition = {};
     this.#pending.clear();

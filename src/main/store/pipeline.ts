@@ -1,6 +1,6 @@
 /**
- * Transactions on their way into the log: those of one turn of the event loop are packed into one
- * entry, and several entries are in flight at a time.
+ * Proposes transactions to the log. The transactions of one turn are packed into one entry, and
+ * several entries are in flight at a time.
  */
 import assert from 'node:assert/strict';
 import type { Env } from '../../shared/kit/env.ts';
@@ -10,7 +10,7 @@ import { refusal } from './refusals.ts';
 import { StoreError } from './transaction.ts';
 import type { PendingWrite } from './writes.ts';
 
-/** Bytes in flight above which whoever writes in bulk should wait: the log seals them all in one turn. */
+/** Bulk writers wait above this many bytes in flight, since the log encrypts them in one turn. */
 const BULK_BYTES_MAX = 4 * ENTRY_BYTES_MAX;
 
 type InFlight = {
@@ -27,13 +27,13 @@ export type PipelineOptions = {
   readonly env: Env;
   /** Runs a function at the end of the turn. */
   readonly defer: (run: () => void) => void;
-  /** What was in flight is given up: the head falls back. */
+  /** Called when the writes in flight are aborted, to reset the head. */
   readonly onAbort: () => void;
 };
 
 export class Pipeline {
   readonly #options: PipelineOptions;
-  /** Request ids are only to be unlikely elsewhere: a random half, then a counter. */
+  /** Request IDs need only be unlikely to collide: a random upper half, then a counter. */
   #requestId: bigint;
   #pack: InFlight[] = [];
   #packBytes = 0;
@@ -48,9 +48,8 @@ export class Pipeline {
   }
 
   /**
-   * Begins a transaction: returns the version that its writes carry, which is the index of the last
-   * entry. A pack that is half full goes first, so that two transactions of one version rarely end up
-   * in two entries.
+   * Begins a transaction and returns the version for its writes, which is the last log index. A
+   * half-full pack is flushed first, so that transactions of one version rarely span two entries.
    */
   begin(): number {
     if (this.#packBytes > ENTRY_BYTES_MAX / 2) this.flush();
@@ -61,21 +60,20 @@ export class Pipeline {
     return this.#options.log.leading;
   }
 
-  /** Whether anything was written and is neither committed nor given up. */
+  /** Whether no write is pending. */
   get idle(): boolean {
     return this.#proposed.length === 0 && this.#pack.length === 0;
   }
 
   /**
-   * Whether the writes fit one entry. The bound is tried first; only near the limit are they encoded
-   * to be measured.
+   * Whether the writes fit in one entry. They are encoded only if their bound exceeds the limit.
    */
   fits(writes: readonly PendingWrite[], bytesMax: number): boolean {
     if (bytesMax + ENTRY_OVERHEAD_BYTES_MAX <= ENTRY_BYTES_MAX) return true;
     return encodeEntry(this.#requestId, [writes]).length <= ENTRY_BYTES_MAX;
   }
 
-  /** Puts a transaction that fits into this turn's entry, or the next when that is full. */
+  /** Adds a transaction, which must fit, to this turn's entry, or to the next if that is full. */
   add(writes: readonly PendingWrite[], bytesMax: number): Promise<void> {
     assert(this.leading, 'only the leader can propose');
     const together = this.#packBytes + bytesMax + ENTRY_OVERHEAD_BYTES_MAX;
@@ -97,7 +95,7 @@ export class Pipeline {
     return promise;
   }
 
-  /** Proposes now what has been packed; false when the log refused and all was given up. */
+  /** Proposes the current pack. Returns false if the log refused and all writes were aborted. */
   flush(): boolean {
     if (this.#pack.length === 0) return true;
     const transactions = this.#pack;
@@ -119,7 +117,7 @@ export class Pipeline {
     }
   }
 
-  /** Takes the entry of this index from what is in flight; undefined when it is not ours. */
+  /** Dequeues the in-flight entry with this index; undefined if it was not proposed here. */
   take(index: number): ProposedEntry | undefined {
     const next = this.#proposed[0];
     if (next === undefined || next.index > index) return undefined;
@@ -130,18 +128,18 @@ export class Pipeline {
     return next;
   }
 
-  /** Resolves when all that is in flight is committed; rejects with LEADERSHIP_LOST when it is given up. */
+  /** Resolves when all writes in flight are committed; rejects with LEADERSHIP_LOST on abort. */
   settled(): Promise<void> {
     if (!this.flush()) return Promise.reject(refusal('LEADERSHIP_LOST'));
     const last = this.#proposed.at(-1);
     if (last === undefined) return Promise.resolve();
-    // It rides with the last entry as a transaction that writes nothing.
+    // Attach an empty transaction to the last entry.
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     last.transactions.push({ writes: [], bytesMax: 0, resolve, reject });
     return promise;
   }
 
-  /** Gives up all that is in flight. */
+  /** Aborts all writes in flight. */
   abort(): void {
     const lost = [...this.#proposed.flatMap((entry) => entry.transactions), ...this.#pack];
     this.#proposed.length = 0;
@@ -155,7 +153,7 @@ export class Pipeline {
     this.#wake();
   }
 
-  /** Resolves when a bulk writer may go on. */
+  /** Resolves when a bulk writer may continue. */
   room(): Promise<void> {
     if (this.#bytesInFlight <= BULK_BYTES_MAX) return Promise.resolve();
     const { promise, resolve } = Promise.withResolvers<void>();

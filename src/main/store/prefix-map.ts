@@ -1,10 +1,10 @@
-/** A map from strings that also finds every key that begins with a prefix: a small map for each shard. */
+/** A string map that supports prefix search, with a small Map per shard. */
 import { isMixed, PrefixShards } from './prefix-shards.ts';
 
 export class PrefixMap<V> {
   readonly #shards = new PrefixShards(() => new Map<string, V>());
   #size = 0;
-  /** What was looked up last: who looks an id up often writes it next. */
+  /** The last lookup, because a read of an ID is often followed by a write. */
   #lastKey: string | undefined;
   #lastValue: V | undefined;
 
@@ -28,7 +28,7 @@ export class PrefixMap<V> {
     this.#size += shard.size - before;
   }
 
-  /** Whether the key was there. */
+  /** Returns whether the key existed. */
   delete(key: string): boolean {
     this.#lastKey = undefined;
     const shard = this.#shards.find(key);
@@ -44,7 +44,7 @@ export class PrefixMap<V> {
     this.#size = 0;
   }
 
-  /** The different first characters of keys, two of each, or the whole of a shorter key. */
+  /** The distinct two-character prefixes of the keys; a shorter key is its own prefix. */
   beginnings(): readonly string[] {
     const found = new Set<string>();
     for (const shard of this.#shards.all()) {

@@ -1,22 +1,21 @@
 /**
- * Shards by the first two characters of a key: ids are random, so a million of them make a thousand
- * shards of a thousand. No shard ever grows large enough for its growth to be felt, and a prefix
- * touches one.
+ * Shards by the first two characters of a key. IDs are random, so a million of them make about a
+ * thousand shards of a thousand. Resizing a shard stays cheap, and a prefix search reads only one.
  */
 import { codeUnit } from '../../shared/kit/code-unit.ts';
 
-/** Each ASCII character has its own place. Place 0 is for keys that end before; NUL and the rest share the last. */
+/** One index per ASCII character. Index 0 is for shorter keys; NUL and the rest share the last. */
 const CODES = 128;
 const OTHERS = CODES - 1;
 
-/** Place of the key's character at `index`. */
+/** The shard index for the key's character at `index`. */
 function place(key: string, index: number): number {
   if (index >= key.length) return 0;
   const code = codeUnit(key, index);
   return code > 0 && code < OTHERS ? code : OTHERS;
 }
 
-/** Whether the key's shard may hold keys that begin differently. */
+/** Whether the key's shard may hold keys with another two-character prefix. */
 export function isMixed(key: string): boolean {
   return place(key, 0) === OTHERS || place(key, 1) === OTHERS;
 }
@@ -34,13 +33,13 @@ export class PrefixShards<S> {
     return this.#shards[place(key, 0)]?.[place(key, 1)];
   }
 
-  /** The key's shard, a new one when there is none. */
+  /** The key's shard, created if necessary. */
   make(key: string): S {
     const row = (this.#shards[place(key, 0)] ??= []);
     return (row[place(key, 1)] ??= this.#create());
   }
 
-  /** Forgets the key's shard. */
+  /** Deletes the key's shard. */
   drop(key: string): void {
     const row = this.#shards[place(key, 0)];
     if (row !== undefined) row[place(key, 1)] = undefined;

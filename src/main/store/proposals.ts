@@ -1,41 +1,41 @@
 /**
- * The border between the store and the log.
+ * The interface between the store and the raft log.
  *
- * The store proposes entries, each the bytes of one `InternalRaftRequest`. The log tells back, in log
- * order, which entries a quorum has stored; the store then applies them. Several entries are in flight
- * at a time. When this manager stops leading, all that is in flight is given up at once: such an entry
- * may still be committed by the next leader, and then comes back as a stranger's, in bytes.
+ * The store proposes entries, each an encoded `InternalRaftRequest`. The log reports committed
+ * entries in order, and the store applies them. Several entries are in flight at a time. When
+ * leadership is lost, all of them are aborted. The next leader may still commit such an entry,
+ * which is then applied from its bytes like any remote one.
  */
 
-/** Bytes of the largest entry. */
+/** Maximum entry size. */
 export const ENTRY_BYTES_MAX = 1_572_864;
 /** Changes after which a batch starts its next transaction. */
 export const BATCH_CHANGES_MAX = 200;
 /** Bytes after which a batch starts its next transaction. */
 export const BATCH_BYTES_MAX = (ENTRY_BYTES_MAX * 3) / 4;
 
-/** What the store needs of the log. */
+/** The store's view of the raft log. */
 export interface Log {
-  /** Index of the last entry in the log here, committed or not. */
+  /** Index of the last entry in the local log, committed or not. */
   readonly lastIndex: number;
-  /** Whether this manager leads and the store has applied all that was in the log when it began to. */
+  /** Whether this manager leads, and has applied all entries from before its election. */
   readonly leading: boolean;
   /**
-   * Appends an entry behind all others and begins to replicate it. Never calls the store back before
-   * it has returned. `bytes` belong to the log from now on and are never written again.
+   * Appends an entry and starts to replicate it. Never calls back into the store synchronously. The
+   * log takes ownership of `bytes`, which must not be modified.
    * @throws StoreError NOT_LEADER
    */
   propose(bytes: Uint8Array): { readonly index: number };
 }
 
-/** What the log calls, in log order, never from within `propose`. */
+/** The log's callbacks, called in log order and never from within `propose`. */
 export interface LogFollower {
   /**
-   * Entry `index` is committed. Entries without content for the store (membership, empty ones of a
-   * new term) are told with no bytes. An entry that was proposed here and not given up is recognised
-   * by its index and not decoded again.
+   * Called when entry `index` is committed. `bytes` is undefined for entries without store content
+   * (membership changes, a new term's empty entry). A local entry that was not aborted is
+   * recognized by its index and is not decoded again.
    */
   committed(index: number, bytes: Uint8Array | undefined): void;
-  /** This manager leads no more: whatever is in flight fails with LEADERSHIP_LOST. */
+  /** Called when leadership is lost: all writes in flight fail with LEADERSHIP_LOST. */
   abort(): void;
 }

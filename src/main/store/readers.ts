@@ -1,4 +1,4 @@
-/** The two ways to read a table of whole objects: what is committed, and the head. */
+/** Readers for a table of whole objects: one for the committed state, one for the head. */
 import type { IndexedSet, Entry } from './indexed-set.ts';
 import type { ObjectCore } from './object-table.ts';
 import type { Stored } from './schema.ts';

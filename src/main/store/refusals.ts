@@ -1,4 +1,4 @@
-/** The texts of refused writes, which are SwarmKit's own: clients and tests match on them. */
+/** Error texts for refused writes. They are SwarmKit's, and clients and tests match on them. */
 import { ENTRY_BYTES_MAX } from './proposals.ts';
 import { StoreError, type StoreErrorCode } from './transaction.ts';
 
@@ -16,7 +16,6 @@ export const STORE_ERROR_TEXTS: Readonly<Record<StoreErrorCode, string>> = {
   OUT_OF_BOUNDS: 'last version is out of bounds',
 };
 
-/** The error of a code, with its text. */
 export function refusal(code: StoreErrorCode): StoreError {
   return new StoreError(code, STORE_ERROR_TEXTS[code]);
 }

@@ -1,6 +1,6 @@
 /**
- * A snapshot taken in: tables of its own are made of it beside those of now, which stand still
- * meanwhile. Everything here can pause after each object.
+ * Restores a snapshot into new tables, while the current ones stay readable and unchanged. The
+ * generators yield after each object.
  */
 import { readStore } from './entry-codec.ts';
 import { OBJECT_KINDS } from './schema.ts';
@@ -9,8 +9,8 @@ import type { Change } from './transaction.ts';
 import type { ObjectKind } from './view.ts';
 
 /**
- * Fills `next`, which is empty, with what stands in bodies of `StoreSnapshot`. Objects that `old` has
- * too are shared. Yields the bytes of each object.
+ * Fills the empty tables `next` from `StoreSnapshot` fragments, sharing unchanged objects with
+ * `old`. Yields each object's size in bytes.
  * @throws WireError
  */
 export function* fill(
@@ -27,7 +27,7 @@ export function* fill(
   }
 }
 
-/** A table of one kind, in both. */
+/** The new and the old table of one kind. */
 type Both<K extends ObjectKind> = { readonly next: Pick<Cores, K>; readonly old: Pick<Cores, K> };
 
 function loadObject<K extends ObjectKind>(
@@ -38,7 +38,7 @@ function loadObject<K extends ObjectKind>(
   next[kind].load(bytes, old[kind]);
 }
 
-/** Adds to `changes` what differs between `old` and `next`. Yields, for each object, bytes that it looked at. */
+/** Appends the differences between `old` and `next` to `changes`. Yields once per object. */
 export function* differences(
   next: Tables,
   old: Tables,

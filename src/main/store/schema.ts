@@ -1,6 +1,6 @@
 /**
- * What each table of whole objects is: its codec, its place in log entries and snapshots, and what it
- * is looked up by. An index is declared here once; the sets keep it.
+ * Each object table's schema: its codec, its field numbers in log entries and snapshots, and its
+ * indices. An index is declared once, here, and `IndexedSet` maintains it.
  */
 import { heldPorts, holderKey } from '../../shared/model/checks/conflict-checks.ts';
 import { needsOf } from '../../shared/model/depends-on.ts';
@@ -22,7 +22,7 @@ import {
 import type { IndexEntry } from '../../shared/wire/gen/types.ts';
 import type { IndexNames, Kind, ObjectKind, ObjectTypes } from './view.ts';
 
-/** Where a table's objects stand on the wire. */
+/** A table's protobuf field numbers. */
 export type WireFields = {
   /** Field of `StoreAction`'s target. */
   readonly action: number;
@@ -60,14 +60,14 @@ export const OBJECT_KINDS = [
 /** Every table. */
 export const KINDS: readonly Kind[] = [...OBJECT_KINDS, 'task'];
 
-/** One declared index: the keys that an object stands under. */
+/** A declared index: the keys of an object. */
 export type IndexSchema<T> = {
   readonly keys: (object: T) => readonly string[];
-  /** Keys compare upper and lower case alike: `keys` gives them in lower case. */
+  /** Lookups ignore case; `keys` must return lower case. */
   readonly caseless?: true;
 };
 
-/** What every stored object has. */
+/** The fields of every stored object. */
 export type Stored = { readonly id: string; readonly meta: Meta };
 
 export type TableSchema<T extends Stored, I extends string = string> = {
@@ -85,7 +85,7 @@ export type TableSchema<T extends Stored, I extends string = string> = {
 
 type SchemaOf<K extends ObjectKind> = TableSchema<ObjectTypes[K], IndexNames[K]>;
 
-/** An object whose name and custom indices stand in its spec, as most do. */
+/** An object whose name and custom indices are in its spec, as for most kinds. */
 type Annotated = {
   readonly spec: {
     readonly annotations: { readonly name: string; readonly indices: readonly IndexEntry[] };

@@ -1,4 +1,4 @@
-/** The transaction that is open: what it writes, and what its writes share. */
+/** The open transaction: its writes and their shared context. */
 import assert from 'node:assert/strict';
 import type { Timestamp } from '../../shared/wire/gen/well-known.ts';
 import { ACTION_OVERHEAD_BYTES_MAX } from './entry-codec.ts';
@@ -6,7 +6,7 @@ import { timestampOf, type PendingWrite, type WriteContext } from './writes.ts';
 
 const BEGINNING: Timestamp = { seconds: 0, nanos: 0 };
 
-/** One at a time, used again for every transaction of a store. */
+/** One instance is reused for all transactions of a store, one at a time. */
 export class Session implements WriteContext {
   #version = 0;
   #now = BEGINNING;
@@ -53,12 +53,12 @@ export class Session implements WriteContext {
     this.#bytesMax += write.bytesMax + ACTION_OVERHEAD_BYTES_MAX;
   }
 
-  /** What the transaction has written so far. */
+  /** The transaction's writes so far. */
   get writes(): readonly PendingWrite[] {
     return this.#writes;
   }
 
-  /** Takes back all writes, newest first. */
+  /** Undoes all writes, newest first. */
   undo(): void {
     while (this.#writes.length > 0) {
       const write = this.#writes.pop();
@@ -68,7 +68,7 @@ export class Session implements WriteContext {
     }
   }
 
-  /** Hands the writes over; the session is empty again. */
+  /** Returns the writes and empties the session. */
   take(): PendingWrite[] {
     const taken = this.#writes;
     this.#writes = [];

@@ -1,15 +1,15 @@
-/** A snapshot of the committed state, in slices that are each made quickly. */
+/** A snapshot of the committed state, in slices that are each quick to build. */
 import { encodeSlice } from './entry-codec.ts';
 import { OBJECT_KINDS } from './schema.ts';
 import type { Tables } from './tables.ts';
 import type { ObjectKind } from './view.ts';
 
-/** Bytes after which a slice of whole objects ends; it is made, and sealed, in one turn. */
+/** Target size of a slice of whole objects, which is built and encrypted in one turn. */
 const SLICE_BYTES = 256 * 1024;
 
 /**
- * Slices of a `StoreSnapshot` as the state is at this call. Entries are immutable, so to note one is
- * to keep it; tasks see to it themselves.
+ * Captures the current state as `StoreSnapshot` slices. Entries are immutable, so references
+ * suffice; task rows are copied on write.
  */
 export function noteSnapshot({ cores, tasks }: Tables): () => Generator<Uint8Array, void> {
   const noted = OBJECT_KINDS.map((kind) => ({

@@ -1,9 +1,9 @@
 /**
- * The store of a manager: all tables in memory, written through the log.
+ * A manager's store: in-memory tables, replicated through the raft log.
  *
- * A transaction runs at once on the head and goes into the entry of its turn. The log tells which
- * entries are committed: an own one moves its writes from the head to the committed state, one from
- * elsewhere (on a follower, or when the log is replayed) is applied from its bytes as it stands.
+ * A transaction runs immediately on the head and joins its turn's entry. When a local entry
+ * commits, its writes move from the head to the committed state. Any other entry (on a follower, or
+ * during replay) is applied from its bytes without validation.
  */
 import assert from 'node:assert/strict';
 import type { Env } from '../../shared/kit/env.ts';
@@ -29,17 +29,17 @@ import type { Action } from './writes.ts';
 export type StoreOptions = {
   readonly env: Env;
   readonly log: Log;
-  /** Runs a function at the end of the turn; `setImmediate` unless given. */
+  /** Runs a function at the end of the turn; defaults to `setImmediate`. */
   readonly defer?: (run: () => void) => void;
-  /** The time that batches have in a turn; unless given they go by count alone. */
+  /** The time limit for batches per turn; without it, only the count limit applies. */
   readonly turn?: Turns['turn'];
-  /** Freeze every stored object, so that a writer to it is found. For tests. */
+  /** For tests: freezes every stored object, to detect mutation. */
   readonly freeze?: boolean;
-  /** Objects of a snapshot that are taken in at a time, `RESTORE.objects` unless given. For tests. */
+  /** For tests: overrides `RESTORE.objects`. */
   readonly restoreObjects?: number;
 };
 
-/** What of a snapshot is taken in within one turn, about 2 ms. */
+/** How much of a snapshot is restored per turn, about 2 ms. */
 const RESTORE = { objects: 512, bytes: 256 * 1024 } as const;
 
 export class ReplicatedStore implements Store, LogFollower {
@@ -77,7 +77,7 @@ export class ReplicatedStore implements Store, LogFollower {
     return this.#restoredIndex;
   }
 
-  /** What the tasks take: for metrics, and to find leaks. */
+  /** The tasks' memory usage, for metrics and leak detection. */
   get taskUsage(): TaskUsage {
     return this.#tables.tasks.usage();
   }
@@ -107,8 +107,8 @@ export class ReplicatedStore implements Store, LogFollower {
   }
 
   /**
-   * Resolves when all that was written so far is committed.
-   * @throws StoreError LEADERSHIP_LOST, as a rejection, when it may never be
+   * Resolves when all writes so far are committed.
+   * @throws StoreError LEADERSHIP_LOST, as a rejection, if they may never be
    */
   settled(): Promise<void> {
     return this.#pipeline.settled();
@@ -130,7 +130,7 @@ export class ReplicatedStore implements Store, LogFollower {
   }
 
   watch(listener: (commit: Commit) => void): () => void {
-    // Wrapped, so that one function may listen twice.
+    // Wrapped, so that one function can be registered twice.
     const own = (commit: Commit): void => listener(commit);
     this.#listeners.add(own);
     return () => this.#listeners.delete(own);
@@ -163,9 +163,8 @@ export class ReplicatedStore implements Store, LogFollower {
   }
 
   /**
-   * The committed state now, as slices that are each the body of a `StoreSnapshot` and together the
-   * whole; each is made in a turn of the event loop of its own, a few milliseconds long. What commits
-   * meanwhile is not in them. A second snapshot ends the first.
+   * The current committed state as `StoreSnapshot` fragments, each built in its own turn of a few
+   * milliseconds. Later commits are not included. Starting a second snapshot ends the first.
    */
   snapshot(): AsyncGenerator<Uint8Array, void, undefined> {
     const slices = noteSnapshot(this.#tables);
@@ -179,11 +178,11 @@ export class ReplicatedStore implements Store, LogFollower {
   }
 
   /**
-   * Makes the committed state that of a snapshot taken at `index`, given as bodies of `StoreSnapshot`
-   * (`snapshot`'s slices, or `readSnapshot`'s of one that came from elsewhere). It is made in turns of a
-   * few milliseconds, in which everybody reads the former state, and is there at once. Listeners then
-   * hear one commit with what differs.
-   * @throws WireError when the bytes are no snapshot; the former state stays
+   * Replaces the committed state with a snapshot taken at `index`, given as `StoreSnapshot`
+   * fragments (from `snapshot` or `readSnapshot`). The new state is built in turns of a few
+   * milliseconds, while reads see the old one, and then swapped in atomically. Listeners receive
+   * the differences as one commit.
+   * @throws WireError if the bytes are not a snapshot; the old state is kept
    */
   async restore(index: number, bodies: Iterable<Uint8Array>): Promise<void> {
     assert(this.#pipeline.idle, 'a snapshot arrived while local entries were in flight');
@@ -194,7 +193,7 @@ export class ReplicatedStore implements Store, LogFollower {
       const next = this.#makeTables();
       const changes: Change[] = [];
       await this.#inTurns(fill(next, old, bodies));
-      // Whoever listens only from then on has seen nothing of the former state.
+      // Skip the diff without listeners; later ones have not seen the old state.
       if (this.#listeners.size > 0) await this.#inTurns(differences(next, old, changes));
       assert(this.#pipeline.idle, 'the store was written to during a snapshot restore');
       this.#tables = next;
@@ -206,7 +205,7 @@ export class ReplicatedStore implements Store, LogFollower {
     }
   }
 
-  /** Carries work out that yields the bytes of each object, some objects in each turn. */
+  /** Spreads `work`, which yields each object's size, over several turns. */
   async #inTurns(work: Iterable<number>): Promise<void> {
     let objects = 0;
     let bytes = 0;
@@ -222,8 +221,8 @@ export class ReplicatedStore implements Store, LogFollower {
 
   #applyForeign(index: number, bytes: Uint8Array | undefined): void {
     if (bytes === undefined || bytes.length === 0) return;
-    // A log refuses entries a moment before it says that it leads no more. What was given up then comes back
-    // here, and what was written since is to be refused as well.
+    // The log refuses entries shortly before it reports lost leadership. An aborted entry may then
+    // come back here, so flush to have later writes refused too.
     this.#pipeline.flush();
     assert(this.#pipeline.idle, `remote entry ${index} arrived while local entries were in flight`);
     const changes: Change[] = [];
@@ -241,7 +240,7 @@ export class ReplicatedStore implements Store, LogFollower {
     return change === undefined ? [] : [change];
   }
 
-  /** Sends the open transaction on its way; undefined when it has written nothing. */
+  /** Submits the open transaction; undefined if it wrote nothing. */
   #submit(): Promise<void> | undefined {
     const session = this.#session;
     if (session.length === 0) return undefined;

@@ -1,4 +1,4 @@
-/** All tables of a store, with the views of both states and the transaction that writes the head. */
+/** A store's tables, with the committed view, the head view and the transaction. */
 import type { Init } from '../../shared/wire/runtime.ts';
 import type { Extension, Resource, Task } from '../../shared/wire/gen/objects.ts';
 import type { TaskState } from '../../shared/wire/gen/types.ts';
@@ -19,7 +19,6 @@ import type { ObjectKind, ObjectTypes, TaskPiece, TaskRow, View } from './view.t
 
 export type Cores = { readonly [K in ObjectKind]: ObjectCore<ObjectTypes[K]> };
 
-/** All that a store holds, with the ways to read and write it. */
 export type Tables = {
   readonly cores: Cores;
   readonly tasks: TaskStorage;
@@ -28,7 +27,7 @@ export type Tables = {
   readonly transaction: Transaction;
 };
 
-/** Empty tables. `freeze` sees every object before it is stored; what `session` is open for is written. */
+/** Creates empty tables that write through `session`. `freeze` is applied to stored objects. */
 export function makeTables(
   freeze: <T extends object>(object: T) => T,
   tasks: TaskStorage,
@@ -154,7 +153,7 @@ class ResourceWriter extends HeadWriter<Resource> implements WritableTable<'reso
   }
 }
 
-/** An extension never changes, and stays as long as resources of its kind do. */
+/** An extension is immutable, and cannot be removed while resources of its kind exist. */
 class ExtensionWriter extends HeadWriter<Extension> implements WritableTable<'extension'> {
   readonly #resources: HeadReader<Resource>;
 

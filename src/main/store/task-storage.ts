@@ -1,11 +1,11 @@
-/** What the store asks of whatever keeps its tasks. */
+/** The interface between the store and its task storage. */
 import type { Init } from '../../shared/wire/runtime.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { NewTask, TaskChange, TaskPatch } from './transaction.ts';
 import type { TaskTable } from './view.ts';
 import type { Action, WriteContext } from './writes.ts';
 
-/** Tasks as they were at one moment, read out while the store goes on. */
+/** A point-in-time snapshot of the tasks, read while writes continue. */
 export type TaskSnapshot = {
   /** The next slice, as fields of a `StoreSnapshot`; undefined after the last. */
   readonly next: () => Uint8Array | undefined;
@@ -13,7 +13,7 @@ export type TaskSnapshot = {
   readonly end: () => void;
 };
 
-/** How much is held. All but the last are 0 when there is no task. */
+/** Counts of allocated values. All but `allocatedBytes` are 0 when there are no tasks. */
 export type TaskUsage = {
   readonly rows: number;
   /** Encoded parts. */
@@ -22,7 +22,7 @@ export type TaskUsage = {
   readonly nodes: number;
   readonly texts: number;
   readonly sharedParts: number;
-  /** Memory of rows and encoded parts, with what is kept for the next. */
+  /** Memory of rows and encoded parts, including spare pages. */
   readonly allocatedBytes: number;
 };
 
@@ -36,18 +36,18 @@ export interface TaskStorage {
   update(task: Task, context: WriteContext): void;
   remove(id: string, context: WriteContext): void;
   /**
-   * Applies a change that was made elsewhere, given as the task's bytes: no checks, meta as it comes.
-   * Undefined when there was nothing to remove.
+   * Applies an encoded change from another manager, without validation and with its meta unchanged.
+   * Undefined if there was nothing to remove.
    */
   apply(action: Action, bytes: Uint8Array): TaskChange | undefined;
-  /** Takes in a committed task of a snapshot, given as its bytes. @throws WireError */
+  /** Loads a snapshot's encoded task as committed. @throws WireError */
   load(bytes: Uint8Array): void;
-  /** What became of the tasks of `former`, of the same make, and what is new: a change, or nothing, for each of both. */
+  /** Diffs against `former`. Yields a change, or undefined, for each task of both. */
   changesSince(former: this): Iterable<TaskChange | undefined>;
-  /** The listeners of a commit have heard it: what was kept for them alone is freed. */
+  /** Frees what was kept only for a commit's listeners, after they have run. */
   settle(): void;
-  /** Forgets whatever is proposed. */
+  /** Discards all proposed changes. */
   dropOverlay(): void;
-  /** Notes all committed tasks as they stand now. */
+  /** Starts a snapshot of the committed tasks. */
   snapshot(): TaskSnapshot;
 }

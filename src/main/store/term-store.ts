@@ -1,7 +1,7 @@
 /**
- * The store as what a leader runs gets to see it. When the term is over, at that very moment, nothing is
- * written through it any more and no commit is heard, whatever its users are still about to do: a late
- * answer of a thread must not act in a later term, in which this manager may even lead again.
+ * The store as the leader's components see it, limited to one term. From the moment the term ends,
+ * writes fail and listeners receive no commits. A thread's late response therefore cannot take
+ * effect in a later term, even if this manager leads again.
  */
 import { refusal } from './refusals.ts';
 import type { Commit, Store, Transaction } from './transaction.ts';
@@ -12,7 +12,7 @@ export class TermStore implements Store {
   readonly #unwatch = new Set<() => void>();
   #term = new AbortController();
 
-  /** Open from the start; for the parts of one term. */
+  /** The first term starts immediately. */
   constructor(store: Store) {
     this.#store = store;
   }
@@ -26,7 +26,7 @@ export class TermStore implements Store {
     return this.#store.appliedIndex;
   }
 
-  /** A part that serves term after term begins the next. */
+  /** Starts the next term, for a component that outlives terms. */
   begin(): void {
     if (this.signal.aborted) this.#term = new AbortController();
   }
@@ -50,7 +50,7 @@ export class TermStore implements Store {
     return this.#store.update(fn);
   }
 
-  /** As the store's; items that the term leaves no time for are not run, and then it rejects. */
+  /** Like the store's `batch`, but skips the remaining items and rejects when the term ends. */
   async batch<I>(
     items: Iterable<I>,
     each: (tx: Transaction, item: I) => void,

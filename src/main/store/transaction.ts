@@ -1,6 +1,6 @@
 /**
- * How the store is written: a transaction reads the head, to which its own writes belong at once, and
- * collects changes that commit as one or not at all.
+ * The store's write interface. A transaction reads the head, including its own writes, and its
+ * changes commit atomically.
  */
 import type { Init } from '../../shared/wire/runtime.ts';
 import type { Endpoint, NetworkAttachment, Task } from '../../shared/wire/gen/objects.ts';
@@ -23,12 +23,12 @@ export interface WritableTable<K extends ObjectKind> extends ObjectTable<K> {
   remove(id: string): void;
 }
 
-/** The fields of a task that change in its life; what is left out stays. */
+/** The mutable fields of a task; omitted ones are unchanged. */
 export type TaskPatch = {
   readonly nodeId?: string;
   readonly desiredState?: TaskState;
   readonly status?: TaskStatus;
-  /** Shorthand for a new status with this state and text, the rest as it was. */
+  /** Shorthand for changing only these fields of the status. */
   readonly state?: TaskState;
   readonly message?: string;
   readonly err?: string;
@@ -57,7 +57,7 @@ export interface WritableTaskTable extends TaskTable {
   remove(id: string): void;
 }
 
-/** What sets one task of `createMany` apart. */
+/** The per-task fields of `createMany`. */
 export type NewTask = {
   readonly id: string;
   readonly slot: number;
@@ -138,11 +138,11 @@ export class StoreError extends Error {
 }
 
 /**
- * The store. Everything is synchronous but the wait for a commit.
+ * The store. Everything is synchronous except waiting for a commit.
  *
- * A listener hears each commit once, in order, in the turn in which it is applied, and must be quick:
- * it marks what to do and does it later (`main/kit/mark.ts`). One that throws is a defect of ours and ends
- * the process.
+ * A listener receives each commit once, in order, in the turn in which it is applied. It must be
+ * fast and defer its work (`main/kit/wake-flag.ts`). A listener that throws is a bug and ends the
+ * process.
  */
 export interface Store {
   /** Reads the committed state. */
@@ -156,19 +156,19 @@ export interface Store {
    */
   update<T>(fn: (tx: Transaction) => T): Promise<T>;
   /**
-   * Runs `each` on every item, in as many transactions as the limits ask for (200 changes or three
-   * quarters of 1.5 MiB each), all in flight together; resolves when all have committed. Not one
-   * unit: an item whose `each` throws is rolled back alone and its error is given to `failed`;
-   * without `failed` the promise rejects with the first such error, once the others are committed.
-   * Long batches give way to other turns of the event loop between transactions, so items are plain
-   * values (ids), never rows, and `each` looks again at what it decides on.
+   * Runs `each` on every item, split into transactions of up to 200 changes or three quarters of
+   * 1.5 MiB, which are in flight together. Resolves when all have committed. It is not atomic: an
+   * item whose `each` throws is rolled back alone and passed to `failed`. Without `failed`, the
+   * promise rejects with the first such error after the others commit. Long batches yield to the
+   * event loop between transactions, so items must be plain values (IDs), never rows, and `each`
+   * must reread the state that it depends on.
    */
   batch<I>(
     items: Iterable<I>,
     each: (tx: Transaction, item: I) => void,
     failed?: (item: I, error: unknown) => void,
   ): Promise<void>;
-  /** Hears every commit from now on. Returns the function that stops it. */
+  /** Calls `listener` for every later commit. Returns a function that unsubscribes. */
   watch(listener: (commit: Commit) => void): () => void;
   /** Index of the last applied log entry. */
   readonly appliedIndex: number;

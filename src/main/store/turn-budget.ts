@@ -1,7 +1,7 @@
-/** How much all batches of a store together may write in one turn of the event loop. */
+/** Limits how much all batches of a store together write in one turn. */
 import type { Turns } from '../kit/turns.ts';
 
-/** Items that are run, or changes where an item makes several: however fast they are written, they commit in one piece. */
+/** Maximum items, or changes if an item makes several, because they also commit in one turn. */
 const PER_TURN = 450;
 
 export class TurnBudget {
@@ -34,7 +34,7 @@ export class TurnBudget {
     this.#renewal = undefined;
   }
 
-  /** Resolves in a turn that has some left. Who came first goes on first, until it is done. */
+  /** Resolves in a turn with budget left. The first waiter has priority until it is done. */
   async more(): Promise<void> {
     while (this.isSpent) await this.#renewal;
   }

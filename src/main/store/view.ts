@@ -1,13 +1,13 @@
 /**
- * How the store is read.
+ * The store's read interface.
  *
- * A view is the state at one moment: it is valid until the function it was given to returns, and
- * nothing of it may be kept across turns of the event loop except plain values and the immutable
- * objects (a `TaskRow` is a window onto a row and is refused once its row is gone).
+ * A view is valid until the function that it was passed to returns. Only plain values and the
+ * immutable objects may be kept across turns; a `TaskRow` is a handle that fails once its row is
+ * gone.
  *
- * There are two states to look at. The *committed* one is what a quorum has stored: clients are shown
- * nothing else. The *head* is the committed state plus what has been proposed and not yet committed:
- * whoever decides reads the head, so that decisions need not wait for each other.
+ * The *committed* state is what a quorum has stored, and is all that clients see. The *head* adds
+ * the changes that are proposed but not yet committed. Decisions read the head, so they need not
+ * wait for each other.
  */
 import type {
   Cluster,
@@ -25,7 +25,7 @@ import type {
 import type { TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
 import type { Writer } from '../../shared/wire/runtime.ts';
 
-/** The kinds of object, with the type of each. Tasks are rows and stand apart. */
+/** The object kinds and their types. Tasks are stored separately, as rows. */
 export type ObjectTypes = {
   readonly node: Node;
   readonly service: Service;
@@ -62,32 +62,32 @@ export type IndexNames = {
 /** One table of whole objects. */
 export interface ObjectTable<K extends ObjectKind> {
   readonly size: number;
-  /** Stands for the content of now: another one as soon as an object was written, or a write taken back. */
+  /** A token whose identity changes whenever an object is written or a write is undone. */
   readonly edition: object;
   get(id: string): ObjectTypes[K] | undefined;
-  /** By name, upper and lower case alike. Node names (host names) are not unique: the first. */
+  /** By name, ignoring case. Node names (host names) are not unique; this returns the first. */
   byName(name: string): ObjectTypes[K] | undefined;
   /** All objects whose index `index` holds `key`. */
   find(index: IndexNames[K], key: string): readonly ObjectTypes[K][];
   /** Objects whose id begins with `prefix`. */
   byIdPrefix(prefix: string): readonly ObjectTypes[K][];
-  /** Objects whose name begins with `prefix`, upper and lower case alike. */
+  /** Objects whose name begins with `prefix`, ignoring case. */
   byNamePrefix(prefix: string): readonly ObjectTypes[K][];
   /** Objects by their custom index entries (`annotations.indices`). */
   byCustom(key: string, value: string): readonly ObjectTypes[K][];
-  /** Every object, in no promised order. */
+  /** Every object, in unspecified order. */
   all(): Iterable<ObjectTypes[K]>;
 }
 
 /**
- * A task as the store keeps it: hot fields in columns, the rest as encoded bytes. Getters are cheap;
- * `toTask` and `status` decode and are for the edge (an inspect, a watch, a log line).
+ * A stored task: hot fields in columns, the rest as encoded bytes. Getters are cheap; `toTask` and
+ * `status` decode, and are meant for output (an inspect, a watch, a log line).
  */
 export interface TaskRow {
   readonly id: string;
   /**
-   * Where a committed task stands: a small number, its own from its first commit to its removal, as long
-   * as no snapshot replaces the state. With it the task is found without a look-up by id.
+   * A small number that locates a committed task without an ID lookup. It is stable from the first
+   * commit to the removal, unless a snapshot replaces the state.
    */
   readonly place: number;
   /** Empty for a network attachment. */
@@ -102,7 +102,7 @@ export interface TaskRow {
   readonly version: number;
   /** The service's spec version that this task was made from; -1 when it has none. */
   readonly specVersion: number;
-  /** -1 for a task of no job. */
+  /** -1 unless the task belongs to a job. */
   readonly jobIteration: number;
   readonly createdAtMs: number;
   /** Agent's clock. */
@@ -111,44 +111,44 @@ export interface TaskRow {
   readonly appliedAtMs: number;
   /** Last successful step. */
   readonly message: string;
-  /** Empty unless something went wrong or is in the way. */
+  /** Empty unless the task has failed or is blocked. */
   readonly err: string;
   /** Whether networks are attached or an endpoint was copied from the service. */
   readonly allocated: boolean;
   /** Whether networks are attached. */
   readonly attached: boolean;
-  /** Whether `other`, a version of the same task, differs in nothing but meta, status and desired state. */
+  /** Whether `other`, a version of this task, differs only in meta, status and desired state. */
   sameBody(other: TaskRow): boolean;
   /** Full status, decoded. */
   status(): TaskStatus;
-  /** What it got of its service's endpoint, decoded. */
+  /** Its copy of the service's endpoint, decoded. */
   endpoint(): Endpoint | undefined;
-  /** What tasks of one service version share (spec, service annotations, log driver), decoded once for all. */
+  /** The fields shared by all tasks of a service version, decoded only once. */
   shared(): TaskShared;
   /** The whole task, decoded. */
   toTask(): Task;
-  /** The whole task's protobuf bytes, fresh; fields may stand in any order. */
+  /** The task's protobuf bytes in a new buffer; the field order is unspecified. */
   toBytes(): Uint8Array;
-  /** Writes these bytes in front of what `writer` holds. */
+  /** Prepends those bytes to `writer`. */
   write(writer: Writer): void;
 }
 
 /** The part of a task that all tasks of one version of a service share. */
 export type TaskShared = Pick<Task, 'spec' | 'serviceAnnotations' | 'specVersion' | 'logDriver'>;
 
-/** Some of a service's tasks, and the id to go on with; none after the last. */
+/** A page of a service's tasks. `next` is the cursor, undefined after the last page. */
 export type TaskPiece = { readonly rows: readonly TaskRow[]; readonly next: string | undefined };
 
-/** The table of tasks. Lists are arrays made for the caller, safe to walk while writing. */
+/** The table of tasks. Results are new arrays, safe to iterate while writing. */
 export interface TaskTable {
   readonly size: number;
-  /** `place` is where the task stood when it was last seen, if that is known. */
+  /** `place` is an optional hint from an earlier read. */
   get(id: string, place?: number): TaskRow | undefined;
   byService(serviceId: string): readonly TaskRow[];
   /**
-   * About `max` tasks of a service, from the one on that the piece before named: so a service of any size
-   * is gone through in short turns. A task that is there from the first piece to the last is met at
-   * least once, whatever is written in between; it may be met again.
+   * About `max` tasks of a service, starting at the previous piece's `next`, so that a large
+   * service can be read in short turns. A task that exists throughout is returned at least once,
+   * despite concurrent writes, and possibly more than once.
    */
   pieceOfService(serviceId: string, from: string | undefined, max: number): TaskPiece;
   byNode(nodeId: string): readonly TaskRow[];
@@ -163,16 +163,16 @@ export interface TaskTable {
   countByNode(nodeId: string): number;
   countByDesiredState(state: TaskState): number;
   /**
-   * The different first two characters of ids, in no promised order: `byIdPrefix` of each in turn goes
-   * through all tasks in pieces, which may be spread over several turns.
+   * The distinct two-character ID prefixes, in unspecified order. Calling `byIdPrefix` for each
+   * visits all tasks in pieces, which may be spread over several turns.
    */
   idBeginnings(): readonly string[];
   /**
-   * The committed tasks with a place from `from` on and below `end`: all of them, in pieces that may be
-   * spread over several turns, and in the order in which they lie in memory, which is by far the fastest.
+   * The committed tasks with a place in `[from, end)`. This visits all tasks in pieces and in
+   * memory order, which is by far the fastest way.
    */
   byPlace(from: number, end: number): readonly TaskRow[];
-  /** Above every place. */
+  /** An exclusive upper bound on places. */
   readonly placesEnd: number;
   all(): Iterable<TaskRow>;
 }

@@ -1,6 +1,6 @@
 /**
- * The life of one write: made on the head, then either undone with its transaction, or carried by a
- * log entry and at last committed or dropped.
+ * A write's lifecycle: it is applied to the head, then either undone with its transaction, or
+ * proposed in a log entry and finally committed or dropped.
  */
 import type { Timestamp } from '../../shared/wire/gen/well-known.ts';
 import type { Writer } from '../../shared/wire/runtime.ts';
@@ -17,36 +17,36 @@ export interface PendingWrite {
   readonly action: Action;
   /** Upper bound of the bytes that `encode` writes. */
   readonly bytesMax: number;
-  /** Writes the object's bytes in front of what `writer` holds. */
+  /** Prepends the object's bytes to `writer`. */
   encode(writer: Writer): void;
-  /** Takes the write back; writes are undone newest first, in the turn in which they were made. */
+  /** Undoes the write. Writes are undone newest first, in the turn in which they were made. */
   undo(): void;
   /** Moves the write from the head to the committed state. */
   commit(): Change;
-  /** Its listeners have heard of it: what only they needed is freed. */
+  /** Frees what only the listeners needed, after they have run. */
   settle(): void;
-  /** It will never be committed: what it held is freed. The table's overlay is cleared as a whole. */
+  /** Frees a write that will never commit. The table's overlay is cleared separately. */
   drop(): void;
 }
 
-/** What the writes of one transaction share. */
+/** The context shared by the writes of one transaction. */
 export interface WriteContext {
-  /** Least `meta.version.index` of what is written; see `nextVersion`. */
+  /** The minimum `meta.version.index` of the writes; see `nextVersion`. */
   readonly version: number;
   readonly now: Timestamp;
-  /** Takes a write that was made on the head. */
+  /** Records a write that was applied to the head. */
   add(write: PendingWrite): void;
 }
 
 /**
- * The version of an object that had version `stored`. It grows even when the log has not, as within one
- * turn: no two contents share a version, so that whoever read one cannot overwrite the other.
+ * The next version of an object with version `stored`. It increases even if the log has not grown,
+ * as within one turn, so that a stale update is always detected.
  */
 export function nextVersion(context: WriteContext, stored: number): number {
   return Math.max(context.version, stored + 1);
 }
 
-/** The wall clock as protobuf has it. */
+/** Converts Unix milliseconds to a protobuf Timestamp. */
 export function timestampOf(ms: number): Timestamp {
   const seconds = Math.floor(ms / 1000);
   return { seconds, nanos: Math.round((ms - seconds * 1000) * 1e6) };

@@ -1,7 +1,4 @@
-/**
- * The managers that a node knows, each with a weight that experience moves: which one to try next
- * (AGT2).
- */
+/** A node's known managers, weighted by past results, for choosing the next one to try (AGT2). */
 import type { Peer } from '../../../shared/wire/gen/types.ts';
 
 export const REMOTES = { success: 10, failure: -10, weightMax: 256, bias: 0.001 } as const;
@@ -20,14 +17,14 @@ export class Remotes {
     return this.#weights.size;
   }
 
-  /** All peers, by node id. */
+  /** All peers, sorted by node ID. */
   peers(): Peer[] {
     return [...this.#weights.values()]
       .map(({ peer }) => peer)
       .toSorted((a, b) => (a.nodeId < b.nodeId ? -1 : Number(a.nodeId > b.nodeId)));
   }
 
-  /** Moves a manager's weight half way to the observation; a new one is added. */
+  /** Moves a manager's weight halfway to the observation, adding the manager if it is new. */
   observe(peer: Peer, observation: number): void {
     const known = this.#weights.get(peer.addr);
     const before = known?.weight ?? 0;
@@ -35,13 +32,13 @@ export class Remotes {
     this.#weights.set(peer.addr, { peer, weight });
   }
 
-  /** The same, but only for a manager that is known. */
+  /** Like `observe`, but ignores an unknown manager. */
   observeIfKnown(address: string, observation: number): void {
     const known = this.#weights.get(address);
     if (known !== undefined) this.observe(known.peer, observation);
   }
 
-  /** Forgets all but these; gives whether anything changed. */
+  /** Forgets all other addresses; returns whether anything changed. */
   keep(addresses: ReadonlySet<string>): boolean {
     const before = this.#weights.size;
     for (const address of this.#weights.keys()) {
@@ -50,7 +47,7 @@ export class Remotes {
     return this.#weights.size !== before;
   }
 
-  /** Forgets what this node id is known by. */
+  /** Forgets all addresses of a node. */
   forget(nodeId: string): void {
     for (const [address, { peer }] of this.#weights) {
       if (peer.nodeId === nodeId) this.#weights.delete(address);
@@ -58,8 +55,8 @@ export class Remotes {
   }
 
   /**
-   * One of them, by luck and weight; those with a bad record seldom. Undefined when there is none.
-   * `except` is the node id of one that is not meant, `tried` are addresses where it is not worth it.
+   * Picks a manager at random by weight; undefined if there is none. Excludes the node ID `except`
+   * and the addresses in `tried`.
    */
   select(
     unit: () => number,

@@ -1,23 +1,23 @@
-/** Strings that many rows share (ids of services and nodes, messages), as small numbers. */
+/** Interns strings that many rows share (service and node IDs, messages) as small numbers. */
 import assert from 'node:assert/strict';
 import { PrefixMap } from '../prefix-map.ts';
 
-/** Numbers are dense and used again once nobody holds them. 0 is the empty string, held by all. */
+/** Numbers are dense, reference-counted and reused. 0 is the empty string, and is never freed. */
 export class Interner {
   readonly #numbers = new PrefixMap<number>();
   readonly #texts: string[] = [''];
   readonly #byteLengths: number[] = [0];
   readonly #holders: number[] = [0];
   readonly #free: number[] = [];
-  /** The string that was added last: bulk writes say the same over and over. */
+  /** The last string added, because bulk writes repeat it. */
   #last = 0;
 
-  /** Strings held now, besides the empty one. */
+  /** The number of strings, not counting the empty one. */
   get size(): number {
     return this.#numbers.size;
   }
 
-  /** The string's number, with one holder more. */
+  /** Takes a reference to the string and returns its number. */
   add(text: string): number {
     if (text === '') return 0;
     const last = this.#last;
@@ -49,7 +49,7 @@ export class Interner {
     this.#free.push(number);
   }
 
-  /** The number of a string that somebody holds. */
+  /** The string's number, if it is interned. */
   find(text: string): number | undefined {
     return text === '' ? 0 : this.#numbers.get(text);
   }

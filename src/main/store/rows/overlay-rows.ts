@@ -1,6 +1,6 @@
 /**
- * The rows that are proposed, with all the lists they stand in. A row is put on its lists only when one
- * of them is looked at: most are committed before anybody asks.
+ * The proposed rows and their index lists. Rows are indexed lazily, when a list is read, because
+ * most are committed before that.
  */
 import assert from 'node:assert/strict';
 import type { RowLists } from './row-lists.ts';
@@ -8,16 +8,16 @@ import { PLACE, WORD, type RowPages } from './row-pages.ts';
 import { RowSet } from './row-set.ts';
 import type { SlotIndex } from './slot-index.ts';
 
-/** Rows that wait, and as many that went meanwhile, before the list of them is made anew. */
+/** The waiting list is compacted when it is this much longer than twice its live rows. */
 const WAITING_MIN = 64;
 
-/** A row's place in the list of those that wait, while it is in none of the others. */
+/** The word with a row's index in the waiting list; it reuses a link word while unindexed. */
 const WAITS_AT = WORD.serviceLinks;
 
 export class OverlayRows {
   readonly #rows: RowPages;
   readonly #set: RowSet;
-  /** Rows that are on no list yet, and 0 for those that went. */
+  /** Rows that are not indexed yet, with 0 for removed ones. */
   #waiting: number[] = [];
   #waitingSize = 0;
 
@@ -86,7 +86,7 @@ export class OverlayRows {
     for (const [at, row] of this.#waiting.entries()) this.#rows.set(row, WAITS_AT, at);
   }
 
-  /** The set, with all rows on their lists. */
+  /** Indexes the waiting rows and returns the set. */
   #listed(): RowSet {
     if (this.#waitingSize === 0) return this.#set;
     for (const row of this.#waiting) {

@@ -1,7 +1,7 @@
 /**
- * The two encoded parts that a row has for itself. The *body* is what changes rarely: name, networks,
- * endpoint, generic resources, volumes, as fields of a `Task`. The *runtime* is what an agent adds to
- * a status: container and ports, as fields of a `TaskStatus`.
+ * The two encoded parts of a row that are not shared between tasks. The *body* has the `Task`
+ * fields that rarely change: name, networks, endpoint, generic resources and volumes. The *runtime*
+ * has the `TaskStatus` fields that an agent adds: container and ports.
  */
 import { Endpoint, NetworkAttachment, Task } from '../../../shared/wire/gen/objects.ts';
 import {
@@ -19,7 +19,7 @@ export type Body = Pick<
   Task,
   'annotations' | 'networks' | 'endpoint' | 'assignedGenericResources' | 'volumes'
 >;
-/** What of the body may be replaced; a key that is there counts, even when undefined. */
+/** The replaceable fields of a body. A key that is present applies, even if it is undefined. */
 export type BodyPatch = Partial<Pick<Task, 'networks' | 'endpoint' | 'assignedGenericResources'>>;
 
 /** Tags of the body's fields. */
@@ -37,7 +37,7 @@ const ANNOTATIONS_NAME_TAG = 10;
 const NO_FIELDS: ReadonlySet<number> = new Set<number>();
 const writer = new Writer(16_384);
 
-/** What `write` writes, until something else is written: the slab takes a copy at once. */
+/** Returns a view of a shared buffer, valid until the next call. The slab copies it at once. */
 function written(write: (w: Writer) => void): Uint8Array {
   try {
     write(writer);
@@ -48,7 +48,7 @@ function written(write: (w: Writer) => void): Uint8Array {
   }
 }
 
-/** To be copied before another part is encoded, as all that is encoded here. */
+/** Like all results in this file, it must be copied before the next part is encoded. */
 export function encodeBody(body: Body): Uint8Array {
   return written((w) => {
     writeAfterName(w, body);
@@ -90,7 +90,7 @@ function writeAllocated(w: Writer, patch: BodyPatch): void {
   }
 }
 
-/** Bodies that differ in nothing but the name. */
+/** Returns an encoder for bodies that differ only in their name. */
 export function bodyTemplate(body: Body): (name: string) => Uint8Array {
   const rest = new Uint8Array(written((w) => writeAfterName(w, body)));
   const annotations = Annotations.encode({ ...body.annotations, name: '' });
@@ -108,7 +108,7 @@ export function bodyTemplate(body: Body): (name: string) => Uint8Array {
     });
 }
 
-/** The body with some of its fields replaced; the others are copied as they stand. */
+/** The body with some fields replaced; the others are copied without decoding. */
 export function patchBody(body: Uint8Array, patch: BodyPatch): Uint8Array {
   const replaced = new Set<number>();
   if ('networks' in patch) replaced.add(BODY_TAG.networks);
@@ -121,7 +121,7 @@ export function patchBody(body: Uint8Array, patch: BodyPatch): Uint8Array {
   });
 }
 
-/** `attached` when networks are attached, `allocated` when they are or an endpoint was copied. */
+/** `attached` if the body has networks; `allocated` if it has networks or an endpoint. */
 export function bodyFlags(body: Uint8Array): number {
   let flags = 0;
   for (const { tag } of fieldsOf(body)) {
@@ -131,7 +131,7 @@ export function bodyFlags(body: Uint8Array): number {
   return flags;
 }
 
-/** Decodes nothing else: networks are most of a body. */
+/** Decodes only the endpoint, because networks are most of a body. */
 export function endpointIn(body: Uint8Array): Endpoint | undefined {
   const field = fieldsOf(body).find(({ tag }) => tag === BODY_TAG.endpoint);
   return field && Task.decode(field.bytes).endpoint;

@@ -1,11 +1,12 @@
 /**
- * The latest pending write of each id. Tens of thousands come and go under load. A map would enter each id into V8's
- * table of strings, which takes longer than the write itself, and copy all that it holds whenever as many have gone.
+ * A hash table of each ID's latest pending write. Under load, tens of thousands come and go. A Map
+ * would add each ID to V8's string table, which costs more than the write itself, and would rehash
+ * repeatedly because of the deletions.
  */
 import { hashOf } from './id-hash.ts';
 
 export type PendingRow = {
-  /** What it leaves on the head: a row, or 0 after a removal. */
+  /** The head's row for the ID; 0 after a removal. */
   readonly row: number;
   /** The committed row of the id, 0 when there is none. */
   base: number;
@@ -25,10 +26,10 @@ const BUCKETS_MIN = 64;
 const bucketsOf = (length: number): (Entry | undefined)[] => Array.from({ length });
 
 export class PendingRows {
-  /** At least as many as there are entries. Writes in flight are bounded, so they need not shrink. */
+  /** At least one bucket per entry. Writes in flight are bounded, so this never shrinks. */
   #buckets = bucketsOf(BUCKETS_MIN);
   #size = 0;
-  /** Who asks for an id sets or deletes it next. */
+  /** The last hash, because a lookup is usually followed by a set or delete of the same ID. */
   #lastId = '';
   #lastHash = hashOf('');
 

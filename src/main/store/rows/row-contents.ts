@@ -1,6 +1,6 @@
 /**
- * The content of rows: tasks taken apart into numbers, shared strings and encoded parts, and put
- * together again. Every row holds what it refers to; `free` lets go of it.
+ * Converts tasks to and from rows of numbers, interned strings and encoded parts. A row holds a
+ * reference to each string and part that it uses; `free` releases them.
  */
 import { type Endpoint, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskStatus, type TaskState } from '../../../shared/wire/gen/types.ts';
@@ -22,7 +22,7 @@ import { SharedParts } from './shared-parts.ts';
 import { Slab } from './slab.ts';
 import type { TaskParts } from './task-parts.ts';
 
-/** One time of a row: where its seconds and nanos stand, and the flag that says it is there. */
+/** A timestamp's columns: seconds, nanos, and the flag that it is present. */
 type TimeColumns = { readonly seconds: number; readonly nanos: number; readonly flag: number };
 const TIME = {
   created: { seconds: FLOAT.createdSeconds, nanos: WORD.createdNanos, flag: FLAG.created },
@@ -31,7 +31,7 @@ const TIME = {
   applied: { seconds: FLOAT.appliedSeconds, nanos: WORD.appliedNanos, flag: FLAG.applied },
 } as const satisfies Record<string, TimeColumns>;
 
-/** Most bytes of a task's own fields beside its strings and encoded parts. */
+/** Maximum encoded size of a task's fields besides its strings and encoded parts. */
 const OWN_BYTES_MAX = 224;
 
 const writer = new Writer(65_536);
@@ -43,14 +43,14 @@ export class RowContents {
   readonly nodes = new Interner();
   readonly texts = new Interner();
   readonly parts: SharedParts;
-  /** Tasks that come one after the other often share. */
+  /** The last shared part, which consecutive tasks often have in common. */
   #lastShared = 0;
 
   constructor(freeze: (shared: TaskShared) => TaskShared) {
     this.parts = new SharedParts(freeze);
   }
 
-  /** A row with the task's content, its meta as it stands. */
+  /** Creates a row from a task, keeping its meta. */
   fromTask(task: Task): number {
     const { rows } = this;
     const body = encodeBody(task);
@@ -72,7 +72,7 @@ export class RowContents {
     return row;
   }
 
-  /** A row with the content of a task that was taken apart. @throws WireError */
+  /** Creates a row from a partly decoded task. @throws WireError */
   fromParts(parts: TaskParts): number {
     const { rows } = this;
     const { id, serviceId, nodeId, slot, jobIteration, body, status } = parts;
@@ -89,7 +89,7 @@ export class RowContents {
     return row;
   }
 
-  /** A row that differs from another's content in nothing yet. */
+  /** Creates a copy of a row. */
   copy(from: number): number {
     const { rows } = this;
     const row = rows.take(rows.id(from));
@@ -119,7 +119,7 @@ export class RowContents {
     return row;
   }
 
-  /** What every copy of a row holds as well. */
+  /** Takes the references that both `copy` and `copyAs` need. */
   #holdCommon(words: Int32Array, at: number): void {
     this.services.hold(words[at + WORD.service]!);
     this.texts.hold(words[at + WORD.message]!);
@@ -129,7 +129,7 @@ export class RowContents {
     this.slab.hold(words[at + WORD.runtime]!);
   }
 
-  /** Lets go of all that the row holds, and of the row. */
+  /** Releases the row and all its references. */
   free(row: number): void {
     const { rows } = this;
     const { words } = rows.page(row);
@@ -145,7 +145,7 @@ export class RowContents {
     rows.give(row);
   }
 
-  /** Writes the fields of `patch` into a row that nobody else sees yet. */
+  /** Applies `patch` to a row that is not visible yet. */
   patch(row: number, patch: TaskPatch): void {
     const { rows } = this;
     if (patch.nodeId !== undefined) {
@@ -176,7 +176,7 @@ export class RowContents {
     return this.#time(row, TIME.created);
   }
 
-  /** Milliseconds of a time; 0 when it is not there. */
+  /** In milliseconds; 0 if absent. */
   createdMs(row: number): number {
     return this.#millis(row, TIME.created);
   }
@@ -193,7 +193,7 @@ export class RowContents {
     return (this.rows.get(row, WORD.flags) & flag) !== 0;
   }
 
-  /** Whether two versions of a task differ in nothing but meta, status and desired state. */
+  /** Whether two versions of a task differ only in meta, status and desired state. */
   sameBody(one: number, other: number): boolean {
     const { rows } = this;
     for (const word of [WORD.node, WORD.service, WORD.shared] as const) {
@@ -240,7 +240,6 @@ export class RowContents {
     return this.rows.get(row, WORD.desired) as TaskState;
   }
 
-  /** The whole task. */
   task(row: number): Task {
     const { rows } = this;
     const body = Task.decode(this.slab.get(rows.get(row, WORD.body)));
@@ -263,7 +262,7 @@ export class RowContents {
     };
   }
 
-  /** The whole task's bytes, fresh. */
+  /** Encodes the task into a new buffer. */
   bytes(row: number): Uint8Array {
     try {
       this.encode(writer, row);
@@ -293,7 +292,7 @@ export class RowContents {
     );
   }
 
-  /** Writes the task's fields in front of what `w` holds: the row's own around the encoded parts. */
+  /** Prepends the task's fields to `w`, copying the encoded parts unchanged. */
   encode(w: Writer, row: number): void {
     const { rows } = this;
     w.raw(this.parts.get(rows.get(row, WORD.shared)).bytes);
@@ -440,7 +439,7 @@ export class RowContents {
   }
 }
 
-/** Fields that are left out at their default, as proto3 does. */
+/** Fields with their default value are omitted, as in proto3. */
 function int(w: Writer, tag: number, value: number): void {
   if (value === 0) return;
   w.signed(value);

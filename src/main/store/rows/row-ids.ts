@@ -1,7 +1,7 @@
 /**
- * Rows by id, and by what their ids begin with. The ids stand in the rows' pages; here are only row
- * numbers and hashes, in open-addressed tables of typed arrays, one for each shard. A map would hold a reference
- * and two words on the collector's heap for each task, which a full collection has to look at.
+ * An index of rows by ID and ID prefix. The IDs are stored with the rows; this holds only row
+ * numbers and hashes, in one open-addressed table of typed arrays per shard. A Map would keep a
+ * reference and two words per task on the heap, which every full garbage collection must scan.
  */
 import assert from 'node:assert/strict';
 import { isMixed, PrefixShards } from '../prefix-shards.ts';
@@ -10,10 +10,10 @@ import type { RowPages } from './row-pages.ts';
 
 const PLACES_MIN = 8;
 
-/** Row numbers by the hash of the id; 0 is a free place, and at least a quarter of them is free. */
+/** Row numbers by ID hash. 0 is an empty bucket; the load factor is at most 3/4. */
 class Table {
   places = new Int32Array(PLACES_MIN);
-  /** Of the ids at those places: a row moves, or is passed, without a look at its id. */
+  /** The hash in each bucket, so that moving or skipping a row does not read its ID. */
   hashes = new Int32Array(PLACES_MIN);
   size = 0;
 
@@ -31,7 +31,7 @@ class Table {
     }
   }
 
-  /** Frees a place, and moves those behind it up that would not be found past a free one. */
+  /** Empties a bucket, and shifts back the later entries that the gap would hide. */
   free(place: number): void {
     const { places, hashes } = this;
     const mask = places.length - 1;
@@ -50,7 +50,7 @@ class Table {
 export class RowIds {
   readonly #rows: RowPages;
   readonly #shards = new PrefixShards(() => new Table());
-  /** What was looked up last: who looks an id up often writes it next. */
+  /** The last lookup, because a read of an ID is often followed by a write. */
   #lastId: string | undefined;
   #lastRow = 0;
 
@@ -68,7 +68,7 @@ export class RowIds {
     return row;
   }
 
-  /** Adds a row, whose id no other one has. */
+  /** Adds a row; its ID must be unique. */
   add(row: number): void {
     this.#lastId = undefined;
     const id = this.#rows.id(row);
@@ -82,7 +82,7 @@ export class RowIds {
     table.size += 1;
   }
 
-  /** Removes a row, which still has its id. */
+  /** Removes a row, which must still have its ID. */
   remove(row: number): void {
     this.#lastId = undefined;
     const id = this.#rows.id(row);
@@ -95,7 +95,7 @@ export class RowIds {
     else table.free(at);
   }
 
-  /** The different first characters of ids, two of each, or the whole of a shorter id. */
+  /** The distinct two-character prefixes of the IDs; a shorter ID is its own prefix. */
   beginnings(): readonly string[] {
     const found = new Set<string>();
     for (const { places } of this.#shards.all()) {
@@ -118,7 +118,7 @@ export class RowIds {
     }
   }
 
-  /** Where the id's row stands, or where it would be put. */
+  /** The ID's bucket, or the empty bucket where it would go. */
   #placeOf({ places, hashes }: Table, id: string, hash = hashOf(id)): number {
     const mask = places.length - 1;
     let at = hash & mask;

@@ -1,10 +1,10 @@
 /**
- * Lists of rows by a dense number (a service's, a node's, a state's), linked through the rows
- * themselves: no object for a list, none for an element.
+ * Intrusive linked lists of rows, keyed by a dense number (of a service, node or state). Neither
+ * lists nor elements allocate objects.
  */
 import type { RowPages } from './row-pages.ts';
 
-/** What a key has, in consecutive numbers. */
+/** Offsets of each key's fields in `#keys`. */
 const HEAD = 0;
 const TAIL = 1;
 const COUNT = 2;
@@ -36,7 +36,7 @@ export class RowLists {
     return this.#keys[key * FIELDS + COUNT] ?? 0;
   }
 
-  /** Rows of the list that the head shows differently or not at all. */
+  /** How many of the list's rows are changed or removed in the head. */
   shadowed(key: number): number {
     return this.#keys[key * FIELDS + SHADOWED] ?? 0;
   }

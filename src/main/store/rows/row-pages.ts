@@ -1,21 +1,21 @@
 /**
- * Rows: fixed records of numbers, in pages of typed arrays. One row is one version of one task.
+ * Rows are fixed-size numeric records in pages of typed arrays. A row is one version of a task.
  *
- * A record stands in one place, so that copying a row touches three cache lines rather than one for
- * every column. Its first part says where the row is and links it into lists; the second is its
- * content, which two rows may exchange.
+ * A record is contiguous, so copying it touches three cache lines rather than one per column. Its
+ * first part has the row's place and list links; the second is its content, which two rows can
+ * swap.
  */
 import assert from 'node:assert/strict';
 import { IdColumn } from '../../kit/id-column.ts';
 
 /** Words of a row, as offsets. */
 export const WORD = {
-  /** Counts the contents that the row has had; a `TaskRow` of another content is refused. */
+  /** Incremented when the content is replaced, to detect stale `TaskRow` handles. */
   generation: 0,
   place: 1,
-  /** The snapshot that need not look at the row any more. */
+  /** The number of the snapshot whose scan must skip this row. */
   seen: 2,
-  /** The committed row of an id with pending writes. */
+  /** 1 on a committed row whose ID has pending writes. */
   shadowed: 3,
   /** Two links for each list: previous and next row, 0 at the ends. */
   serviceLinks: 4,
@@ -56,7 +56,7 @@ const CONTENT_WORD = 16;
 const ROW_WORDS = 46;
 const ROW_FLOATS = ROW_WORDS / 2;
 
-/** Which times are present, and what is known of the body (`TaskRow.allocated`, `TaskRow.attached`). */
+/** Which timestamps are present, and the body's `TaskRow.allocated` and `TaskRow.attached`. */
 export const FLAG = {
   created: 1,
   updated: 2,
@@ -74,7 +74,7 @@ export const PLACE = {
   committed: 1,
   /** In the overlay, on all its lists. */
   head: 2,
-  /** In neither: being made, followed by a later pending version, or replaced. */
+  /** In neither: being built, superseded by a later pending version, or replaced. */
   loose: 3,
   /** In the overlay, on none of its lists yet. */
   waiting: 4,
@@ -84,7 +84,7 @@ const PAGE_BITS = 12;
 const PAGE_ROWS = 1 << PAGE_BITS;
 const PAGE_MASK = PAGE_ROWS - 1;
 
-/** The rows of one page; row 0 of page 0 is never given out, so that 0 means none. */
+/** One page of rows. Row 0 of page 0 is never allocated, so 0 means none. */
 export class RowPage {
   readonly words: Int32Array;
   readonly floats: Float64Array;
@@ -119,13 +119,13 @@ export class RowPages {
     return this.#live;
   }
 
-  /** Bytes taken for them. */
+  /** Bytes allocated for rows and IDs. */
   get allocatedBytes(): number {
     const pages = this.#pages.length - this.#freeNumbers.length;
     return pages * PAGE_ROWS * ROW_WORDS * 4 + this.#ids.allocatedBytes;
   }
 
-  /** First row number that no row has reached. */
+  /** An exclusive upper bound on row numbers. */
   get end(): number {
     return this.#pages.length * PAGE_ROWS;
   }
@@ -151,7 +151,7 @@ export class RowPages {
     this.#pages[row >>> PAGE_BITS]!.words[(row & PAGE_MASK) * ROW_WORDS + word] = value;
   }
 
-  /** Whether the row is in `place`; no row need be there. */
+  /** Whether the row is in `place`; false if it is not allocated. */
   isIn(row: number, place: number): boolean {
     const page = this.#pages[row >>> PAGE_BITS];
     if (page === undefined) return false;
@@ -174,7 +174,7 @@ export class RowPages {
     return this.#ids.is(row, id);
   }
 
-  /** A row with this id, its content not yet set. */
+  /** Allocates a row with this ID and uninitialized content. */
   take(id: string): number {
     const page = this.#open.at(-1) ?? this.#openPage();
     let at = page.fresh;
@@ -220,7 +220,7 @@ export class RowPages {
     for (let i = CONTENT_WORD; i < ROW_WORDS; i += 1) target[b + i] = source[a + i]!;
   }
 
-  /** Exchanges the contents of two rows; neither is what it was for whoever looked at it before. */
+  /** Swaps the contents of two rows, which invalidates existing handles to both. */
   swapContents(one: number, other: number): void {
     const a = this.page(one).words;
     const b = this.page(other).words;

@@ -1,13 +1,13 @@
-/** Rows with all the lists they stand in: one set is what is committed, a second the overlay. */
+/** A set of rows with its index lists. One set is the committed state, another the overlay. */
 import assert from 'node:assert/strict';
 import { RowLists } from './row-lists.ts';
 import { FLOAT, PLACE, WORD, type RowPages } from './row-pages.ts';
 import { SlotIndex } from './slot-index.ts';
 
-/** The lists that a row stands in by one number of its content. */
+/** The lists that are keyed by one word of a row's content. */
 export type ListName = 'service' | 'node' | 'state' | 'desired' | 'shared';
 
-/** States are multiples of 32 below 1024, and anything else (never written by us) shares a list. */
+/** States are multiples of 32 below 1024. Other values, which Skein never writes, share a list. */
 export const OTHER_STATES = 32;
 export function stateKey(state: number): number {
   return state >= 0 && state < 1024 && state % 32 === 0 ? state >>> 5 : OTHER_STATES;
@@ -25,7 +25,7 @@ export class RowSet {
   #size = 0;
   #shadowed = 0;
 
-  /** `place` is what a row of this set has for its `WORD.place`. */
+  /** `place` is the `WORD.place` of this set's rows. */
   constructor(rows: RowPages, place: number) {
     this.#rows = rows;
     this.#place = place;
@@ -41,7 +41,7 @@ export class RowSet {
     return this.#size;
   }
 
-  /** Rows that the head shows differently or not at all. */
+  /** How many rows are changed or removed in the head. */
   get shadowedSize(): number {
     return this.#shadowed;
   }
@@ -73,8 +73,8 @@ export class RowSet {
   }
 
   /**
-   * Gives a row of the set the content of a loose one, and that one its own. Lists in which the row
-   * stays are not touched: a task that changes state moves in one list, not in six.
+   * Swaps the contents of a row in the set and a loose row. Only lists whose key changes are
+   * touched, so a state change updates one list, not six.
    */
   exchange(row: number, loose: number): void {
     const rows = this.#rows;
@@ -95,7 +95,7 @@ export class RowSet {
     if (slots) this.slots.add(row);
   }
 
-  /** Notes that the head shows the row differently (1), or as it is again (-1). */
+  /** Marks the row as changed in the head (1), or as unchanged again (-1). */
   shadow(row: number, by: 1 | -1): void {
     const rows = this.#rows;
     rows.set(row, WORD.shadowed, by === 1 ? 1 : 0);
@@ -113,7 +113,7 @@ type Move = {
   readonly key?: (value: number) => number;
 };
 
-/** Takes the row from a list that its new content does not belong to; whether it did. */
+/** Unlinks the row if its new content has another key; returns whether it did. */
 function move(list: RowLists, rows: RowPages, { word, row, loose, key }: Move): boolean {
   const value = rows.get(row, word);
   const other = rows.get(loose, word);

@@ -1,9 +1,8 @@
 /**
- * All committed tasks as they were at one moment, read out slice by slice while the store goes on.
+ * A point-in-time snapshot of the committed tasks, read in slices while writes continue.
  *
- * A cursor passes over the rows in order. A committed row that is about to change and that the cursor
- * has not reached is copied first, as a row, and the copy given out with a later slice; a row that comes
- * to be is marked, so that the cursor passes it by.
+ * A cursor scans the rows in order. A row ahead of the cursor is copied before it changes, and the
+ * copy is emitted in a later slice. A newly created row is marked, so that the cursor skips it.
  */
 import assert from 'node:assert/strict';
 import { Writer } from '../../../shared/wire/runtime.ts';
@@ -12,26 +11,26 @@ import type { TaskSnapshot } from '../task-storage.ts';
 import type { RowContents } from './row-contents.ts';
 import { PLACE, WORD } from './row-pages.ts';
 
-/** Rows that one slice holds at most, encoded in about 2 ms. */
+/** Maximum rows per slice, which take about 2 ms to encode. */
 const SLICE_ROWS = 1024;
 const TASK_TAG = WIRE_FIELDS.task.snapshot * 8 + 2;
 
 export class RowSnapshot {
   readonly #contents: RowContents;
   readonly #writer = new Writer(1 << 20);
-  /** The running snapshot; 0 when none runs. */
+  /** The running snapshot's number; 0 if there is none. */
   #running = 0;
   #count = 0;
   /** The first row that the cursor has not reached. */
   #cursor = 0;
-  /** Copies of rows that changed, which nobody else sees. */
+  /** Private copies of rows that have changed. */
   #saved: number[] = [];
 
   constructor(contents: RowContents) {
     this.#contents = contents;
   }
 
-  /** A committed row is about to change or to go. */
+  /** Called before a committed row is changed or removed. */
   save(row: number): void {
     if (this.#running === 0 || row < this.#cursor) return;
     const { rows } = this.#contents;
@@ -40,15 +39,12 @@ export class RowSnapshot {
     this.#saved.push(this.#contents.copy(row));
   }
 
-  /** A row is about to be committed for the first time. */
+  /** Called before a row is committed for the first time. */
   skip(row: number): void {
     if (this.#running !== 0) this.#contents.rows.set(row, WORD.seen, this.#running);
   }
 
-  /**
-   * Begins a snapshot of what is committed now. One at a time: the former ends, and whoever still
-   * draws from it is told so.
-   */
+  /** Starts a snapshot of the committed state. This ends the previous one, whose `next` throws. */
   begin(): TaskSnapshot {
     this.#end();
     const own = (this.#running = this.#count += 1);
@@ -84,7 +80,7 @@ export class RowSnapshot {
     return undefined;
   }
 
-  /** Copies, each freed once it is written. */
+  /** Yields saved copies, and frees each once it is encoded. */
   *#givenOut(): Generator<number> {
     for (const copy of this.#saved.splice(0, SLICE_ROWS)) {
       yield copy;
@@ -92,7 +88,7 @@ export class RowSnapshot {
     }
   }
 
-  /** The rows that stand next. */
+  /** Yields the next rows at the cursor. */
   *#scanned(): Generator<number> {
     const { rows } = this.#contents;
     const end = Math.min(rows.end, this.#cursor + SLICE_ROWS);
@@ -103,7 +99,7 @@ export class RowSnapshot {
     }
   }
 
-  /** Rows of one slice are written in reverse, which is as good. */
+  /** The writer reverses the rows of a slice; their order does not matter. */
   #written(rows: Iterable<number>): Uint8Array {
     const w = this.#writer;
     try {

@@ -1,4 +1,4 @@
-/** How the rows are read: what is committed, and the head. */
+/** Readers for task rows: one for the committed state, one for the head. */
 import type { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskPiece, TaskRow, TaskTable } from '../view.ts';
 import type { RowContents } from './row-contents.ts';
@@ -18,7 +18,7 @@ export type RowState = {
   readonly pending: PendingRows;
 };
 
-/** The committed row of an id, 0 for none; `place` is where it stood when last seen. */
+/** An ID's committed row, or 0. `place` is a hint from an earlier read. */
 export function committedRow(
   { contents: { rows }, committedIds }: Pick<RowState, 'contents' | 'committedIds'>,
   id: string,
@@ -28,7 +28,7 @@ export function committedRow(
   return committedIds.get(id);
 }
 
-/** What is pending for an id, given its committed row. */
+/** An ID's pending write, given its committed row. */
 export function pendingRow(
   { contents: { rows }, pending }: Pick<RowState, 'contents' | 'pending'>,
   id: string,
@@ -49,7 +49,7 @@ abstract class RowTable implements TaskTable {
 
   abstract readonly size: number;
   protected abstract find(id: string, place?: number): number;
-  /** Rows of a list for which `wanted` holds (all, when left out). */
+  /** A list's rows, filtered by `wanted` if it is given. */
   protected abstract collect(
     list: ListName,
     key: number,
@@ -57,9 +57,9 @@ abstract class RowTable implements TaskTable {
   ): TaskRow[];
   protected abstract collectSlot(service: number, slot: number): TaskRow[];
   protected abstract count(list: CountedList, key: number): number;
-  /** Rows of a service that stand beside the committed list. */
+  /** A service's rows that are visible in addition to its committed list. */
   protected abstract beside(service: number): Iterable<number>;
-  /** What is shown for a committed row of the service: a row, or 0. */
+  /** The row that is visible in place of a committed row of the service, or 0. */
   protected abstract shown(row: number, service: number): number;
   abstract byIdPrefix(prefix: string): readonly TaskRow[];
   abstract idBeginnings(): readonly string[];
@@ -87,7 +87,7 @@ abstract class RowTable implements TaskTable {
     const found: TaskRow[] = [];
     let at = from === undefined ? 0 : committedIds.get(from);
     if (at === 0 || rows.get(at, WORD.service) !== service) {
-      // The first piece, or the one to go on with is gone: all is met, again if need be.
+      // This is the first piece, or the cursor's task is gone: start from the beginning.
       for (const row of this.beside(service)) found.push(this.row(row));
       at = committed.service.first(service);
     }
@@ -273,7 +273,7 @@ export class HeadRows extends RowTable {
   protected shown(row: number, service: number): number {
     const { rows } = this.state.contents;
     if (rows.get(row, WORD.shadowed) === 0) return row;
-    // What was written since the first piece may not have been met there.
+    // A row written since the first piece was not visited there.
     const pending = this.state.pending.get(rows.id(row))?.row ?? 0;
     return pending !== 0 && rows.get(pending, WORD.service) === service ? pending : 0;
   }

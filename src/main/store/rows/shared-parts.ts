@@ -1,6 +1,6 @@
 /**
- * What all tasks of one service version share (spec, the service's annotations and spec version, log
- * driver): kept once, as bytes and decoded, and found again by its bytes.
+ * Deduplicates the fields that all tasks of a service version share (spec, service annotations,
+ * spec version, log driver). Each part is kept encoded and decoded, and is looked up by its bytes.
  */
 import assert from 'node:assert/strict';
 import { Task } from '../../../shared/wire/gen/objects.ts';
@@ -25,7 +25,7 @@ export type SharedPart = {
   /** Fields of a `Task`. */
   readonly bytes: Uint8Array;
   readonly shared: TaskShared;
-  /** The bytes as a string, by which the part is found. */
+  /** The bytes as a string, for lookup. */
   readonly key: string;
   holders: number;
 };
@@ -36,22 +36,21 @@ export class SharedParts {
   readonly #parts: (SharedPart | undefined)[] = [];
   readonly #free: number[] = [];
   readonly #byKey = new Map<string, SharedPart>();
-  /** The part that was made from a spec object: a fast way for whoever passes on what it read. */
+  /** A fast path by spec identity, for callers that pass on a spec that they read. */
   readonly #bySpec = new WeakCache<TaskSpec, SharedPart>();
   readonly #byReference = new Map<string, Set<number>>();
   readonly #freeze: (shared: TaskShared) => TaskShared;
 
-  /** `freeze` sees every decoded part; tests freeze there. */
+  /** `freeze` is applied to every decoded part; tests use it. */
   constructor(freeze: (shared: TaskShared) => TaskShared) {
     this.#freeze = freeze;
   }
 
-  /** Parts held now. */
   get size(): number {
     return this.#byKey.size;
   }
 
-  /** The part with this content, with one holder more. */
+  /** Takes a reference to the part with this content. */
   addShared(shared: TaskShared): number {
     const known = this.#bySpec.get(shared.spec);
     if (known !== undefined && known.holders > 0 && sameParts(known.shared, shared)) {
@@ -69,8 +68,8 @@ export class SharedParts {
   }
 
   /**
-   * The part with these bytes, with one holder more. `hint` is a number that may be its, so that the
-   * bytes need only be compared.
+   * Takes a reference to the part with these bytes. `hint` is a likely part number, which saves the
+   * lookup if its bytes match.
    * @throws WireError
    */
   addBytes(bytes: Uint8Array, hint = 0): number {

@@ -1,20 +1,20 @@
 /**
- * Small byte strings outside the heap of JavaScript, in pages of 1 MiB.
+ * A slab allocator for small byte strings, outside the JavaScript heap, in pages of 1 MiB.
  *
- * A page holds slots of one size, a multiple of 32 bytes; free slots of a page are chained through
- * their first word. A page without values goes back to the others. Values too large for a slot stand
- * apart. Every value counts its holders, so that versions of a row share what has not changed.
+ * A page has slots of one size, a multiple of 32 bytes; its free slots are linked through their
+ * first word. An empty page is recycled. Values too large for a slot are allocated separately.
+ * Values are reference-counted, so versions of a row share unchanged parts.
  */
 import assert from 'node:assert/strict';
 
 const PAGE_BYTES = 1 << 20;
 const UNIT_BYTES = 32;
 const PAGE_UNITS = PAGE_BYTES / UNIT_BYTES;
-/** Holders and length, a word each. */
+/** Reference count and length, one word each. */
 const HEADER_BYTES = 8;
 const SLOT_UNITS_MAX = 128;
 const VALUE_BYTES_MAX = SLOT_UNITS_MAX * UNIT_BYTES - HEADER_BYTES;
-/** Empty pages kept for the next who needs one. */
+/** Empty pages kept for reuse. */
 const SPARE_PAGES_MAX = 4;
 
 class Page {
@@ -22,7 +22,7 @@ class Page {
   readonly words: Int32Array = new Int32Array(this.bytes.buffer);
   number = 0;
   slotUnits = 0;
-  /** First free unit that was used before, plus one; 0 for none. */
+  /** The head of the free list, plus one; 0 if it is empty. */
   free = 0;
   /** First unit that was never used. */
   fresh = 0;
@@ -61,7 +61,7 @@ class Page {
 
 type Large = { readonly bytes: Uint8Array; holders: number };
 
-/** Names a value; 0 is the empty value, which needs no place. Fits a signed 32-bit word. */
+/** Identifies a value; 0 is the empty value, which needs no slot. Fits a signed 32-bit word. */
 export type SlabHandle = number;
 
 export class Slab {
@@ -76,17 +76,17 @@ export class Slab {
   #pagesInUse = 0;
   #largeBytes = 0;
 
-  /** Values held now. */
+  /** The number of values. */
   get size(): number {
     return this.#values;
   }
 
-  /** Bytes taken from the system for them. */
+  /** Bytes allocated, including spare pages. */
   get allocatedBytes(): number {
     return (this.#pagesInUse + this.#spare.length) * PAGE_BYTES + this.#largeBytes;
   }
 
-  /** Stores a copy with one holder. */
+  /** Stores a copy with a reference count of one. */
   add(value: Uint8Array): SlabHandle {
     const { length } = value;
     if (length === 0) return 0;
@@ -104,7 +104,7 @@ export class Slab {
     return page.number * PAGE_UNITS + unit + 1;
   }
 
-  /** The value's bytes where they stand: not to be written to, nor kept. */
+  /** A view of the value's bytes, which must not be modified or kept. */
   get(handle: SlabHandle): Uint8Array {
     if (handle === 0) return EMPTY;
     if (handle < 0) return this.#largeOf(handle).bytes;
@@ -122,7 +122,7 @@ export class Slab {
     return page.words[unit * (UNIT_BYTES / 4) + 1]!;
   }
 
-  /** One holder more. */
+  /** Takes a reference. */
   hold(handle: SlabHandle): void {
     if (handle === 0) return;
     if (handle < 0) {
@@ -134,7 +134,7 @@ export class Slab {
     page.words[unit * (UNIT_BYTES / 4)]! += 1;
   }
 
-  /** One holder less; the last one frees the value. */
+  /** Releases a reference; the last one frees the value. */
   release(handle: SlabHandle): void {
     if (handle === 0) return;
     if (handle < 0) {
@@ -168,7 +168,7 @@ export class Slab {
     return page;
   }
 
-  /** An empty page serves other sizes, unless it is the only one with room for its own. */
+  /** Recycles an empty page, unless it is the only open page of its size. */
   #closePage(page: Page): void {
     const open = this.#open[page.slotUnits]!;
     if (open.length === 1 && this.#values > 0) return;

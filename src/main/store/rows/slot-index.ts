@@ -1,8 +1,9 @@
 /**
- * Rows by service and slot: a hash table that grows by one bucket at a time (linear hashing), so that
- * no insertion ever pays for all the others. Buckets are chained through the rows.
+ * An index of rows by service and slot. It uses linear hashing, which grows one bucket at a time,
+ * so no insertion rehashes everything. Buckets are chained through the rows.
  *
- * Rows of slot 0 (global services, attachments) are not in it: they are as many as the service has.
+ * Rows with slot 0 (global services, attachments) are omitted, because all of a service's rows
+ * would share one key.
  */
 import { FLOAT, WORD, type RowPages } from './row-pages.ts';
 
@@ -22,7 +23,7 @@ export class SlotIndex {
     this.#rows = rows;
   }
 
-  /** First row of the chain that holds the slot's rows among others; go on with `next`. */
+  /** The first row of the slot's bucket, which may hold other slots too. Continue with `next`. */
   first(service: number, slot: number): number {
     return this.#buckets[this.#bucketOf(service, slot)]!;
   }
@@ -47,7 +48,7 @@ export class SlotIndex {
   }
 
   #bucketOf(service: number, slot: number): number {
-    // Two odd multipliers and a fold: neighbours in slot or service part at once.
+    // Two odd multipliers and a fold spread adjacent slots and services.
     let hash = Math.imul(service, 0x9e37_79b1) ^ Math.imul(slot | 0, 0x85eb_ca6b);
     hash ^= hash >>> 15;
     const wide = hash & (this.#round * 2 - 1);
@@ -70,7 +71,7 @@ export class SlotIndex {
     if (next !== 0) this.#rows.set(next, PREVIOUS, previous);
   }
 
-  /** Shares the next bucket of this round with a new one. */
+  /** Splits the next bucket of this round. */
   #split(): void {
     const from = this.#used - this.#round;
     if (this.#used === this.#buckets.length) {

@@ -1,6 +1,6 @@
 /**
- * A task's bytes taken apart without decoding what a row keeps encoded: an entry from elsewhere or a
- * snapshot becomes rows at the cost of copying.
+ * Splits an encoded task without decoding the parts that a row keeps encoded, so a remote entry or
+ * a snapshot becomes rows at the cost of a copy.
  */
 import { Meta } from '../../../shared/wire/gen/objects.ts';
 import { Version, type TaskState } from '../../../shared/wire/gen/types.ts';
@@ -40,7 +40,7 @@ const RUNTIME_TAGS: ReadonlySet<number> = new Set(Object.values(RUNTIME_TAG));
 const NO_FIELDS: ReadonlySet<number> = new Set<number>();
 const NO_META = Meta.create();
 
-/** Pieces of a message that stay encoded; pieces that touch are one. */
+/** Collects byte ranges of a message, merging adjacent ones. */
 class Pieces {
   readonly #message: Uint8Array;
   #start = 0;
@@ -67,7 +67,7 @@ class Pieces {
   }
 }
 
-/** @throws WireError when the outer fields are not those of a task. */
+/** @throws WireError if the outer fields are not those of a task. */
 export function takeApart(bytes: Uint8Array): TaskParts {
   const reader = new Reader(bytes);
   const shared = new Pieces(bytes);

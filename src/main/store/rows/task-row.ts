@@ -1,4 +1,4 @@
-/** A window onto a row. It is refused once the row has another content, or none. */
+/** A handle to a row. Using it fails once the row's content is replaced or freed. */
 import assert from 'node:assert/strict';
 import type { Endpoint, Task } from '../../../shared/wire/gen/objects.ts';
 import type { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
@@ -25,7 +25,7 @@ export class Row implements TaskRow {
     this.#generation = this.#page.words[this.#words + WORD.generation]!;
   }
 
-  /** Goes on showing the content it shows, which now stands in another row. */
+  /** Repoints the handle after its content has moved to another row. */
   follow(row: number): void {
     const { rows } = this.#contents;
     this.#row = row;

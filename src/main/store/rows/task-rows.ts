@@ -1,9 +1,9 @@
 /**
- * The store's tasks as rows.
+ * Stores tasks as rows.
  *
- * A write makes a new version of a row in the overlay. When it commits, the committed row takes the
- * new content over and the new row keeps the old one, for the listeners, until it is settled: the
- * committed row and its lists stay where they are. No row is in both sets.
+ * A write creates a new row in the overlay. On commit it swaps contents with the committed row,
+ * which thus keeps its place and list links. The new row holds the old content for listeners until
+ * `settle`. No row is in both sets.
  */
 import assert from 'node:assert/strict';
 import { Task } from '../../../shared/wire/gen/objects.ts';
@@ -37,11 +37,11 @@ export class TaskRows implements TaskStorage {
   readonly #state: RowState;
   readonly #snapshot: RowSnapshot;
   readonly #commits: Commits;
-  /** Loose rows that the listeners of applied changes may still look at. */
+  /** Loose rows that the listeners of applied changes may still read. */
   #applied: number[] = [];
   /**
-   * Windows onto committed rows that the listeners of the commit being applied will be given: a second
-   * change of one task in one entry moves the content that the first one's window shows.
+   * Handles to committed rows, for the listeners of the current commit. A second change of a task
+   * in the same entry moves the content that the first change's handle refers to.
    */
   readonly #windows = new Map<number, Row>();
 
@@ -152,7 +152,7 @@ export class TaskRows implements TaskStorage {
 
   load(bytes: Uint8Array): void {
     this.apply('create', bytes);
-    this.settle(); // nobody is told
+    this.settle(); // there are no listeners
   }
 
   *changesSince(former: TaskRows): Generator<TaskChange | undefined, void> {
@@ -205,14 +205,14 @@ export class TaskRows implements TaskStorage {
     return { kind: 'task', action: 'remove', object: this.#windowOf(known) };
   }
 
-  /** A window for the listeners; after the last change of a task nothing will move what it shows. */
+  /** A handle for listeners. After a task's last change it need not be tracked. */
   #windowOf(row: number, isLast = false): Row {
     const window = new Row(this.#contents, row);
     if (!isLast) this.#windows.set(row, window);
     return window;
   }
 
-  /** The row that the head shows for an id, given what is pending for it; 0 for none. */
+  /** The head's row for an ID, given its pending write; 0 for none. */
   #headRow(id: string, pending: PendingRow | undefined): number {
     return pending === undefined ? this.#committedIds.get(id) : pending.row;
   }
@@ -233,7 +233,7 @@ export class TaskRows implements TaskStorage {
     context.add(new RowWrite(this.#commits, { action, row, pending, before }));
   }
 
-  /** Replaces what is pending for an id, `last`, by `next`. */
+  /** Replaces an ID's pending write, `last`, with `next`. */
   #setPending(id: string, next: PendingRow | undefined, last: PendingRow | undefined): void {
     if (last !== undefined && last.row !== 0) this.#overlay.remove(last.row);
     if (next === undefined) {
@@ -247,8 +247,8 @@ export class TaskRows implements TaskStorage {
   }
 
   /**
-   * A write commits: it leaves the head, unless a later one of its task is there. Returns what is
-   * pending for the task, this write's or that one's.
+   * Removes a committing write from the overlay, unless the task has a later one. Returns the
+   * task's latest pending write.
    */
   #leaveHead(id: string, pending: PendingRow): PendingRow {
     const latest = this.#pending.get(id);
@@ -291,7 +291,7 @@ export class TaskRows implements TaskStorage {
     this.#committedIds.add(row);
   }
 
-  /** The committed row takes the content of a loose one, which keeps the old. */
+  /** Swaps contents, so that the committed row has the new one and the loose row the old. */
   #exchangeCommitted(known: number, row: number, isLast = false): TaskChange {
     this.#snapshot.save(known);
     const shadowed = this.#contents.rows.get(known, WORD.shadowed) === 1;
@@ -311,13 +311,13 @@ export class TaskRows implements TaskStorage {
   }
 }
 
-/** What a write needs of the table that it was made on. */
+/** The table operations that a write needs. */
 type Commits = {
   readonly contents: RowContents;
   readonly create: (row: number, pending: PendingRow) => TaskChange;
   readonly update: (row: number, pending: PendingRow) => TaskChange;
   readonly remove: (row: number, pending: PendingRow) => { change: TaskChange; row: number };
-  /** Takes a pending write back: `before` is pending again. */
+  /** Undoes a pending write, making `before` pending again. */
   readonly restore: (id: string, before: PendingRow | undefined, pending: PendingRow) => void;
 };
 
