@@ -205,10 +205,24 @@ export function executorContract(
       if (machine.real) assert.equal(await endOf(served), undefined, 'it ended as it wished');
       await using resisting = make(machine.task({ does: 'resist', graceMs: 300 }));
       await listens(resisting);
+      await using patient = make(machine.task({ does: 'resist', graceMs: 600_000 }));
+      await listens(patient);
+      // It is asked first, so it would also end first if both got the default grace period.
+      const patience = go();
+      const waiting = patient.shutdown(patience).then(
+        () => 'ended',
+        (error: unknown) => error,
+      );
       const startedMs = performance.now();
       await resisting.shutdown(go());
       const tookMs = performance.now() - startedMs;
-      if (machine.real) assert.ok(tookMs > 150 && tookMs < 9_500, `grace of 300 ms took ${tookMs}`);
+      patience.cancel();
+      const outcome = await waiting;
+      await patient.terminate();
+      if (machine.real) {
+        assert.ok(tookMs > 150, `grace of 300 ms took ${tookMs}`);
+        assert.ok(outcome instanceof CancelledError, String(outcome));
+      }
       const killed = await endOf(resisting);
       assert.ok(killed instanceof ExitError && killed.exitCode === 137, String(killed));
       await resisting.terminate();
