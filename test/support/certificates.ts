@@ -7,14 +7,32 @@ import type { CertificateStatus } from '../../src/shared/wire/gen/certificates.t
 import { EntryNode } from '../../src/shared/wire/gen/edge.ts';
 import { Cluster, Service } from '../../src/shared/wire/gen/objects.ts';
 import { realEnv } from '../../src/main/env.ts';
+import { REAL_TURNS, type Turns } from '../../src/main/kit/turns.ts';
+import { LeaderClock } from '../../src/main/leader/clock.ts';
+import { LeaderLoop } from '../../src/main/leader/loop.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { TermStore } from '../../src/main/store/term-store.ts';
 import { openMemoryStore } from '../../src/main/store/testing/memory-log.ts';
-import { leadCertificates } from '../../src/main/https/component.ts';
+import { certificatesJob } from '../../src/main/https/component.ts';
 import type { CertificatesContext } from '../../src/main/https/context.ts';
 import { certificateStatuses } from '../../src/main/https/status.ts';
 
 export const DAY = 86_400_000;
+
+/** Timers fire early, so that the loop soon notices a clock that was set ahead. */
+const turns: Turns = {
+  ...REAL_TURNS,
+  after: (delayMs, run) => REAL_TURNS.after(Math.min(delayMs, 100), run),
+};
+
+/** Runs the controller until the term ends. */
+export function leadCertificates(context: CertificatesContext, store: TermStore): void {
+  const { env, log } = context;
+  const clock = new LeaderClock(env.nowMs);
+  const loop = new LeaderLoop({ store, clock, turns, log });
+  const term = { store, env: { ...env, nowMs: clock.nowMs }, log, signal: loop.signal };
+  loop.start([], [certificatesJob(context, term)]);
+}
 
 export class Bench implements Disposable {
   aheadMs = 0;

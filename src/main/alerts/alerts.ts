@@ -1,16 +1,17 @@
 /** A manager's alerts component. The rest of this directory is loaded when the cluster uses alerts. */
 import { implement } from '../rpc/service.ts';
-import type { TermStore } from '../store/term-store.ts';
+import type { Job, JobTerm } from '../store/controller.ts';
 import type { AlertsContext } from './context.ts';
-import type { AlertRunner } from './runner.ts';
+import { alertsController } from './controller.ts';
+import type { QuorumSender } from './senders.ts';
 import { allAlerts } from './stored.ts';
 
 const handlers = () => import('./handlers.ts');
+const senders = () => import('./senders.ts');
 
 export class Alerts {
   readonly #context: AlertsContext;
-  #runner: Promise<AlertRunner> | undefined;
-  #term: TermStore | undefined;
+  #quorum: Promise<QuorumSender> | undefined;
   #isRunning = false;
 
   constructor(context: AlertsContext) {
@@ -25,7 +26,7 @@ export class Alerts {
     },
     ListAlerts: async () => ({ alerts: this.#context.store.view((await handlers()).list) }),
     TestAlert: async ({ name }, _, { signal }) => {
-      const { send } = await this.#load();
+      const send = (await senders()).webhookOf(this.#context);
       await (await handlers()).test(this.#context, send, name, signal);
       return {};
     },
@@ -49,27 +50,23 @@ export class Alerts {
 
   async stop(): Promise<void> {
     this.#isRunning = false;
-    (await this.#runner)?.[Symbol.dispose]();
+    (await this.#quorum)?.[Symbol.dispose]();
   }
 
-  /** @param term the store of the term that has begun; undefined when it has ended */
-  lead(term: TermStore | undefined): void {
-    this.#term = term;
-    this.wake();
+  job(term: JobTerm): Job {
+    return alertsController(term, async () => {
+      const { LeaderSender, webhookOf } = await senders();
+      return () => new LeaderSender(term, this.#context.problems, webhookOf(this.#context));
+    });
   }
 
-  /** Starts sending if there are alerts. A follower has nothing to send until its leader changes. */
+  /** Starts the quorum alerts, if there are alerts. They have nothing to send until the leader changes. */
   wake(): void {
     const { store, log } = this.#context;
     if (!this.#isRunning || store.view(allAlerts).length === 0) return;
-    this.#load()
-      .then((runner) => this.#isRunning && runner.start())
+    this.#quorum ??= senders().then((module) => new module.QuorumSender(this.#context));
+    this.#quorum
+      .then((sender) => this.#isRunning && sender.start())
       .catch((error: unknown) => log.error({ error }, 'cannot start sending alerts'));
-  }
-
-  #load(): Promise<AlertRunner> {
-    return (this.#runner ??= import('./runner.ts').then(
-      (module) => new module.AlertRunner(this.#context, () => this.#term),
-    ));
   }
 }

@@ -6,7 +6,6 @@ import { ProblemList } from '../../shared/wire/gen/problems.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
-import { TermStore } from '../store/term-store.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { LeaderSender } from './senders.ts';
 import { alertStates, putAlert, stateOf } from './stored.ts';
@@ -26,18 +25,8 @@ async function secondsToRecovery(state: NodeStatusState, warnings: string[]): Pr
     listener(ProblemList.create({ warnings }));
     return new DisposableStack();
   };
-  const context = {
-    store,
-    env,
-    log: silentLog,
-    clusterId: 'c',
-    nodeId: 'm',
-    hostname: () => 'm',
-    hasLeader: () => true,
-    problems: { subscribe },
-    requireSupport: () => assert.fail(),
-  };
-  using sender = new LeaderSender(context, new TermStore(store), () => assert.fail());
+  const term = { store, env, log: silentLog, signal: new AbortController().signal };
+  using sender = new LeaderSender(term, { subscribe }, () => assert.fail());
   for (; seconds < 1000; seconds += 1) {
     sender.tick([entry]);
     if (store.head((view) => stateOf(view, entry.id)).pending !== undefined) break;

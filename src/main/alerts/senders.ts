@@ -3,11 +3,13 @@ import { timestampOf } from '../../shared/model/time.ts';
 import { AlertState } from '../../shared/wire/gen/alerts.ts';
 import { Problem, type ProblemList } from '../../shared/wire/gen/problems.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
-import type { TermStore } from '../store/term-store.ts';
+import type { JobTerm } from '../store/controller.ts';
 import { Channel } from './channel.ts';
 import type { AlertsContext, Send } from './context.ts';
+import { TICK_MS } from './controller.ts';
 import { type Timing, timingOf } from './core/planner.ts';
-import { type AlertEntry, changeState, stateOf } from './stored.ts';
+import { type AlertEntry, allAlerts, changeState, stateOf } from './stored.ts';
+import { post } from './webhook.ts';
 
 /**
  * A new leader sends no recovery for `min`, because it needs some seconds to find unreachable managers and unserved
@@ -16,6 +18,11 @@ import { type AlertEntry, changeState, stateOf } from './stored.ts';
 const SETTLE_MS = { min: 15_000, max: 120_000 } as const;
 
 const QUORUM_TIMING: Timing = { afterMs: 60_000, windowMs: 0, holdMs: 10_000 };
+
+export const webhookOf =
+  ({ clusterId, hostname, env }: AlertsContext): Send =>
+  (target, message, signal) =>
+    post(target, message, { clusterId, manager: hostname(), nowMs: env.nowMs(), signal });
 
 /** One channel for each alert that exists. */
 class Channels {
@@ -48,16 +55,16 @@ class Channels {
 
 /** Lives for at most one term. */
 export class LeaderSender implements Disposable {
-  readonly #context: AlertsContext;
+  readonly #term: JobTerm;
   readonly #channels: Channels;
   readonly #subscription: Disposable;
   readonly #startedMs: number;
   #list: ProblemList | undefined;
   #isSettled = false;
 
-  constructor(context: AlertsContext, term: TermStore, send: Send) {
-    const { env, log, problems } = context;
-    this.#context = context;
+  constructor(term: JobTerm, problems: AlertsContext['problems'], send: Send) {
+    const { store, env, log } = term;
+    this.#term = term;
     this.#startedMs = env.nowMs();
     this.#channels = new Channels(
       ({ id, alert }, removed) =>
@@ -67,8 +74,8 @@ export class LeaderSender implements Disposable {
           send,
           signal: AbortSignal.any([removed, term.signal]),
           timing: timingOf(alert),
-          read: () => term.view((view) => stateOf(view, id)),
-          write: (change) => term.update((tx) => changeState(tx, id, change)),
+          read: () => store.view((view) => stateOf(view, id)),
+          write: (change) => store.update((tx) => changeState(tx, id, change)),
         }),
     );
     this.#subscription = problems.subscribe((list) => {
@@ -84,7 +91,7 @@ export class LeaderSender implements Disposable {
   }
 
   #knowsEnough({ warnings }: ProblemList): boolean {
-    const { env, store } = this.#context;
+    const { env, store } = this.#term;
     const ageMs = env.nowMs() - this.#startedMs;
     if (ageMs >= SETTLE_MS.max) return true;
     if (ageMs < SETTLE_MS.min || warnings.length > 0) return false;
@@ -99,13 +106,15 @@ export class LeaderSender implements Disposable {
   }
 }
 
-/** Nothing can be stored without a leader, so what was sent is kept in memory. */
+/** Runs without a leader, so it has its own timer and keeps what was sent in memory. */
 export class QuorumSender implements Disposable {
   readonly #context: AlertsContext;
   readonly #channels: Channels;
+  #timer: NodeJS.Timeout | undefined;
 
-  constructor(context: AlertsContext, send: Send) {
+  constructor(context: AlertsContext) {
     const { env, log } = context;
+    const send = webhookOf(context);
     this.#context = context;
     this.#channels = new Channels((_, signal) => {
       let state = AlertState.create();
@@ -123,7 +132,14 @@ export class QuorumSender implements Disposable {
     });
   }
 
-  tick(entries: readonly AlertEntry[]): void {
+  /** Runs until the cluster has no alerts, or until it is disposed. */
+  start(): void {
+    this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
+  }
+
+  #tick(): void {
+    const entries = this.#context.store.view(allAlerts);
+    if (entries.length === 0) return this[Symbol.dispose]();
     const problems = this.#context.hasLeader() ? [] : [this.#problem()];
     // Only the leader sends heartbeats.
     const silent = entries.map((entry) => ({
@@ -149,6 +165,8 @@ export class QuorumSender implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    clearInterval(this.#timer);
+    this.#timer = undefined;
     this.#channels.keep([]);
   }
 }

@@ -2,7 +2,7 @@
 import { AlertState, StoredAlert } from '../../shared/wire/gen/alerts.ts';
 import { RecordKind } from '../store/record-kind.ts';
 import { type Entry, SecretKind } from '../store/secret-kind.ts';
-import type { Transaction } from '../store/transaction.ts';
+import type { Change, Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 
 const NAME_PREFIX = 'com.skein.alert/';
@@ -16,6 +16,9 @@ export const alertNamed = (view: View, name: string): AlertEntry | undefined =>
   alerts.entry(view, name);
 
 export const allAlerts = (view: View): AlertEntry[] => alerts.entries(view);
+
+export const isAlertChange = (change: Change): boolean =>
+  change.kind === 'secret' && change.object.spec.annotations.name.startsWith(NAME_PREFIX);
 
 export const putAlert = (tx: Transaction, entry: AlertEntry): void =>
   alerts.write(tx, entry.id, entry, entry.alert.name);

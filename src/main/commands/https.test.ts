@@ -9,9 +9,9 @@ import {
   type ControlSocket,
   FakeTerminal,
 } from '../cli/testing/control-socket.ts';
-import { certificatesService, leadCertificates } from '../https/component.ts';
+import { certificatesService } from '../https/component.ts';
 import { issueLocal } from '../https/local-ca.ts';
-import { Bench } from '../../../test/support/certificates.ts';
+import { Bench, leadCertificates } from '../../../test/support/certificates.ts';
 import { implement } from '../rpc/service.ts';
 import { TermStore } from '../store/term-store.ts';
 import { directory, fails, lines, run, socket, specOf, useCluster } from './testing/typed.ts';

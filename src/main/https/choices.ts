@@ -31,10 +31,6 @@ export const certificateKey = ({ source, name }: { source: string; name: string 
 export const storedFor = (view: View, { source, name }: Choice): StoredCertificate | undefined =>
   (source === 'user' ? userCertificates : managedCertificates).get(view, name);
 
-export const usesCertificates = (view: View): boolean =>
-  view.services.find('route', ANY_ROUTE).length > 0 ||
-  view.secrets.byNamePrefix(SECRET_PREFIX).length > 0;
-
 const hasRoutes = (labels: Readonly<Record<string, string>> = {}): boolean =>
   labelledRoutes(labels).length > 0;
 

@@ -1,8 +1,9 @@
-/** A manager's certificates component. The handlers and the controller are loaded on first use. */
+/** A manager's certificates component. The handlers and the issuers are loaded on first use. */
 import { implement } from '../rpc/service.ts';
-import type { TermStore } from '../store/term-store.ts';
-import { affectsCertificates, usesCertificates } from './choices.ts';
+import type { Job, JobTerm } from '../store/controller.ts';
+import type { AcmeIssuer } from './acme/issuer.ts';
 import type { CertificatesContext } from './context.ts';
+import { CertificateController } from './controller.ts';
 import { certificateStatuses } from './status.ts';
 
 const handlers = () => import('./handlers.ts');
@@ -25,20 +26,14 @@ export const certificatesService = (context: CertificatesContext) =>
     },
   });
 
-/** Runs the controller from the first route until the term ends. */
-export function leadCertificates(context: CertificatesContext, store: TermStore): void {
-  const { signal } = store;
-  const start = (): void => {
-    if (!store.view(usesCertificates)) return;
-    unwatch();
-    import('./controller.ts')
-      .then(({ CertificateController }) =>
-        new CertificateController({ ...context, store }, signal).start(),
-      )
-      .catch((error: unknown) => context.log.error({ error }, 'cannot start issuing certificates'));
-  };
-  const unwatch = store.watch(({ changes }) => {
-    if (changes.some(affectsCertificates)) start();
+export function certificatesJob(manager: CertificatesContext, term: JobTerm): Job {
+  const context = { ...manager, store: term.store };
+  let acme: Promise<AcmeIssuer> | undefined;
+  return new CertificateController(term, context.env.nowMs, {
+    local: async (host) => (await import('./local-ca.ts')).issueLocal(context, host),
+    acme: () =>
+      (acme ??= import('./acme/issuer.ts').then(
+        (module) => new module.AcmeIssuer(context, term.signal),
+      )),
   });
-  start();
 }

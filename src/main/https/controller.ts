@@ -1,10 +1,15 @@
-/** The leader's controller of managed certificates. It runs at most one step for each host at a time. */
+/**
+ * The leader's controller of managed certificates. The key `PLAN` finds the hosts whose next step is due, and a
+ * host's key performs that step. Retry times are stored, so they outlast a leader.
+ */
 import { whyOf } from '../../shared/kit/why.ts';
-import { StoredCertificate } from '../../shared/wire/gen/certificates.ts';
+import { type IssuedCertificate, StoredCertificate } from '../../shared/wire/gen/certificates.ts';
+import type { Enqueue, Job, JobTerm, Reconciliation } from '../store/controller.ts';
+import type { Change } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
 import { AcmeError } from './acme/error.ts';
 import type { AcmeIssuer } from './acme/issuer.ts';
 import { affectsCertificates, choicesIn } from './choices.ts';
-import type { CertificatesContext } from './context.ts';
 import {
   nextStep,
   type Step,
@@ -12,56 +17,59 @@ import {
   withIssued,
   withRenewalWindow,
 } from './core/schedule.ts';
-import { issueLocal } from './local-ca.ts';
 import { type AcmeSettings, acmeSettingsIn, LOCAL_AUTHORITY, orderRefusal } from './settings.ts';
 import { managedCertificates } from './stored.ts';
 
-/** The timer compares wall-clock times, so it also works after the clock was set or the host has slept. */
-const TICK_MS = 1000;
+/** No host has this name. */
+const PLAN = '';
+/** A plan reads all routes, so the changes within this time share one. */
+const PLAN_DELAY_MS = 20;
 /** Counted separately, so that a slow authority does not delay local certificates. */
 const STEPS_AT_ONCE = { acme: 4, local: 4 };
-const STORE_RETRY_MS = 5000;
+
+export type Issuers = {
+  readonly local: (host: string) => Promise<IssuedCertificate>;
+  readonly acme: () => Promise<Pick<AcmeIssuer, 'obtain' | 'renewalWindow'>>;
+};
 
 type Edit = (stored: StoredCertificate) => StoredCertificate;
 
-export class CertificateController {
-  readonly #context: CertificatesContext;
-  readonly #signal: AbortSignal;
-  /** The source of each host that has a step in progress. */
-  readonly #running = new Map<string, string>();
-  #issuer: Promise<AcmeIssuer> | undefined;
-  #dueAtMs = 0;
-  #pausedUntilMs = 0;
+const storedOrNew = (view: View, name: string, source: string): StoredCertificate =>
+  managedCertificates.get(view, name) ?? StoredCertificate.create({ name, source });
 
-  /** @param signal aborted when the term is over */
-  constructor(context: CertificatesContext, signal: AbortSignal) {
-    this.#context = context;
-    this.#signal = signal;
+export class CertificateController implements Job {
+  readonly name = 'https certificates';
+  readonly #term: JobTerm;
+  readonly #wallMs: () => number;
+  readonly #issuers: Issuers;
+  /** The steps in progress, by host. A step that cannot be stored stays here while the loop retries it. */
+  readonly #running = new Map<string, Step & { readonly source: string }>();
+
+  /** @param wallMs the host's clock, which certificates use */
+  constructor(term: JobTerm, wallMs: () => number, issuers: Issuers) {
+    this.#term = term;
+    this.#wallMs = wallMs;
+    this.#issuers = issuers;
   }
 
-  start(): void {
-    if (this.#signal.aborted) return;
-    const unwatch = this.#context.store.watch(({ changes }) => {
-      if (changes.some(affectsCertificates)) this.#wake();
-    });
-    const timer = setInterval(() => this.#tick(), TICK_MS).unref();
-    this.#signal.addEventListener('abort', () => {
-      clearInterval(timer);
-      unwatch();
-    });
-    this.#tick();
+  onChanges(changes: readonly Change[], enqueue: Enqueue): void {
+    if (changes.some(affectsCertificates)) enqueue(PLAN, this.#term.env.nowMs() + PLAN_DELAY_MS);
   }
 
-  #wake(): void {
-    if (this.#dueAtMs === 0) return;
-    this.#dueAtMs = 0;
-    setTimeout(() => this.#tick(), 20).unref();
+  *reconcile(host: string, enqueue: Enqueue): Reconciliation {
+    const step = this.#running.get(host);
+    if (step === undefined) return this.#plan(enqueue);
+    const { store, env } = this.#term;
+    const stored = store.view((view) => storedOrNew(view, host, step.source));
+    yield this.#perform(stored, step, store.view(acmeSettingsIn));
+    this.#running.delete(host);
+    enqueue(PLAN, env.nowMs() + PLAN_DELAY_MS);
+    return undefined;
   }
 
-  #tick(): void {
-    const { store, env } = this.#context;
-    const nowMs = env.nowMs();
-    if (this.#signal.aborted || nowMs < Math.max(this.#dueAtMs, this.#pausedUntilMs)) return;
+  #plan(enqueue: Enqueue): number | undefined {
+    const { store, env } = this.#term;
+    const nowMs = this.#wallMs();
     const settings = store.view(acmeSettingsIn);
     const needed = store.view(choicesIn).filter(({ source }) => source !== 'user');
     const used = new Set(needed.map(({ name }) => name));
@@ -71,69 +79,56 @@ export class CertificateController {
         ...store.view((view) => managedCertificates.all(view)),
       ].map((stored) => [stored.name, stored]),
     );
-    this.#dueAtMs = Infinity;
+    let dueAtMs = Infinity;
     for (const [host, stored] of all) {
       const source = stored.source === 'acme' ? 'acme' : 'local';
       const step = nextStep(stored, used.has(host), source === 'acme' ? settings : LOCAL_AUTHORITY);
-      const busy = [...this.#running.values()].filter((each) => each === source).length;
-      if (step.atMs > nowMs) this.#dueAtMs = Math.min(this.#dueAtMs, step.atMs);
+      const busy = [...this.#running.values()].filter((each) => each.source === source).length;
+      if (step.atMs > nowMs) dueAtMs = Math.min(dueAtMs, step.atMs);
       else if (!this.#running.has(host) && busy < STEPS_AT_ONCE[source]) {
-        void this.#run(stored, step, settings);
+        this.#running.set(host, { ...step, source });
+        enqueue(host);
       }
     }
-  }
-
-  async #run(stored: StoredCertificate, step: Step, settings: AcmeSettings): Promise<void> {
-    const { env, log } = this.#context;
-    this.#running.set(stored.name, stored.source);
-    try {
-      await this.#perform(stored, step, settings);
-    } catch (error) {
-      this.#pausedUntilMs = env.nowMs() + STORE_RETRY_MS;
-      if (!this.#signal.aborted)
-        log.warn({ error, host: stored.name }, 'cannot store a certificate; retrying');
-    } finally {
-      this.#running.delete(stored.name);
-      this.#wake();
-    }
+    if (dueAtMs === Infinity) return undefined;
+    // The leader's clock runs at half speed while it is ahead of the host's (LEAD9).
+    return Math.max(dueAtMs, env.nowMs() + Math.ceil((dueAtMs - nowMs) / 2));
   }
 
   #perform(stored: StoredCertificate, { action }: Step, settings: AcmeSettings): Promise<void> {
-    const { store, env } = this.#context;
+    const { store } = this.#term;
     if (action === 'issue') return this.#issue(stored, settings);
     if (action === 'check-renewal') return this.#checkRenewal(stored, settings);
     if (action === 'remove')
       return store.update((tx) => managedCertificates.remove(tx, stored.name));
-    const unusedSinceMs = action === 'mark-used' ? 0 : env.nowMs();
+    const unusedSinceMs = action === 'mark-used' ? 0 : this.#wallMs();
     return this.#edit(stored, (each) => ({ ...each, unusedSinceMs }));
   }
 
   #edit({ name, source }: StoredCertificate, edit: Edit): Promise<void> {
-    const { store, env } = this.#context;
-    return store.update((tx) => {
-      const current =
-        managedCertificates.get(tx, name) ?? StoredCertificate.create({ name, source });
-      managedCertificates.put(tx, env.newId, edit(current), name);
-    });
+    const { store, env } = this.#term;
+    return store.update((tx) =>
+      managedCertificates.put(tx, env.newId, edit(storedOrNew(tx, name, source)), name),
+    );
   }
 
   async #issue(stored: StoredCertificate, settings: AcmeSettings): Promise<void> {
-    const { env, log } = this.#context;
+    const { log, signal } = this.#term;
     const { name: host, source } = stored;
     let edit: Edit;
     try {
       const issued = await (source === 'acme'
         ? this.#order(stored, settings)
-        : issueLocal(this.#context, host));
+        : this.#issuers.local(host));
       log.info({ host, issuer: issued.issuer }, 'obtained a certificate');
-      edit = (each) => withIssued(each, issued, env.nowMs());
+      edit = (each) => withIssued(each, issued, this.#wallMs());
     } catch (error) {
-      this.#signal.throwIfAborted();
+      signal.throwIfAborted();
       const reason = whyOf(error);
       const retryAfterMs = error instanceof AcmeError ? error.retryAfterMs : 0;
       const authority = source === 'acme' ? settings : LOCAL_AUTHORITY;
       log.warn({ host, reason }, 'cannot obtain a certificate');
-      edit = (each) => withFailure(each, { reason, retryAfterMs }, authority, env.nowMs());
+      edit = (each) => withFailure(each, { reason, retryAfterMs }, authority, this.#wallMs());
     }
     await this.#edit(stored, edit);
   }
@@ -141,26 +136,20 @@ export class CertificateController {
   async #order(stored: StoredCertificate, settings: AcmeSettings) {
     const refusal = orderRefusal(stored.name, settings);
     if (refusal !== undefined) throw new AcmeError(refusal);
-    return (await this.#acme()).obtain(stored, settings, (order) =>
+    return (await this.#issuers.acme()).obtain(stored, settings, (order) =>
       this.#edit(stored, (each) => ({ ...each, order })),
     );
   }
 
   async #checkRenewal(stored: StoredCertificate, settings: AcmeSettings): Promise<void> {
-    const { env, log } = this.#context;
-    const issuer = await this.#acme();
+    const { env, log, signal } = this.#term;
+    const issuer = await this.#issuers.acme();
     const window = await issuer.renewalWindow(stored, settings).catch((error: unknown) => {
-      this.#signal.throwIfAborted();
+      signal.throwIfAborted();
       log.warn({ host: stored.name, reason: whyOf(error) }, 'cannot read ACME renewal information');
       return undefined;
     });
     const fraction = env.randBelow(10_000) / 10_000;
-    await this.#edit(stored, (each) => withRenewalWindow(each, window, fraction, env.nowMs()));
-  }
-
-  #acme(): Promise<AcmeIssuer> {
-    return (this.#issuer ??= import('./acme/issuer.ts').then(
-      (module) => new module.AcmeIssuer(this.#context, this.#signal),
-    ));
+    await this.#edit(stored, (each) => withRenewalWindow(each, window, fraction, this.#wallMs()));
   }
 }

@@ -65,7 +65,7 @@ import type { GetListenerResponse } from '../../shared/wire/gen/console.ts';
 import { consoleService } from '../tokens/sessions.ts';
 import { pagesService } from '../control/pages.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { certificatesService, leadCertificates } from '../https/component.ts';
+import { certificatesJob, certificatesService } from '../https/component.ts';
 import type { CertificatesContext } from '../https/context.ts';
 import { ask } from '../problems/ask.ts';
 
@@ -304,16 +304,6 @@ export class ManagerComponents {
         start: ({ controllers }) => this.dispatcher.start(controllers.nodes),
         stop: (term) => this.dispatcher.stop(!term.store.signal.aborted),
       },
-      {
-        name: 'certificates',
-        start: (term) => leadCertificates(this.#certificates(), term.store),
-        stop: () => undefined,
-      },
-      {
-        name: 'alerts',
-        start: (term) => this.alerts.lead(term.store),
-        stop: () => this.alerts.lead(undefined),
-      },
     ];
   }
 
@@ -323,6 +313,8 @@ export class ManagerComponents {
       ...registriesJobs(term, this.#registries()),
       this.#images.job(term),
       this.#backups.job(term),
+      certificatesJob(this.#certificates(), term),
+      this.alerts.job(term),
     ];
   }
 

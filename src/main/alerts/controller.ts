@@ -1,0 +1,33 @@
+/** The leader's controller of alerts. Its one key is reconciled periodically while the cluster has alerts. */
+import { type Job, type JobTerm, resultOf } from '../store/controller.ts';
+import type { LeaderSender } from './senders.ts';
+import { allAlerts, isAlertChange } from './stored.ts';
+
+/** Planners measure how long a problem lasts by observing it at this interval. */
+export const TICK_MS = 500;
+
+/** @param load loads the code that sends, and returns a function that creates the sender */
+export function alertsController(
+  { store, env }: JobTerm,
+  load: () => Promise<() => LeaderSender>,
+): Job {
+  let sender: LeaderSender | undefined;
+  const close = (): undefined => {
+    sender?.[Symbol.dispose]();
+    sender = undefined;
+  };
+  return {
+    name: 'alerts',
+    onChanges(changes, enqueue) {
+      if (changes.some(isAlertChange)) enqueue('alerts', env.nowMs() + TICK_MS);
+    },
+    *reconcile() {
+      const entries = store.view(allAlerts);
+      if (entries.length === 0) return close();
+      if (sender === undefined) sender = (yield* resultOf(load()))();
+      else sender.tick(entries);
+      return env.nowMs() + TICK_MS;
+    },
+    drain: async () => close(),
+  };
+}
