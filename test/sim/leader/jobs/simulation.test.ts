@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { playSeed } from './simulation.ts';
+
+const SEEDS = 12n;
+
+/** The seeds must cover each of these. */
+const COVERED = [
+  'leadership is lost',
+  'a certificate is issued',
+  'an order fails',
+  'an order is rate-limited',
+  'an alert is delivered',
+  'an alert is repeated',
+  'a webhook fails',
+];
+
+test("[CRT6] [CRT7] [ALR4] the leader's jobs do their work through leader changes and outages", async () => {
+  const tried = new Set<string>();
+  for (let seed = 1n; seed <= SEEDS; seed += 1n) {
+    const { failure, counts } = await playSeed(seed);
+    if (failure !== null) {
+      throw new Error(`npm run sim -- --jobs --seed ${seed}`, { cause: failure });
+    }
+    for (const what of Object.keys(counts)) tried.add(what);
+  }
+  assert.deepEqual(new Set(COVERED).difference(tried), new Set());
+});
+
+test('the same seed gives the same run', async () => {
+  assert.equal((await playSeed(1n)).digest, (await playSeed(1n)).digest);
+});
