@@ -1,4 +1,4 @@
-/** A root as another root vouches for it: who believes the one then believes what the other has signed. */
+/** Cross-signs a root CA, so that peers that trust the signer also trust its certificates. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import {
   algorithm,
@@ -16,7 +16,7 @@ const EXTENSIONS_TAG = 0xa3;
 
 export type Signer = { readonly certificatePem: string; readonly keyPem: string };
 
-/** The extensions without the word on who has signed, which is another now. */
+/** The extensions, with the authority key ID replaced by the new signer's. */
 function extensionsFor(field: der.DerNode, authority: readonly Uint8Array[]): Uint8Array {
   const [list] = der.children(field);
   const kept = der
@@ -25,7 +25,7 @@ function extensionsFor(field: der.DerNode, authority: readonly Uint8Array[]): Ui
   return der.explicit(3, der.sequence(...kept.map(({ raw }) => raw), ...authority));
 }
 
-/** The certificate of a root, with its key, name and times, signed by `signer`. */
+/** A root's certificate with the same key, name and validity, signed by `signer`. */
 export function crossSigned(rootPem: string, signer: Signer): string {
   const key = createPrivateKey(signer.keyPem);
   const parent = partsOf(new X509Certificate(signer.certificatePem));

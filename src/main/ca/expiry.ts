@@ -3,14 +3,14 @@ import { X509Certificate } from 'node:crypto';
 import { isEngineNode } from '../../shared/model/engines.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 
-/** How long before its end a certificate is reported that is not being renewed. */
+/** How long before expiry a certificate that is not being renewed is reported. */
 const AHEAD_MS = 30 * 86_400_000;
 /** A connected node has renewed its certificate by this share of its life. */
 const RENEWED_BY = 0.85;
 
 export type Life = { readonly from: number; readonly to: number };
 
-/** The first and the last moment of a certificate; undefined if there is none yet. */
+/** A certificate's validity period; undefined if there is none yet. */
 export function lifeOf(pem: Uint8Array): Life | undefined {
   try {
     const { validFromDate, validToDate } = new X509Certificate(pem);

@@ -1,6 +1,6 @@
 /**
- * Authorities outside the cluster that sign for it. They are asked as cfssl's signing endpoint is: in JSON
- * over TLS, where the manager shows its certificate and the other side one that a root of the cluster signed.
+ * The client for external CAs. It uses cfssl's signing API: JSON over mutual TLS, where the
+ * server's certificate must be signed by one of the cluster's roots.
  */
 import { once } from 'node:events';
 import { type IncomingMessage, request as httpRequest, type RequestOptions } from 'node:http';
@@ -19,26 +19,26 @@ const ANSWER_BYTES_MAX = 256 * 1024;
 const PORT = 443;
 const OK = 200;
 
-/** Nobody could be asked: another time it may work. */
+/** No CA could be reached; a retry may succeed. */
 export class UnreachedError extends Error {
   override readonly name = 'UnreachedError';
 }
 
-/** Those that sign for one root, and the roots by which they and the manager know each other. */
+/** The external CAs of one root, and the roots for authenticating the connection. */
 export type ExternalCaGroup = { readonly urls: readonly string[]; readonly rootPem: string };
 
 export type Authorities = {
   /**
-   * The certificate that the first one signs.
+   * Requests a certificate from each CA in order until one signs it.
    *
-   * @throws UnreachedError; CertificateError when all refuse
+   * @throws UnreachedError; CertificateError if all refuse
    */
   readonly sign: (request: SigningRequest, at: ExternalCaGroup) => Promise<string>;
-  /** Whether one of them lets this manager speak to it. */
+  /** Whether a TLS connection to any of the CAs succeeds. */
   readonly isReached: (at: ExternalCaGroup) => Promise<boolean>;
 };
 
-/** Those that are asked with what `credentials` gives, which changes as certificates are renewed. */
+/** `credentials` is called for each request, because certificates are renewed. */
 export const authoritiesFor = (credentials: () => Credentials): Authorities => ({
   sign: async (request, { urls, rootPem }) => {
     const failures: unknown[] = [];
@@ -65,7 +65,7 @@ export const authoritiesFor = (credentials: () => Credentials): Authorities => (
   },
 });
 
-/** @throws Error when nobody is there, or somebody whom the cluster does not know */
+/** @throws Error if the server is unreachable or untrusted */
 async function connect(
   { hostname, port }: URL,
   { certificatePem, keyPem, rootPem }: Credentials,
@@ -80,7 +80,7 @@ async function connect(
     key: keyPem,
     minVersion: 'TLSv1.2',
     ALPNProtocols: ['http/1.1'],
-    // It is judged below, by the rules for all who speak for the cluster.
+    // `checkServer` verifies the certificate below.
     rejectUnauthorized: false,
     ca: [],
   });
@@ -131,7 +131,7 @@ async function post(
   const socket = await connect(url, credentials, signal);
   try {
     const options: RequestOptions = {
-      protocol: 'http:', // of the socket, TLS is the matter
+      protocol: 'http:', // the socket already provides TLS
       method: 'POST',
       headers: { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) },
       createConnection: () => socket,

@@ -1,5 +1,5 @@
 /**
- * How a node gets its identity from a cluster: the root, whose digest the join token carries, and a
+ * Gets a node's identity from a cluster: the root CA, whose digest is in the join token, and a
  * certificate for a key that never leaves the node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -20,7 +20,7 @@ const JOIN_LIMITS = {
   poll: { firstMs: 1000, maxMs: 30_000 },
 } as const;
 
-/** What an attempt may change between tries, shared by both calls below. */
+/** Retry options shared by both calls below. */
 type Retrying = {
   readonly log: Log;
   readonly signal: AbortSignal;
@@ -28,13 +28,13 @@ type Retrying = {
   readonly pauseMs?: number;
 };
 
-/** Statuses that another attempt cannot better: the token or request itself is refused. */
+/** Codes that are not retried, because the token or request itself is refused. */
 const FINAL_CODES: ReadonlySet<Code> = new Set([Code.INVALID_ARGUMENT, Code.PERMISSION_DENIED]);
 
 const isFinal = (error: unknown): boolean =>
   error instanceof CertificateError || (error instanceof RpcError && FINAL_CODES.has(error.code));
 
-/** Tries up to five times; what cannot succeed is not tried again. */
+/** Tries up to five times, unless the error is final. */
 async function withAttempts<T>(
   what: string,
   { log, signal, pauseMs = JOIN_LIMITS.attemptPauseMs }: Retrying,
@@ -55,7 +55,7 @@ async function withAttempts<T>(
 export type FetchRootOptions = Retrying & {
   /** `host:port` of any manager. */
   readonly address: string;
-  /** Carries the root's digest. Without a token the first root seen is believed. */
+  /** Contains the root's digest. Without a token, the first root received is trusted. */
   readonly token?: string;
 };
 
@@ -69,15 +69,16 @@ function checkDigest(rootPem: string, token: string | undefined): void {
 }
 
 /**
- * Downloads the cluster's root from an unverified manager and holds it against the token.
+ * Downloads the root CA from an unverified manager and verifies it against the token.
  *
- * @throws TokenError; CertificateError `remote CA does not match fingerprint. Expected: …`; RpcError.
+ * @throws TokenError; CertificateError `remote CA does not match fingerprint. Expected: …`;
+ * RpcError.
  */
 export async function fetchRoot(options: FetchRootOptions): Promise<RootCa> {
   if (options.token !== undefined && options.token !== '') parseJoinToken(options.token);
   using channel = new Channel({ to: 'anyone', address: options.address });
   const { signal } = options;
-  // Awaited here: the channel must live until then.
+  // Awaited here, so that the channel stays open.
   return await withAttempts('download the root CA certificate', options, async () => {
     const call = { signal, timeoutMs: JOIN_LIMITS.rpcTimeoutMs };
     const { certificate } = await channel.service('CA').GetRootCACertificate({}, call);
@@ -92,18 +93,18 @@ export async function fetchRoot(options: FetchRootOptions): Promise<RootCa> {
 export type Approach = (attempt: number) => ChannelTarget;
 
 export type CertificateOptions = Retrying & {
-  /** Where to ask. A renewal names the node's identity in the target, a first request does not. */
+  /** A renewal's target includes the node's identity; a first request's does not. */
   readonly approach: Approach;
   /** Empty for a renewal. */
   readonly token: string;
   readonly availability: NodeSpecAvailability;
-  /** Who this node was, when it asks with the key that it had: by default it makes a new one. */
+  /** A returning node's ID and key. By default a new key is generated. */
   readonly returning?: Returning | undefined;
 };
 
 export type Returning = { readonly nodeId: string; readonly keyPem: string };
 
-/** The usual way for a first request: no certificate, and a server that must be a CA. */
+/** The target for a first request: no client certificate, and the server must be a CA. */
 export const joinApproach =
   (address: string, rootPem: string): Approach =>
   () => ({ to: 'manager', address, rootPem, serverName: SERVER_NAMES.CA });
@@ -115,7 +116,7 @@ const FINISHED: ReadonlySet<IssuanceStatusState> = new Set([
   IssuanceStatusState.ROTATE,
 ]);
 
-/** Whether a failed status call says "not yet" rather than "no". */
+/** Whether a failed status call means that the certificate is still pending. */
 const isNotYet = (error: unknown): boolean =>
   error instanceof RpcError && error.code === Code.DEADLINE_EXCEEDED;
 
@@ -134,7 +135,7 @@ async function untilIssued(
       if (state === IssuanceStatusState.FAILED) {
         throw new CertificateError(`the certificate was refused: ${status?.err ?? ''}`);
       }
-      // A reply to an earlier request of this node carries that request.
+      // Ignore the result of an earlier request, which has another CSR.
       if (FINISHED.has(state) && certificate && Buffer.from(certificate.csr).equals(csr)) {
         return Buffer.from(certificate.certificate).toString();
       }
@@ -149,10 +150,11 @@ async function untilIssued(
 }
 
 /**
- * Asks a cluster for a certificate, for a fresh key unless a node returns; the caller verifies and keeps it.
+ * Requests a certificate, for a new key unless the node is returning. The caller verifies and
+ * stores it.
  *
  * @throws RpcError, e.g. InvalidArgument `A valid join token is necessary to join this cluster`;
- * CertificateError when the signer refused.
+ * CertificateError if the signer refused.
  */
 export async function requestCertificate(options: CertificateOptions): Promise<IssuedCertificate> {
   const { returning } = options;

@@ -1,7 +1,6 @@
 /**
- * Nodes that were away until their certificate expired: they can't show it any more, and come with a join
- * token like somebody new. What tells them from one is the request: it names the node, and the key of the
- * certificate that was last made for that node has signed it.
+ * Recognizes nodes that return after their certificate expired. They use a join token like a new
+ * node, but their CSR names the node and is signed by the key of its last certificate.
  */
 import type { KeyObject, X509Certificate } from 'node:crypto';
 import type { Node } from '../../shared/wire/gen/objects.ts';
@@ -12,16 +11,16 @@ import { parseCertificates, subjectField } from '../x509/chains.ts';
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
-/** Of the node's certificate, or of the request for one that is not made yet. */
+/** The public key of the node's certificate, or of its CSR if it has none yet. */
 function keyOf({ certificate: { certificate, csr } }: Node): KeyObject | undefined {
   if (certificate.length === 0) return parseRequest(textOf(csr)).key;
   return parseCertificates(textOf(certificate))[0]?.publicKey;
 }
 
 /**
- * Whether an expired certificate is a manager's last one. It counts until there is another: managers that all
- * slept have to find each other before any can be renewed. Nothing is lost by that, since the disk that has its
- * key has the log too, and in it what lets managers in.
+ * Whether an expired certificate is a manager's latest. It is accepted until replaced, because
+ * managers that were all down need a quorum before any can renew. This exposes nothing: the disk
+ * with its key also has the raft log, which contains the managers' join token.
  */
 export function isManagersLast(
   leaf: X509Certificate,
@@ -33,7 +32,9 @@ export function isManagersLast(
   return areManagers && keyOf(node)?.equals(leaf.publicKey) === true;
 }
 
-/** The node that asks by `csr`, if it is a known one; a request that is no good is the signer's to refuse. */
+/**
+ * The known node that `csr` is from, if any. An invalid request is left for the signer to refuse.
+ */
 export function returningNode(
   csr: Uint8Array,
   find: (nodeId: string) => Node | undefined,

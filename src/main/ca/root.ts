@@ -1,6 +1,4 @@
-/**
- * The cluster's root: whom every node trusts, and, where the key is known, who signs node certificates.
- */
+/** The cluster's root CA, which every node trusts. With its key, it signs node certificates. */
 import type { X509Certificate } from 'node:crypto';
 import { Role } from '../rpc/authorise.ts';
 import { newKey, nodeCertificate, parseRequest, selfSigned } from '../x509/certificates.ts';
@@ -20,20 +18,20 @@ export const CA_LIMITS = {
   name: 'swarm-ca',
   rootValidityMs: 630_720_000_000,
   rootBackdateMs: 5 * MINUTE_MS,
-  /** How long node certificates live when the cluster says nothing usable. */
+  /** The lifetime of node certificates if the cluster's setting is missing or too short. */
   nodeExpiryDefaultMs: 2160 * HOUR_MS,
   nodeExpiryMinMs: HOUR_MS,
-  /** Node certificates begin this long ago, for clocks that lag. */
+  /** Node certificates are backdated by this much, to tolerate clock skew. */
   nodeBackdateMs: HOUR_MS,
 } as const;
 
-/** How long a node's certificate is good in all, when the cluster's setting is `expiryMs`. */
+/** A node certificate's total validity period for the cluster setting `expiryMs`. */
 export function nodeLifeMs(expiryMs: number): number {
   const { nodeExpiryMinMs, nodeExpiryDefaultMs, nodeBackdateMs } = CA_LIMITS;
   return (expiryMs >= nodeExpiryMinMs ? expiryMs : nodeExpiryDefaultMs) + nodeBackdateMs;
 }
 
-/** For whom a certificate is. */
+/** The subject of a node certificate. */
 export type NodeName = {
   readonly nodeId: string;
   /** The cluster id. */
@@ -41,7 +39,7 @@ export type NodeName = {
   readonly role: Role;
 };
 
-/** The names a node's certificate answers to. */
+/** The DNS names in a node's certificate. */
 export function dnsNames({ nodeId, role }: NodeName): readonly string[] {
   return role === Role.MANAGER ? [role, nodeId, CA_LIMITS.name] : [role, nodeId];
 }
@@ -68,10 +66,10 @@ export class RootCa {
   }
 
   /**
-   * A root from its PEM text.
+   * Parses a root CA from PEM.
    *
-   * @throws CertificateError when a certificate cannot be read or may not be a root, or the key is
-   * another's.
+   * @throws CertificateError if a certificate is unreadable or unsuitable, or the key does not
+   * match.
    */
   static parse(certificatePem: string, keyPem?: string): RootCa {
     const root = new RootCa(certificatePem, keyPem);
@@ -87,9 +85,9 @@ export class RootCa {
   }
 
   /**
-   * A certificate for the key of `csrPem`.
+   * Issues a certificate for the key of `csrPem`.
    *
-   * @throws CertificateError when the request is no good; an assertion when this root cannot sign.
+   * @throws CertificateError if the request is invalid; SignerMissingError without the root's key.
    */
   issue(csrPem: string, name: NodeName, time: { nowMs: number; expiryMs: number }): string {
     const { keyPem } = this;
@@ -114,7 +112,7 @@ export class RootCa {
   }
 }
 
-/** This node knows the root's certificate but not its key; signing is tried again later. */
+/** This node has the root's certificate but not its key; signing is retried later. */
 export class SignerMissingError extends Error {
   override readonly name = 'SignerMissingError';
 

@@ -1,8 +1,9 @@
 /**
- * One root follows another while the cluster works.
+ * Online rotation of the root CA.
  *
- * Until every node has a certificate of the new root, all go on to trust the old one, which vouches for the
- * new one: a node shows that word beside its certificate, so whoever trusts either believes it.
+ * Until every node has a certificate from the new root, all keep trusting the old one, which
+ * cross-signs the new one. A node presents the cross-signed certificate with its own, so peers that
+ * trust either root accept it.
  */
 import { X509Certificate } from 'node:crypto';
 import type { Node } from '../../shared/wire/gen/objects.ts';
@@ -18,10 +19,10 @@ import { newJoinToken, rootHash } from './tokens.ts';
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 const isNone = (bytes: Uint8Array): boolean => bytes.length === 0;
 
-/** A root that is to follow, and what the old one says of it where the cluster does not have the old one's key. */
+/** The next root, with its cross-signed certificate if the cluster lacks the old root's key. */
 export type Successor = { readonly root: RootCa; readonly vouched?: string | undefined };
 
-/** The cluster's root with the beginning of a rotation. @throws CertificateError when nobody vouches for the next */
+/** Starts a rotation. @throws CertificateError if the next root cannot be cross-signed */
 export function rotatingTo(rootCa: RootCA, { root: next, vouched }: Successor): RootCA {
   const isMute = vouched === undefined && isNone(rootCa.caKey);
   if (isMute) throw new CertificateError('no valid signer found');
@@ -36,7 +37,7 @@ export function rotatingTo(rootCa: RootCA, { root: next, vouched }: Successor): 
   };
 }
 
-/** The cluster's root after its rotation: what told of the old one, the join tokens among it, is void. */
+/** Completes a rotation. Everything derived from the old root, such as join tokens, is replaced. */
 export function rotated(rootCa: RootCA, fips: boolean): RootCA {
   const { rootRotation, lastForcedRotation } = rootCa;
   if (rootRotation === undefined) return rootCa;
@@ -51,12 +52,12 @@ export function rotated(rootCa: RootCA, fips: boolean): RootCA {
   });
 }
 
-/** Who signs for nodes, and what they show beside their own certificate. */
+/** The root that signs node certificates, and the chain to append to them. */
 export type Signing = { readonly root: RootCa; readonly chain: string };
 
 /**
- * @param held the certificates of the manager that leads: what the old root said for this one is kept for as
- * long as managers have it, since nodes that were away come back with trust in the old one alone
+ * @param held the leader's certificate chain. Its cross-signed certificate is passed on for as long
+ * as managers have it, because nodes that were down return trusting only the old root
  */
 export function signingOf({ rootRotation, caCert, caKey }: RootCA, held: string): Signing {
   const { caCert: cert, caKey: key } = rootRotation ?? { caCert, caKey };
@@ -72,7 +73,7 @@ export function signingOf({ rootRotation, caCert, caKey }: RootCA, held: string)
 const isSameKey = (a: X509Certificate, b: X509Certificate): boolean =>
   a.publicKey.equals(b.publicKey);
 
-/** Whose certificates nodes should have. */
+/** The issuer that nodes' certificates should have. */
 export type Issuer = { readonly subject: Uint8Array; readonly publicKey: Uint8Array };
 
 export function issuerOf({ rootRotation, caCert }: RootCA): Issuer {
@@ -81,7 +82,7 @@ export function issuerOf({ rootRotation, caCert }: RootCA): Issuer {
   return { subject: partsOf(root).subject, publicKey: spkiOf(root.publicKey) };
 }
 
-/** Whether the node says that its certificate is of that root. */
+/** Whether the node reports a certificate from this issuer. */
 export function isOf({ description }: Node, { subject, publicKey }: Issuer): boolean {
   const reported = description?.tlsInfo;
   if (reported === undefined) return false;
@@ -92,7 +93,7 @@ export function isOf({ description }: Node, { subject, publicKey }: Issuer): boo
   );
 }
 
-/** Whether the certificate that the cluster has given a node last is by the root that it has now. */
+/** Whether the node's last issued certificate was signed by the current root. */
 export function isRecordOf({ certificate }: Node, { caCert }: RootCA): boolean {
   if (isNone(certificate.certificate)) return false;
   const [leaf] = parseCertificates(textOf(certificate.certificate));
@@ -101,8 +102,8 @@ export function isRecordOf({ certificate }: Node, { caCert }: RootCA): boolean {
 }
 
 /**
- * Whether this is the certificate that the cluster has given a worker last: who was away while the root was
- * replaced is known by it. Only its holder can show it, whoever has the key of the old root by now.
+ * Whether this is a worker's last issued certificate, which identifies a worker that was down
+ * during a rotation. Only its holder can present it, even if the old root's key has leaked.
  */
 export function isOnRecord(
   leaf: X509Certificate,

@@ -1,6 +1,7 @@
 /**
- * The CA and NodeCA services: roots for everybody, certificates for those with a token or an old
- * certificate. The leader runs them; requests go through the store to `src/main/leader/certificates`.
+ * The CA and NodeCA services, which run on the leader. Anyone can fetch the root CA; a certificate
+ * requires a join token or an existing certificate. Requests go through the store to
+ * `src/main/leader/certificates`.
  */
 import type { Env } from '../../shared/kit/env.ts';
 import type {
@@ -35,7 +36,7 @@ const aborted = (text: string): RpcError => new RpcError(Code.ABORTED, text);
 
 type State = 'starting' | 'running' | 'stopped';
 
-/** Somebody waiting for a node's certificate. */
+/** A call that waits for a node's certificate. */
 type Waiter = { readonly check: (node: Node | undefined) => void; readonly end: () => void };
 
 export class CertificateAuthority {
@@ -48,7 +49,7 @@ export class CertificateAuthority {
     this.#options = options;
   }
 
-  /** Begins to answer: this manager leads, and the cluster object exists. */
+  /** Starts serving, once this manager leads and the cluster object exists. */
   start(): void {
     this.#unwatch = this.#options.store.watch((commit) => this.#onCommit(commit));
     this.#state = 'running';
@@ -124,7 +125,7 @@ export class CertificateAuthority {
       throw invalid('A valid join token is necessary to join this cluster');
     }
     const known = returningNode(request.csr, (id) => store.view((view) => view.nodes.get(id)));
-    // A worker's token makes no manager, whoever comes with it.
+    // A worker token must never yield a manager's certificate.
     if (known !== undefined && (role === NodeRole.MANAGER || known.role === role)) {
       log.info({ node: known.id }, 'a node with an expired certificate is rejoining');
       return await this.#renew(known.id, request.csr);

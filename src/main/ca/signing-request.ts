@@ -1,4 +1,4 @@
-/** What authorities outside the cluster are asked for, in the words of cfssl, and whether that is what came. */
+/** Builds cfssl signing requests for external CAs, and verifies the returned certificates. */
 import type { Cluster } from '../../shared/wire/gen/objects.ts';
 import { type ExternalCA, ExternalCACAProtocol } from '../../shared/wire/gen/types.ts';
 import {
@@ -11,7 +11,7 @@ import {
 import { parseCertificates, subjectField } from '../x509/chains.ts';
 import { dnsNames, type NodeName, type RootCa, SignerMissingError } from './root.ts';
 
-/** What a root's certificate is signed by; nodes' have the authority's own default. */
+/** The signing profile for a root. Node certificates use the CA's default profile. */
 const ROOT_PROFILE = 'CA';
 const NAME_FIELDS = ['C', 'ST', 'L', 'O', 'OU'] as const;
 
@@ -30,7 +30,7 @@ export type SigningRequest = {
   }[];
 };
 
-/** Of a node whose request is `csrPem`. */
+/** The request for a node's certificate. */
 export const requestForNode = (csrPem: string, name: NodeName): SigningRequest => ({
   certificate_request: csrPem,
   hosts: dnsNames(name),
@@ -38,7 +38,7 @@ export const requestForNode = (csrPem: string, name: NodeName): SigningRequest =
   profile: '',
 });
 
-/** Of a root that is to follow: the authority of the old one is to vouch for it. */
+/** The request for the old root's CA to cross-sign the next root. */
 export function requestForRoot({ roots, keyPem }: RootCa): SigningRequest {
   const [root] = roots;
   if (root === undefined || keyPem === undefined) throw new SignerMissingError();
@@ -63,7 +63,7 @@ export function requestForRoot({ roots, keyPem }: RootCa): SigningRequest {
   };
 }
 
-/** @throws CertificateError unless the certificate is for this node and its key, by this root */
+/** @throws CertificateError unless the certificate has this node's name and key, and this root */
 export function checkForNode(
   certificatePem: string,
   csrPem: string,
@@ -106,7 +106,7 @@ export function checkForRoot(
   old.verify([vouched], nowMs);
 }
 
-/** Whether both are the same certificates, however they are written. */
+/** Whether both contain the same certificates, ignoring PEM formatting. */
 export function isSameRoot(a: Uint8Array, b: Uint8Array): boolean {
   return Buffer.compare(a, b) === 0 || fingerprints(a) === fingerprints(b);
 }
@@ -118,11 +118,11 @@ function fingerprints(pem: Uint8Array): string {
       .map(({ fingerprint256 }) => fingerprint256)
       .join();
   } catch {
-    return text; // nobody's
+    return text; // unparsable, so it matches no fingerprint
   }
 }
 
-/** Where those are asked that sign for the root `caCert`. Who names no root signs for the cluster's own. */
+/** The URLs of the external CAs for the root `caCert`. One that names no root is the cluster's. */
 export function urlsFor(
   caCert: Uint8Array,
   { rootCa }: Pick<Cluster, 'rootCa'>,

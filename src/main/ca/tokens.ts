@@ -1,4 +1,4 @@
-/** Join tokens: what a new node needs to trust a cluster and to be let in. */
+/** Join tokens, with which a new node verifies a cluster and is admitted to it. */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { base36, bigEndian } from '../../shared/kit/base36.ts';
 
@@ -16,7 +16,7 @@ export type JoinToken = {
   readonly fips: boolean;
 };
 
-/** The text is no join token. */
+/** The text is not a valid join token. */
 export class TokenError extends Error {
   override readonly name = 'TokenError';
 
@@ -43,14 +43,14 @@ export function newJoinToken(rootPem: string, fips = false): string {
   return `SWMTKN-${fips ? '2-1' : '1'}-${tokenDigest(rootPem)}-${secret}`;
 }
 
-/** The digest and secret that stand behind a token's version, which says how many parts there are. */
+/** The digest and secret of a token, whose version determines the number of parts. */
 function tailOf(version: string | undefined, rest: readonly string[]): readonly string[] {
   if (version === '1') return rest;
   if (version === '2' && (rest[0] === '0' || rest[0] === '1')) return rest.slice(1);
   throw new TokenError();
 }
 
-/** @throws TokenError when `text` is no join token. */
+/** @throws TokenError if `text` is not a valid join token. */
 export function parseJoinToken(text: string): JoinToken {
   const [prefix, version, ...rest] = text.split('-');
   if (prefix !== 'SWMTKN') throw new TokenError();
@@ -71,7 +71,7 @@ export function digestHex(digest: string): string {
   return value.toString(16).padStart(64, '0');
 }
 
-/** Whether two tokens are the same, in a time that does not tell where they differ. */
+/** Compares two tokens in constant time. */
 export function sameToken(given: string, wanted: string): boolean {
   return wanted !== '' && timingSafeEqual(sha256(given), sha256(wanted));
 }

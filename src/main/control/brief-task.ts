@@ -1,6 +1,6 @@
 /**
- * Tasks without the weight of their spec, for lists that show where tasks are: of the spec only the image, of
- * the service only its name. A call asks for that by a header, which other managers pass over.
+ * Abridged tasks for listings: the spec has only the image, and the service only its name. A call
+ * requests this with a header, which other managers ignore.
  */
 import { Task } from '../../shared/wire/gen/objects.ts';
 import { Reader } from '../../shared/wire/runtime.ts';
@@ -11,12 +11,12 @@ const LEFT_OUT: ReadonlySet<number> = new Set([3, 8, 13]);
 const NONE: ReadonlySet<number> = new Set();
 
 export class BriefTasks {
-  /** What tasks of one spec share, which is one object for all of them. */
+  /** The encoded replacement fields, cached by the tasks' shared part. */
   readonly #shared = new WeakMap<object, Uint8Array>();
 
   bytes(row: TaskRow): Uint8Array {
     const whole = row.toBytes();
-    // What comes later replaces what this holds of other fields.
+    // Later fields override the defaults encoded in this part.
     const parts = [this.#sharedBy(row)];
     const reader = new Reader(whole);
     while (reader.position < reader.end) {

@@ -1,4 +1,4 @@
-/** What an update of the cluster does to its join tokens, its unlock key and its list of barred nodes. */
+/** Applies a cluster update to the join tokens, the unlock key and the revoked certificates. */
 import { millisOf } from '../../shared/model/time.ts';
 import type { KeyRotation } from '../../shared/wire/gen/control.ts';
 import type { Cluster } from '../../shared/wire/gen/objects.ts';
@@ -12,10 +12,10 @@ import type { KeyMaker } from './context.ts';
 /** The subsystem that unlock keys are kept for. */
 const MANAGER_SUBSYSTEM = 'swarm-manager';
 
-/** A barred certificate is forgotten this long after it has expired by itself. */
+/** A revoked certificate is forgotten this long after it expires. */
 const REVOKED_AFTER_EXPIRY_MS = 7 * 24 * 3_600_000;
 
-/** The tokens after the rotation; what is not rotated stays. */
+/** The tokens after the requested rotations. */
 export function joinTokens(
   keys: KeyMaker,
   { rootCa, fips }: Cluster,
@@ -29,7 +29,7 @@ export function joinTokens(
   };
 }
 
-/** The keys after an update: one for managers while they lock themselves, none otherwise. */
+/** The unlock keys after an update. Managers have one only while autolock is on. */
 export function unlockKeys(
   keys: KeyMaker,
   { unlockKeys: stored }: Cluster,
@@ -42,7 +42,7 @@ export function unlockKeys(
   return [...others, EncryptionKey.create({ subsystem: MANAGER_SUBSYSTEM, key })];
 }
 
-/** The barred certificates that could still be shown; an entry without an expiry stays. */
+/** The revoked certificates that are still worth keeping, including those without an expiry. */
 export function stillRevoked(
   { blacklistedCertificates }: Cluster,
   nowMs: number,

@@ -1,4 +1,4 @@
-/** Another root certificate by an update of the cluster: by force, or one that the client brings (CTL56 to CTL58). */
+/** Root CA rotation through a cluster update: forced, or to a supplied root (CTL56 to CTL58). */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import type { Cluster } from '../../shared/wire/gen/objects.ts';
 import {
@@ -15,7 +15,7 @@ import { rotatingTo, type Successor } from '../ca/rotation.ts';
 import { checkForRoot, isSameRoot, requestForRoot, urlsFor } from '../ca/signing-request.ts';
 import { internal, invalidArgument } from '../../shared/rpc/refusals.ts';
 
-/** A root must live as long as this, or the next rotation would soon be due. */
+/** A new root's minimum remaining lifetime, so that the next rotation is not due soon. */
 const LIFE_LEFT_MS = 365 * 24 * 3_600_000;
 
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
@@ -28,9 +28,9 @@ export type RootContext = {
 };
 
 /**
- * The root that the update asks for; undefined when it leaves that as it is.
+ * The root CA that the update requests; undefined if it is unchanged.
  *
- * @throws RpcError InvalidArgument for one that cannot be a root, or that nobody could sign for
+ * @throws RpcError InvalidArgument if the root is invalid, or has no signer
  */
 export async function wantedRoot(
   cluster: Cluster,
@@ -70,7 +70,7 @@ export async function wantedRoot(
   return { root, vouched: await vouchedOutside(cluster, requested, root, around) };
 }
 
-/** @throws CertificateError for an authority that could never be asked */
+/** @throws CertificateError if the external CA's settings are invalid */
 function checkAuthority({ protocol, url, caCert }: ExternalCA): void {
   if (protocol !== ExternalCACAProtocol.CFSSL) {
     throw new CertificateError(`unsupported external CA protocol ${String(protocol)}; use cfssl`);
@@ -81,7 +81,7 @@ function checkAuthority({ protocol, url, caCert }: ExternalCA): void {
   if (caCert.length > 0) RootCa.parse(textOf(caCert));
 }
 
-/** @throws RpcError InvalidArgument when none of those that sign for a root lets this manager speak to it */
+/** @throws RpcError InvalidArgument unless one of the root's external CAs is reachable */
 async function reached(
   what: string,
   caCert: Uint8Array,
@@ -94,7 +94,7 @@ async function reached(
   );
 }
 
-/** What the external authority of the cluster's root says of the next one, whose key the cluster has. */
+/** Has the current root's external CA cross-sign the next root, whose key the cluster has. */
 async function vouchedOutside(
   cluster: Cluster,
   requested: CAConfig,
@@ -120,7 +120,7 @@ async function vouchedOutside(
   }
 }
 
-/** The root in the wish, with its key if that is there too. */
+/** Validates the root CA in the request, with its key if it has one. */
 function givenRoot({ signingCaCert, signingCaKey }: CAConfig, nowMs: number): RootCa {
   const keyPem = signingCaKey.length === 0 ? undefined : textOf(signingCaKey);
   const root = inWords(() => RootCa.parse(textOf(signingCaCert), keyPem));
@@ -137,7 +137,7 @@ function givenRoot({ signingCaCert, signingCaKey }: CAConfig, nowMs: number): Ro
   return root;
 }
 
-/** @throws RpcError InvalidArgument with what a CertificateError says */
+/** Converts a CertificateError to RpcError InvalidArgument. */
 function inWords<T>(fn: () => T): T {
   try {
     return fn();
@@ -147,8 +147,8 @@ function inWords<T>(fn: () => T): T {
 }
 
 /**
- * The cluster's root once a rotation to `next` has begun. The one that it has already ends a rotation, and the
- * one that is on its way only gets its key anew.
+ * The cluster's root CA after requesting `next`. Requesting the current root cancels a rotation,
+ * and requesting the rotation's target only updates its key.
  */
 export function rootAfter(
   cluster: Cluster,
@@ -175,7 +175,7 @@ export function rootAfter(
   });
 }
 
-/** The authorities of the update. Once the cluster's root changes, each must name its own. */
+/** The update's external CAs. When the root changes, each must name its root explicitly. */
 export function authoritiesAfter(
   { rootCa }: Cluster,
   { externalCas }: CAConfig,

@@ -48,7 +48,7 @@ async function update(context: ControlContext, request: UpdateClusterRequest): P
   const { keys, env, store, authorities } = context;
   const { caConfig } = spec;
   const seen = get(context, request);
-  // Made before the write, which cannot wait. Should the cluster change meanwhile, the version tells.
+  // Prepared first, because a transaction cannot wait. The version check detects a race.
   const isNewest = seen.meta.version.index === version.index;
   const around = { nowMs: env.nowMs, authorities };
   const next = isNewest ? await wantedRoot(seen, caConfig, around) : undefined;
@@ -58,7 +58,7 @@ async function update(context: ControlContext, request: UpdateClusterRequest): P
     tx.clusters.update({
       ...stored,
       meta: { ...stored.meta, version },
-      // The key has its place with the root; whoever reads a spec and sends it back asks for no other.
+      // The key is stored with the root. Clearing it keeps a resubmitted spec from rotating.
       spec: {
         ...spec,
         caConfig: {

@@ -1,4 +1,4 @@
-/** Configs: like secrets, but nothing of them is kept back (CTL40 to CTL44). */
+/** Configs: like secrets, but their data is not redacted (CTL40 to CTL44). */
 import { bytesEqual } from '../../shared/kit/deep-equal.ts';
 import { labelsProblems } from '../../shared/model/checks/name-checks.ts';
 import { configProblems } from '../../shared/model/checks/payload-checks.ts';

@@ -1,21 +1,21 @@
-/** What the control service needs of the manager it runs in. */
+/** The control service's dependencies. */
 import type { Env } from '../../shared/kit/env.ts';
 import type { ManagerStatus } from '../../shared/wire/gen/types.ts';
 import type { Authorities } from '../ca/external.ts';
 import type { Store } from '../store/transaction.ts';
 
-/** What raft knows of the managers. */
+/** Raft's view of the managers. */
 export type Members = {
-  /** The member that runs on a node; undefined when that node is no member. */
+  /** A node's raft member; undefined if it has none. */
   readonly byNode: (nodeId: string) => ManagerStatus | undefined;
-  /** Whether enough members stay reachable when this one leaves, and else who is missing, in words. */
+  /** Whether removing a member keeps the quorum, and a text that lists unreachable members. */
   readonly judgeRemoval: (raftId: bigint) => {
     readonly allowed: boolean;
     readonly missing: string;
   };
 };
 
-/** Makes what only the certificate authority and the key encryption know the form of. */
+/** Generates tokens and keys whose format belongs to the CA and the key encryption. */
 export type KeyMaker = {
   /** A fresh join token for the cluster whose root certificates are given in PEM. */
   readonly newJoinToken: (rootPem: string, fips: boolean) => string;
@@ -28,10 +28,10 @@ export type ControlContext = {
   readonly env: Env;
   readonly members: Members;
   readonly keys: KeyMaker;
-  /** Those outside that may sign for the cluster. */
+  /** The client for external CAs. */
   readonly authorities: Authorities;
-  /** Why no plugin of this name provides secrets, in words; undefined when one does. */
+  /** Why the named plugin cannot provide secrets; undefined if it can. */
   readonly secretDriverProblem: (name: string) => Promise<string | undefined>;
-  /** Lets the event loop turn; long lists wait for it between their pieces. */
+  /** Yields to the event loop, between the pieces of a long list. */
   readonly nextTurn: () => Promise<void>;
 };

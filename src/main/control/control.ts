@@ -1,6 +1,6 @@
 /**
- * The control service: what clients ask of a cluster. One file for each kind of object; all of them
- * read the committed state, decide on the head inside one transaction, and answer once it is committed.
+ * The control service: the clients' API, with one file per object kind. Reads use the committed
+ * state. Writes are decided on the head in one transaction, and respond after its commit.
  */
 import type { Handlers } from '../rpc/service.ts';
 import { clusterHandlers } from './clusters.ts';

@@ -1,13 +1,13 @@
 /**
- * Lists: which objects a filter means, found by an index where the filter has one, in a stable order.
+ * List filters, which use an index where possible and return a stable order.
  *
- * Two families, as SwarmKit has them. Most lists want every kind of filter to hold, and any value of a
- * kind; names compare as written. Lists of secrets, configs and resources take whatever any name or
- * prefix finds, upper and lower case alike, and then want the labels.
+ * As in SwarmKit, there are two kinds. In most lists, every filter must match one of its values,
+ * and names are case-sensitive. Secrets, configs and resources use the union of all name and prefix
+ * filters, ignoring case, and then apply the labels.
  */
 import type { ObjectKind, ObjectTable, ObjectTypes } from '../store/view.ts';
 
-/** Filters that most lists have; what is empty filters nothing. */
+/** The filters of most lists. An empty filter matches everything. */
 export type NameFilters = {
   readonly names: readonly string[];
   readonly idPrefixes: readonly string[];
@@ -15,7 +15,7 @@ export type NameFilters = {
   readonly labels: Readonly<Record<string, string>>;
 };
 
-/** What the filters look at. */
+/** Accessors for the filtered fields. */
 export type Facets<T> = {
   readonly name: (object: T) => string;
   readonly labels: (object: T) => Readonly<Record<string, string>>;
@@ -36,7 +36,7 @@ export const ANNOTATIONS: Facets<Annotated> = {
   labels: (object) => object.spec.annotations.labels,
 };
 
-/** Whether the labels hold every wished key, with its value unless the wish has none. */
+/** Whether `labels` has every wanted key, and its value unless the wanted one is empty. */
 export function matchesLabels(
   labels: Readonly<Record<string, string>>,
   wanted: Readonly<Record<string, string>>,
@@ -51,7 +51,7 @@ export function isOneOf<T>(wanted: readonly T[], value: T): boolean {
   return wanted.length === 0 || wanted.includes(value);
 }
 
-/** Whether the filter is empty, or holds a beginning of the value. */
+/** Whether the filter is empty, or has a prefix of the value. */
 export function startsWithOneOf(prefixes: readonly string[], value: string): boolean {
   return prefixes.length === 0 || prefixes.some((prefix) => value.startsWith(prefix));
 }
@@ -71,7 +71,7 @@ function matchesNames<T extends { readonly id: string }>(
   );
 }
 
-/** The objects that every filter lets through, by id. */
+/** The objects that match every filter, sorted by ID. */
 export function listMatching<K extends ObjectKind>(
   table: ObjectTable<K>,
   filters: NameFilters | undefined,
@@ -82,19 +82,19 @@ export function listMatching<K extends ObjectKind>(
   return inOrder(candidates.filter((object) => matchesNames(object, filters, facets)));
 }
 
-/** What an index finds for the first name filter that is there; more than the others let through. */
+/** Candidates from the index of the first non-empty filter; the caller applies the others. */
 function byNames<K extends ObjectKind>(
   table: ObjectTable<K>,
   { names, idPrefixes, namePrefixes }: NameFilters,
 ): Iterable<ObjectTypes[K]> | undefined {
   if (idPrefixes.length > 0) return distinct(idPrefixes.flatMap((p) => table.byIdPrefix(p)));
-  // A host name may be shared: a name is looked up as a prefix of itself.
+  // Host names are not unique, so look names up as prefixes.
   const beginnings = names.length > 0 ? names : namePrefixes;
   if (beginnings.length === 0) return undefined;
   return distinct(beginnings.flatMap((beginning) => table.byNamePrefix(beginning)));
 }
 
-/** The objects that any name, prefix or id prefix finds, with the wished labels, by id. */
+/** The objects that match any name or prefix and have the wanted labels, sorted by ID. */
 export function listUnion<K extends ObjectKind>(
   table: ObjectTable<K>,
   filters: NameFilters | undefined,
@@ -117,7 +117,7 @@ function distinct<T>(objects: readonly T[]): T[] {
   return [...new Set(objects)];
 }
 
-/** By id, so that two lists of the same objects are the same list. */
+/** Sorts by ID, for a deterministic order. */
 function inOrder<T extends { readonly id: string }>(objects: readonly T[]): readonly T[] {
   return objects.toSorted((a, b) => (a.id < b.id ? -1 : 1));
 }

@@ -1,4 +1,4 @@
-/** Nodes: get, list, update, remove (CTL20 to CTL26). They come by joining, not by this API. */
+/** Nodes: get, list, update, remove (CTL20 to CTL26). They are created by joining. */
 import { X509Certificate } from 'node:crypto';
 import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { labelsProblems } from '../../shared/model/checks/name-checks.ts';
@@ -43,13 +43,13 @@ export function nodeHandlers(context: ControlContext): NodeHandlers {
   };
 }
 
-/** A node's name is its host name; plain label filters look at its engine's labels. */
+/** A node's name is its host name; plain label filters match its engine's labels. */
 const FACETS: Facets<Node> = {
   name: (node) => node.description?.hostname ?? '',
   labels: (node) => node.description?.engine?.labels ?? {},
 };
 
-/** The node with what raft knows of it, which is never stored. */
+/** The node with its raft status, which is never stored. */
 function withManagerStatus({ members }: ControlContext, node: Node): Node {
   return { ...node, managerStatus: members.byNode(node.id) };
 }
@@ -89,7 +89,7 @@ function update(context: ControlContext, request: UpdateNodeRequest): Promise<No
   });
 }
 
-/** @throws RpcError when the cluster could not do without this manager. */
+/** @throws RpcError if the cluster cannot do without this manager. */
 function refuseDemotion({ members }: ControlContext, view: View, node: Node): void {
   const others = view.nodes
     .find('role', String(NodeRole.MANAGER))
@@ -99,7 +99,7 @@ function refuseDemotion({ members }: ControlContext, view: View, node: Node): vo
   }
   const member = members.byNode(node.id);
   if (member === undefined) {
-    // Whoever is up and has not joined yet hears of it, and then does not join.
+    // A running node that has not joined raft yet sees the demotion and does not join.
     if (node.status.state === NodeStatusState.READY) return;
     throw new RpcError(Code.NOT_FOUND, "can't find manager in raft memberlist");
   }
@@ -112,11 +112,11 @@ function refuseDemotion({ members }: ControlContext, view: View, node: Node): vo
 }
 
 /**
- * A Docker Engine becomes a manager only where the cluster allows it. One that was promoted all the same
- * would be turned down when it joins, and then run no tasks either.
+ * Refuses to promote a Docker Engine unless the cluster allows it. Its raft join would be refused,
+ * and it would then run no tasks either.
  *
- * Skein's nodes list their runtimes among their plugins, and engines have no plugins of that type.
- * @throws RpcError FailedPrecondition for an engine, and for a node that has not said what it is.
+ * Skein's nodes list their runtimes among their plugins; engines have no plugins of that type.
+ * @throws RpcError FailedPrecondition for an engine, or a node that has not registered yet.
  */
 function refusePromotion(view: View, { id, description }: Node): void {
   const [cluster] = view.clusters.all();
@@ -136,8 +136,8 @@ function refusePromotion(view: View, { id, description }: Node): void {
 }
 
 /**
- * Bars the node's certificate, gives up its tasks and deletes it, in one transaction. A node with more
- * live tasks than one transaction holds has them given up first.
+ * Revokes the node's certificate, orphans its tasks and deletes it, in one transaction. If the
+ * tasks do not fit in one transaction, they are orphaned first.
  */
 async function remove(
   context: ControlContext,
@@ -171,7 +171,7 @@ function removeIn(context: ControlContext, tx: Transaction, id: string, force: b
   tx.nodes.remove(id);
 }
 
-/** @throws RpcError FailedPrecondition for a manager, or a node that still works. */
+/** @throws RpcError FailedPrecondition for a manager, or a READY node without `force`. */
 function refuseRemoval({ members }: ControlContext, node: Node, force: boolean): void {
   if (members.byNode(node.id) !== undefined) {
     throw failedPrecondition(
@@ -205,7 +205,7 @@ function orphanInBatches(context: ControlContext, nodeId: string): Promise<void>
   });
 }
 
-/** Keeps the node's certificate from being accepted for as long as it would be valid. */
+/** Revokes the node's certificate for the rest of its lifetime. */
 function bar(tx: Transaction, node: Node): void {
   const cluster = onlyCluster(tx);
   tx.clusters.update({
@@ -222,7 +222,7 @@ function onlyCluster(view: View): Cluster {
   throw new RpcError(Code.INTERNAL, 'could not find cluster object');
 }
 
-/** Without an expiry when the certificate cannot be read: such an entry stays. */
+/** If the certificate is unreadable, the entry has no expiry and is kept forever. */
 function revokedUntil(certificate: Uint8Array): BlacklistedCertificate {
   if (certificate.length === 0) return { expiry: undefined };
   try {

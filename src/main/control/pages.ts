@@ -17,7 +17,7 @@ const HISTORY_ROWS = 50;
 
 type Listed = { readonly service: Service; readonly stack: string; readonly name: string };
 
-/** By the edition of the table, so that tasks can change without the services being sorted again. */
+/** Cached by the table's edition, so that task changes do not sort the services again. */
 const sorted = new WeakMap<object, readonly Listed[]>();
 
 const inOrder = ({ services }: View): readonly Listed[] =>

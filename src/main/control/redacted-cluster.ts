@@ -1,14 +1,14 @@
-/** The cluster as clients may see it: no key of any kind leaves a manager through this API. */
+/** The cluster as clients see it, with all keys removed. */
 import { Cluster } from '../../shared/wire/gen/objects.ts';
 import type { RootCA } from '../../shared/wire/gen/types.ts';
 import { EMPTY_BYTES } from '../../shared/wire/runtime.ts';
 
-/** What a cluster that says nothing uses. */
+/** Defaults for unset fields. */
 const DEFAULT_ADDRESS_POOL = ['10.0.0.0/8'];
 const DEFAULT_SUBNET_SIZE = 24;
 const DEFAULT_VXLAN_PORT = 4789;
 
-/** Built from what may be shown, so that a new field is hidden until somebody decides otherwise. */
+/** Uses an allowlist, so that new fields are hidden by default. */
 export function redactedCluster(cluster: Cluster): Cluster {
   const { spec, defaultAddressPool } = cluster;
   return Cluster.create({

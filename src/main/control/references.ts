@@ -1,4 +1,4 @@
-/** Secrets and configs that services name: they must be there, and stay as long as they are named. */
+/** Checks the secrets and configs that services reference: they must exist while in use. */
 import { circleProblem } from '../../shared/model/checks/conflict-checks.ts';
 import { circleOf, needsOf } from '../../shared/model/depends-on.ts';
 import { SCHEDULE_LABEL } from '../../shared/model/schedule.ts';
@@ -47,7 +47,7 @@ function refuseNotFound(kind: string, missing: readonly string[]): void {
   );
 }
 
-/** @throws RpcError InvalidArgument that says what is wrong with the label of a job's schedule. */
+/** @throws RpcError InvalidArgument if a job's schedule label is invalid. */
 export function refuseWrongSchedule(spec: ServiceSpec): void {
   const problem = scheduleProblem(spec);
   if (problem !== undefined) throw invalidArgument(`label ${SCHEDULE_LABEL}: ${problem}`);
@@ -55,14 +55,15 @@ export function refuseWrongSchedule(spec: ServiceSpec): void {
 
 /**
  * @param stored the spec that this one replaces
- * @throws RpcError InvalidArgument when the service would wait for itself, through others
+ * @throws RpcError InvalidArgument if the service's dependencies would form a cycle
  */
 export function refuseCircles(
   view: View,
   { annotations }: ServiceSpec,
   stored?: ServiceSpec,
 ): void {
-  // The search may visit every service. Only a new dependency of a service that is awaited can close a circle.
+  // The search may visit every service. Only a new dependency of a service that has dependents can
+  // close a cycle.
   const known = new Set(needsOf(stored?.annotations.labels ?? {}).map(({ name }) => name));
   if (needsOf(annotations.labels).every(({ name }) => known.has(name))) return;
   if (view.services.find('awaits', annotations.name).length === 0) return;
@@ -70,7 +71,7 @@ export function refuseCircles(
   if (circle !== undefined) throw invalidArgument(circleProblem(circle).text);
 }
 
-/** @throws RpcError InvalidArgument when there is no secret of one of the ids. */
+/** @throws RpcError InvalidArgument if any of the secrets does not exist. */
 export function refuseMissingSecrets(view: View, ids: readonly string[]): void {
   refuseNotFound(
     'secret',
@@ -78,7 +79,9 @@ export function refuseMissingSecrets(view: View, ids: readonly string[]): void {
   );
 }
 
-/** The refusal to remove what services still name: `secret 'a' is in use by the following service: web`. */
+/**
+ * The error for removing an object in use: `secret 'a' is in use by the following service: web`.
+ */
 export function inUse(what: string, kind: string, users: readonly string[]): RpcError {
   const noun = users.length === 1 ? kind : `${kind}s`;
   return invalidArgument(`${what} is in use by the following ${noun}: ${users.join(', ')}`);

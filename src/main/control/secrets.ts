@@ -1,4 +1,4 @@
-/** Secrets: their data comes in, and never out of this API (CTL40 to CTL46). */
+/** Secrets, whose data this API accepts but never returns (CTL40 to CTL46). */
 import { bytesEqual } from '../../shared/kit/deep-equal.ts';
 import { labelsProblems } from '../../shared/model/checks/name-checks.ts';
 import { secretProblems } from '../../shared/model/checks/payload-checks.ts';

@@ -1,4 +1,4 @@
-/** How many tasks of a service run and how many should, counted on rows without decoding any. */
+/** Counts a service's running and desired tasks from rows, without decoding them. */
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
 import type {
   ListServiceStatusesRequest,
@@ -28,7 +28,7 @@ export function serviceStatusHandlers(
   };
 }
 
-/** One status for each id asked for, in that order. */
+/** One status per requested ID, in request order. */
 async function statuses(
   { store, nextTurn }: ControlContext,
   { services }: ListServiceStatusesRequest,
@@ -95,7 +95,10 @@ export function desiredAndCompleted(
   };
 }
 
-/** Each counts once, and not while it has a task under way: a node that was given up may tell of an end later. */
+/**
+ * The slots that have completed and have no active task. A node that was down may report a
+ * completion late.
+ */
 function completedSlots(tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
   const slots = new Set<SlotKey>();
   for (const task of tasks) if (task.state === TaskState.COMPLETE) slots.add(slotOf(task, rules));
@@ -104,14 +107,14 @@ function completedSlots(tasks: readonly TaskRow[], rules: Rules): ReadonlySet<Sl
   return slots;
 }
 
-/** Where a task is meant to run, or would be if it had not ended for good. */
+/** The nodes where a task is meant to run, or would be if it had not ended permanently. */
 function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
   const isOpen = ({ nodeId }: TaskRow): boolean => gateOf(view.nodes.get(nodeId), rules) === 'open';
   const counting = tasks.filter((task) => isWanted(task) || (endedByItself(task) && isOpen(task)));
   return new Set(counting.map(({ nodeId }) => nodeId));
 }
 
-/** The wire's counts are numbers here; nobody has more tasks than those can tell apart. */
+/** Clamps a count to a safe integer; no cluster has that many tasks. */
 function asNumber(amount: bigint): number {
   return Number(amount < Number.MAX_SAFE_INTEGER ? amount : Number.MAX_SAFE_INTEGER);
 }

@@ -90,7 +90,7 @@ function create(context: ControlContext, request: CreateServiceRequest): Promise
   });
 }
 
-/** A job runs at once, or when its schedule says so for the first time from now on. */
+/** A job runs immediately, or at its next scheduled time. */
 function begunWith({ env }: ControlContext, spec: ServiceSpec): Init<Service> {
   const now = timestampOf(env.nowMs());
   if (!isJob(spec)) return {};
@@ -161,7 +161,7 @@ function refuseIngressMisuse({ networks }: View, spec: ServiceSpec): void {
   refuseProblems(ingressProblems(spec, { get: (id) => networks.get(id), hasIngress }));
 }
 
-/** What the cluster must have for the spec to become the service's own. */
+/** Validates the new spec against the cluster's other objects. */
 function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
   if (!deepEqual(stored.spec.endpoint, spec.endpoint)) {
     refusePortConflicts(view, spec, stored.id);
@@ -172,7 +172,10 @@ function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
   refuseCircles(view, spec, stored.spec);
 }
 
-/** Spec and previous spec change places, so that a second rollback undoes the first. A stopped service stays stopped. */
+/**
+ * Swaps the spec and the previous spec, so a second rollback undoes the first. A stopped service
+ * stays stopped.
+ */
 function rolledBack({ env }: ControlContext, view: View, stored: Service): Service {
   if (stored.previousSpec === undefined) {
     throw failedPrecondition(`service ${stored.id} does not have a previous spec`);
@@ -185,7 +188,7 @@ function rolledBack({ env }: ControlContext, view: View, stored: Service): Servi
     );
   }
   const now = timestampOf(env.nowMs());
-  // A job has no rollout that could end it.
+  // A job has no rollout to complete the rollback.
   const status = isJob(stored.spec)
     ? { state: ROLLBACK_COMPLETED, message: 'rollback completed', completedAt: now }
     : { state: ROLLBACK_STARTED, message: 'manually requested rollback' };
@@ -199,7 +202,7 @@ function rolledBack({ env }: ControlContext, view: View, stored: Service): Servi
   };
 }
 
-/** Every update of a job runs it anew, but for one with a schedule, unless that is forced. */
+/** An update reruns a job. A scheduled job reruns only if the update is forced. */
 function nextRun(
   context: ControlContext,
   view: View,
@@ -219,7 +222,7 @@ function nextRun(
   };
 }
 
-/** More completions would open a run again that is over: such a job awaits its next one, as a new job does. */
+/** More completions would reopen a finished run, so the job waits for its next one instead. */
 function runAfterChange(view: View, stored: Service, spec: ServiceSpec): JobStatus | undefined {
   const { id, jobStatus } = stored;
   if (awaitsFirstRun(stored) || completionsOf(spec) <= completionsOf(stored.spec)) return jobStatus;

@@ -2,7 +2,7 @@
 import type { RpcError } from '../../shared/rpc/errors.ts';
 import { StoreError, type StoreErrorCode } from '../store/transaction.ts';
 
-/** Runs a write of the store, with the call's own words for some of the store's refusals. */
+/** Runs a store write, replacing the listed store errors with the call's own. */
 export function inWords<T>(
   words: Readonly<Partial<Record<StoreErrorCode, RpcError>>>,
   fn: () => T,

@@ -1,11 +1,10 @@
 /**
- * Lists of tasks, of which there may be a million.
+ * Lists tasks, of which there may be a million.
  *
- * The index that finds the fewest tasks is asked, or all are gone through, beginning by beginning of
- * their ids; they are filtered and written in pieces, with the event loop free in between. So the
- * answer is no snapshot: a task is as it was when its turn came, whole, and one that is gone by then
- * is left out. The answer is built from each task's stored bytes, and a task is decoded only when a
- * filter must look inside.
+ * It uses the most selective index, or scans all tasks by ID prefix, and yields to the event loop
+ * between pieces. The result is therefore not a snapshot: each task is consistent as of when it was
+ * read, and one removed by then is omitted. The response is built from stored bytes; a task is
+ * decoded only if a filter requires it.
  */
 import { isDirty } from '../../shared/model/dirty.ts';
 import { runtimeName, taskName } from '../../shared/model/names.ts';
@@ -18,14 +17,14 @@ import { isOneOf, matchesLabels, startsWithOneOf } from './filters.ts';
 
 /** Time that one piece may take. */
 const PIECE_MS = 4;
-/** Tasks between two looks at the clock. */
+/** Tasks between clock checks. */
 const TASKS_PER_BATCH = 64;
 
 export type ListOptions = {
-  /** Ends the list, with its reason, when nobody waits for it any more. */
+  /** Aborts the listing when the caller is gone. */
   readonly signal?: AbortSignal;
   readonly pieceMs?: number;
-  /** Without most of their specs. */
+  /** Omits most of each spec. */
   readonly isBrief?: boolean;
 };
 
@@ -48,12 +47,12 @@ export async function listTasks(
   return new Encoded(answer.bytes());
 }
 
-/** The answer while it grows. Between two pieces it holds ids and bytes, never a row. */
+/** Builds the response. Between pieces it holds only IDs and bytes, never rows. */
 class Answer {
   readonly #filters: ListTasksRequestFilters;
   readonly #batches: Iterator<Batch>;
   readonly #brief: BriefTasks | undefined;
-  /** What the pieces have written, one part each. */
+  /** The encoded output, one part per piece. */
   readonly #parts: Uint8Array[] = [];
   #ids: Iterator<string> = [].values();
 
@@ -67,7 +66,7 @@ class Answer {
     this.#batches = batches.values();
   }
 
-  /** Goes on until the time is up; false when no task is left. */
+  /** Continues until the time is up; returns false when no task is left. */
   grow(view: View, pieceMs: number): boolean {
     const untilMs = performance.now() + pieceMs;
     const written: Uint8Array[] = [];
@@ -112,10 +111,10 @@ function fieldHeader(length: number): Uint8Array {
 /** Field 1, length-delimited. */
 const TASKS_TAG = 0x0a;
 
-/** Ids of tasks that may pass. All ids of one batch stand before those of the next. */
+/** Returns candidate task IDs. All IDs of a batch sort before those of the next. */
 type Batch = (tasks: TaskTable) => readonly string[];
 
-/** What an index finds is taken at once up to this many; beyond it, all tasks are gone through. */
+/** An index is used up to this many matches; beyond that, all tasks are scanned. */
 const INDEXED_MAX = 10_000;
 
 function batchesOf(tasks: TaskTable, filters: ListTasksRequestFilters): readonly Batch[] {
@@ -134,13 +133,13 @@ function batchesOf(tasks: TaskTable, filters: ListTasksRequestFilters): readonly
     .map((beginning) => (table) => beginningWith(table, beginning));
 }
 
-/** A beginning may be a whole short id, and then begins other beginnings too. */
+/** A one-character ID is also a prefix of other IDs, which must be excluded. */
 function beginningWith(tasks: TaskTable, beginning: string): readonly string[] {
   const ids = idsOf(tasks.byIdPrefix(beginning));
   return ids.filter((id) => id.slice(0, 2) === beginning);
 }
 
-/** The index that finds the fewest; undefined when none has few enough, or no filter has one. */
+/** The most selective index; undefined if none applies or all match too many tasks. */
 function indexed(
   tasks: TaskTable,
   { serviceIds, nodeIds, desiredStates }: ListTasksRequestFilters,
@@ -163,19 +162,19 @@ function indexed(
   return best !== undefined && best.count <= INDEXED_MAX ? best.ids : undefined;
 }
 
-/** Sum over the filter's values; a filter without any narrows nothing. */
+/** Sums over the filter's values; Infinity for an empty filter. */
 function total<T>(values: readonly T[], count: (value: T) => number): number {
   return values.length === 0 ? Infinity : values.reduce((sum, value) => sum + count(value), 0);
 }
 
 const idsOf = (rows: readonly TaskRow[]): readonly string[] => rows.map((row) => row.id);
 
-/** Each once, in order. */
+/** Sorts and removes duplicates. */
 function inOrder(ids: readonly string[]): readonly string[] {
   return [...new Set(ids)].toSorted((a, b) => (a < b ? -1 : 1));
 }
 
-/** What is cheap to look at comes first. */
+/** Checks the cheapest filters first. */
 function passes(view: View, row: TaskRow, filters: ListTasksRequestFilters): boolean {
   return (
     isOneOf(filters.serviceIds, row.serviceId) &&

@@ -34,7 +34,7 @@ function get({ store }: ControlContext, request: GetTaskRequest): Task {
   );
 }
 
-/** At once: its slot is filled again. */
+/** Removes the task immediately; its slot is then refilled. */
 async function remove(
   { store }: ControlContext,
   request: RemoveTaskRequest,

@@ -1,6 +1,6 @@
 /**
- * Volumes of cluster storage: create, get, list, update, remove (CTL70 to CTL73). What a storage
- * plugin does for them is not this service's business.
+ * Cluster volumes: create, get, list, update, remove (CTL70 to CTL73). This service does not call
+ * storage plugins.
  */
 import { refuseMissingSecrets } from './references.ts';
 import { volumeChangeProblems, volumeProblems } from '../../shared/model/checks/volume-checks.ts';

@@ -1,6 +1,6 @@
 /**
- * Writes an `AssignmentsMessage` around bytes that exist already: a task's own encoding is copied in
- * as it stands, never built from an object again (architecture: encode once, forward bytes).
+ * Encodes an `AssignmentsMessage` around existing bytes. A task's stored encoding is copied
+ * unchanged instead of being rebuilt from an object.
  */
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import {
@@ -27,7 +27,7 @@ const TAG = {
   task: (1 << 3) | 2,
   secret: (2 << 3) | 2,
   config: (3 << 3) | 2,
-  /** Of every object. */
+  /** The same in every object. */
   id: (1 << 3) | 2,
 } as const;
 
@@ -67,8 +67,8 @@ function writeRemoval(itemTag: number, id: string): void {
 }
 
 /**
- * Undefined when the object was removed meanwhile: the task will then fail on the node, and say so. What a driver
- * keeps the store has not.
+ * Undefined if the object was removed meanwhile, so that the task fails on the node with that
+ * reason, or if a driver provides the secret.
  */
 function dependencyBytes(view: View, dependency: Dependency): Uint8Array | undefined {
   if (dependency.kind === 'secret') {
@@ -81,10 +81,9 @@ function dependencyBytes(view: View, dependency: Dependency): Uint8Array | undef
 }
 
 /**
- * The bytes of the message that tells a node `delta`. Secrets and configs stand before the tasks that
- * need them.
+ * Encodes the message for `delta`. Secrets and configs precede the tasks that need them.
  *
- * @param sequence number of the stream's message before this one; 0 for the first.
+ * @param sequence the number of the stream's previous message; 0 for the first.
  */
 export function assignmentsMessage(
   view: View,

@@ -1,7 +1,6 @@
 /**
- * The Dispatcher service of the leader: all that workers say and are told, in their sessions and heartbeats,
- * the streams of what they are assigned, and their reports. Which nodes are here, and
- * what becomes of silent ones, is for the nodes' controller to say.
+ * The leader's Dispatcher service: workers' sessions, heartbeats, assignment streams and status
+ * reports. The nodes controller decides about liveness.
  */
 import { isIP } from 'node:net';
 import { durationOf, timestampOf } from '../../shared/model/time.ts';
@@ -52,11 +51,11 @@ import { type Report, StatusWriter } from './status-writer.ts';
 import { Streams, type AssignmentStream, type Stream } from './streams.ts';
 import { Traffic } from './traffic.ts';
 
-/** How long changes for a node are gathered before they are sent, unless traffic is light. SwarmKit waits 100 ms. */
+/** The batching window for a node's changes, unless traffic is light. SwarmKit waits 100 ms. */
 const ASSIGNMENT_WINDOW_MS = 10;
-/** Changed tasks in one message, so that a Docker Engine takes it. */
+/** Maximum changed tasks per message, to stay within Docker Engine's size limit. */
 const CHANGES_PER_MESSAGE = 1000;
-/** What a Docker Engine takes in one message; the workers of this project take any. */
+/** Docker Engine's message size limit. Skein workers have none. */
 const ENGINE_RECEIVES_BYTES = 4 << 20;
 
 export type DispatcherOptions = {
@@ -65,13 +64,13 @@ export type DispatcherOptions = {
   readonly log: Log;
   /** This manager's node. */
   readonly nodeId: string;
-  /** Every manager, this one included; asked anew for each session message. */
+  /** All managers, including this one. Called for each session message. */
   readonly managers: () => readonly WeightedPeer[];
-  /** Where secrets come from that the store has not. */
+  /** Provides the secrets whose data is not in the store. */
   readonly secretDrivers: SecretDrivers;
-  /** Whether calls of nodes wait in line for their answers; never, unless given. */
+  /** Whether nodes' calls are queued; false by default. */
   readonly callsWait?: () => boolean;
-  /** The real ones unless given: for a simulation. */
+  /** Replaced in simulations. */
   readonly turns?: Turns;
   /** Batches assignments even when traffic is light. */
   readonly alwaysGathers?: boolean;
@@ -85,7 +84,7 @@ const NO_CHANGES: Delta = {
   releasedDependencies: [],
 };
 
-/** The answer to a report, which has no fields. */
+/** The empty response to a status report. */
 const ACKNOWLEDGED = new Encoded(Buffer.alloc(0));
 
 const stopped = (): RpcError => new RpcError(Code.ABORTED, 'dispatcher is stopped');
@@ -137,15 +136,15 @@ export class Dispatcher {
     this.implementations = [dispatcher, nodes];
   }
 
-  /** Begins to serve the nodes, of which this term's controller keeps account. */
+  /** Starts serving, with this term's nodes controller. */
   start(nodes: Nodes): void {
     this.#nodes = nodes;
     this.#unwatch = this.#options.store.watch((commit) => this.#commit(commit, nodes));
   }
 
   /**
-   * Ends every stream. While this manager still leads, reports that were acknowledged are written and
-   * nodes are marked as looking for a manager.
+   * Ends all streams. If this manager still leads, it writes the acknowledged reports and marks the
+   * nodes DISCONNECTED.
    */
   async stop(leading: boolean): Promise<void> {
     const nodes = this.#nodes;
@@ -163,12 +162,12 @@ export class Dispatcher {
     this.#statuses.stop();
   }
 
-  /** Tells every node the managers again; called when they change. */
+  /** Resends the manager list to every node. */
   managersChanged(): void {
     this.#streams.markSessions();
   }
 
-  /** Whether a node hears what its session tells; undefined while this manager does not lead. */
+  /** Whether a node has an open session stream; undefined while this manager does not lead. */
   hasSession(nodeId: string): boolean | undefined {
     return this.#nodes === undefined ? undefined : this.#streams.sessions.has(nodeId);
   }
@@ -177,14 +176,14 @@ export class Dispatcher {
     this.#options.log.warn({ error }, text);
   }
 
-  /** Nodes that are gone or given up have no streams. */
+  /** Also ends the streams of nodes that were removed or are down. */
   #commit(commit: Commit, nodes: Nodes): void {
     for (const nodeId of this.#streams.commit(commit)) {
       if (!nodes.isHere(nodeId)) this.#streams.end(nodeId, notRegistered);
     }
   }
 
-  /** @throws what a caller without a valid session is told, or `whenStopped`. */
+  /** @throws RpcError for an invalid session, or `whenStopped`. */
   #check(caller: Caller, sessionId: string, whenStopped = stopped): Nodes {
     if (this.#nodes === undefined) throw whenStopped();
     const verdict = this.#nodes.check(caller.nodeId, sessionId);
@@ -193,7 +192,7 @@ export class Dispatcher {
     return this.#nodes;
   }
 
-  /** Opens a session and gives its id; resolves when the node's READY is committed. */
+  /** Opens a session and returns its ID once the node's READY is committed. */
   async #register(request: SessionRequest, caller: Caller, nodes: Nodes): Promise<string> {
     const { env, store } = this.#options;
     const { nodeId } = caller;
@@ -215,7 +214,7 @@ export class Dispatcher {
     return sessionId;
   }
 
-  /** Gives the id of the node's session: that which it had, if it still counts, or a new one. */
+  /** Returns the node's session ID: its previous one if that is still valid, or a new one. */
   async #openSession(request: SessionRequest, caller: Caller): Promise<string> {
     const nodes = this.#nodes;
     if (nodes === undefined) throw stopped();
@@ -230,7 +229,7 @@ export class Dispatcher {
     return sessionId;
   }
 
-  // Not one function with what follows, whose frame would keep the request for as long as the session.
+  // Separate from `#keepSession`, whose frame would otherwise keep the request alive.
   #session(request: SessionRequest, caller: Caller, sink: Sink<SessionMessage>): Promise<void> {
     return this.#openSession(request, caller).then((id) => this.#keepSession(id, caller, sink));
   }
@@ -306,7 +305,7 @@ export class Dispatcher {
     return {};
   }
 
-  /** Opens a stream that is told of the node's tasks from now on, and first of all it has. */
+  /** Opens a stream that gets all of the node's tasks, and then their changes. */
   #openAssignments(nodeId: string, sessionId: string): AssignmentStream {
     const assignments = new NodeAssignments();
     this.#options.store.view((view) => {
@@ -387,8 +386,8 @@ export class Dispatcher {
   }
 
   /**
-   * The message once drivers have answered. A task that can't have its secret is not begun: it is rejected here,
-   * in words. One that runs goes on.
+   * Builds the message after calling secret drivers. A task whose secret is unavailable is rejected
+   * with the reason if it has not started; a running one continues.
    */
   async #withDriven(
     driven: DrivenSecrets,
@@ -420,7 +419,7 @@ export class Dispatcher {
     this.#statuses.report(reports);
   }
 
-  /** The form that agents before assignments used: all tasks, on each change. */
+  /** The legacy stream for old agents: all tasks, on each change. */
   async #tasks(request: TasksRequest, caller: Caller, sink: Sink<TasksMessage>): Promise<void> {
     const { store } = this.#options;
     await this.#eachBatch(caller, request.sessionId, sink.signal, async (stream) => {

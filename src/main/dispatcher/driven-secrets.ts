@@ -1,6 +1,6 @@
 /**
- * What drivers have given for the tasks of one node (DSP16, DSP17). A driver is asked once for each task, and
- * what is for that task alone goes to the node under an id of its own.
+ * The driver-provided secrets of one node's tasks (DSP16, DSP17). A driver is called once per task,
+ * and a task-specific value is sent under its own ID.
  */
 import { Secret, type Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
@@ -8,29 +8,29 @@ import type { SecretDrivers } from '../plugins/secret-drivers.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import { type Delta, dependenciesOf } from './core/assignments.ts';
 
-/** Drivers are asked for so many secrets of a node at a time. */
+/** Maximum concurrent driver calls per node. */
 const CALLS = 16;
 
-/** One secret that a driver is to be asked for. */
+/** A secret to request from a driver. */
 export type Want = { readonly secret: Secret; readonly task: Task };
 
 type Answers = {
   readonly secrets: readonly { readonly taskId: string; readonly secret: Secret }[];
-  /** Why, by task. */
+  /** Error messages by task ID. */
   readonly refused: ReadonlyMap<string, string>;
 };
 
-/** What the node is to be told, and what drivers have to be asked for before. */
+/** A pending message, and the driver calls that it needs first. */
 export type Asking = {
   readonly delta: Delta;
   readonly dropped: readonly string[];
   readonly wants: readonly Want[];
 };
 
-/** What a message carries beside what the store holds. */
+/** The driver-provided part of a message. */
 export type Given = {
   readonly secrets: readonly Secret[];
-  /** Ids of those that were for tasks that have ended. */
+  /** IDs of the task-specific secrets of ended tasks. */
   readonly dropped: readonly string[];
 };
 
@@ -41,16 +41,16 @@ const isOver = (row: TaskRow | undefined): boolean =>
 
 export class DrivenSecrets {
   readonly #drivers: SecretDrivers;
-  /** Secrets that the node's tasks need and a driver keeps. */
+  /** IDs of the driver-provided secrets that the node's tasks need. */
   readonly #kept = new Set<string>();
-  /** What was sent for each task alone. */
+  /** By task ID: the task-specific secrets that were sent. */
   readonly #own = new Map<string, string[]>();
 
   constructor(drivers: SecretDrivers) {
     this.#drivers = drivers;
   }
 
-  /** What drivers are to be asked for before the node is told of this; most often nothing. */
+  /** The driver calls needed before `delta` can be sent; usually none. */
   wants(view: View, delta: Delta): readonly Want[] {
     for (const { kind, id } of delta.dependencies) {
       if (kind === 'secret' && view.secrets.get(id)?.spec.driver !== undefined) this.#kept.add(id);
@@ -73,7 +73,7 @@ export class DrivenSecrets {
     return secrets.map((secret) => ({ secret, task }));
   }
 
-  /** Ids of what the node has for tasks that have ended. */
+  /** Forgets ended tasks and returns the IDs of their task-specific secrets. */
   drop(view: View): readonly string[] {
     const dropped: string[] = [];
     for (const [taskId, ids] of this.#own) {
@@ -84,7 +84,7 @@ export class DrivenSecrets {
     return dropped;
   }
 
-  /** What drivers give for each task, and why others can't have theirs. Never rejects. */
+  /** Calls the drivers and returns their secrets and errors. Never rejects. */
   async ask(wants: readonly Want[]): Promise<Answers> {
     const secrets: Answers['secrets'][number][] = [];
     const refused = new Map<string, string>();

@@ -1,23 +1,24 @@
 /**
- * When each stream's loop may send: some time after there was something to send, so that changes gather,
- * and only a few loops in one turn of the event loop. Where changes come faster than they can be sent, a
- * loop waits for its next place in the line, and more gathers meanwhile: the messages become fewer and
- * larger, and turns stay short. Where there is little to do nobody waits longer than the time.
+ * Paces the assignment streams. Each waits for a batching window, and only a few send per
+ * event-loop iteration. Under load a stream waits longer in the queue and collects more changes, so
+ * messages become fewer and larger and iterations stay short. Otherwise it waits only for the
+ * window.
  *
- * Each message brings reports back. While calls wait already, more messages only lengthen their line, and a
- * call that waits long costs more: the collector moves it twice, and frees it while the thread stands still.
+ * Each message causes status reports. If calls are already queued, more messages lengthen that
+ * queue, and a long-queued call is expensive: the garbage collector moves it twice and frees it in
+ * a pause.
  */
 
 import type { Turns } from '../kit/turns.ts';
 
-/** Loops that go on in one turn; never none, so that no flood of calls keeps a node from its tasks. */
+/** Streams resumed per turn; never 0, so that a flood of calls cannot starve assignments. */
 const LOOPS_PER_TURN = { usually: 8, whileCallsWait: 1 } as const;
 
 export class Pace {
   readonly #windowMs: number;
   readonly #turns: Turns;
   readonly #callsWait: () => boolean;
-  /** In the order in which they came. */
+  /** In arrival order. */
   #waiting: { readonly dueMs: number; readonly go: () => void }[] = [];
   #next = 0;
   #isScheduled = false;
@@ -60,7 +61,7 @@ export class Pace {
       this.#next += 1;
       first.go();
     }
-    // Also where somebody always waits, those who went are let go.
+    // Compact the queue even if it never empties.
     if (this.#next * 2 >= this.#waiting.length) {
       this.#waiting = this.#waiting.slice(this.#next);
       this.#next = 0;

@@ -3,13 +3,10 @@ import { SessionMessage } from '../../shared/wire/gen/dispatcher.ts';
 import type { WeightedPeer } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
 
-/** Weight of a manager among those that a node chooses from. */
+/** A manager's weight in a node's choice of manager. */
 export const MANAGER_WEIGHT = 10;
 
-/**
- * The full message. `managers` must list every manager each time: a node forgets those that are not
- * named.
- */
+/** The full message. `managers` must always be complete, because a node forgets unlisted ones. */
 export function sessionMessage(
   view: View,
   nodeId: string,

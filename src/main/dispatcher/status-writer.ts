@@ -1,10 +1,10 @@
 /**
- * Brings what the nodes report about their tasks into the store, in bulk.
+ * Writes nodes' task status reports to the store in batches.
  *
- * Reports are acknowledged when they are queued: a node tells everything again when it registers
- * anew, so nothing is lost with a manager. Of several reports on one task within a window only the
- * last is written; that, and one transaction for all, is what makes thousands of reports a second
- * cheap. A state never goes back (DSP10 to DSP12).
+ * A report is acknowledged when it is queued. Nothing is lost with a manager, because a node
+ * resends all statuses when it registers again. Only each task's last report in a window is
+ * written, in shared transactions, which makes thousands of reports a second cheap. A state never
+ * goes back (DSP10 to DSP12).
  */
 import type { Timestamp } from '../../shared/wire/gen/well-known.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
@@ -15,23 +15,23 @@ import { MOVE_FAILED } from '../../shared/model/rebalance.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 
 export const STATUS_WRITER = {
-  /** How long a report waits for others when few come. */
+  /** The batching window under light load. */
   windowMs: 20,
-  /** So many calls within a window are a stream of them: what has gathered waits for another window. */
+  /** This many calls in one window extend the batch by another window. */
   busyCalls: 32,
-  /** What is enough for its transaction and its commit to cost little beside it. */
+  /** A batch of this size amortizes its commit and is not extended. */
   enoughReports: 500,
-  /** How many windows a report waits at most: as long as SwarmKit lets every one wait, 100 ms. */
+  /** Maximum windows per batch: 100 ms, which SwarmKit always waits. */
   windowsMax: 5,
-  /** This many go at once. */
+  /** A batch of this size is written immediately. */
   reportsMax: 10_000,
 } as const;
 
 export type Report = {
   readonly taskId: string;
-  /** The task's place in the store when the report came. */
+  /** The task's place in the store when the report arrived. */
   readonly place: number;
-  /** Who reports. */
+  /** The reporting node. */
   readonly nodeId: string;
   readonly status: TaskStatus;
 };
@@ -51,7 +51,7 @@ export class StatusWriter {
   #timer: Cancel | undefined;
   /** Windows that the oldest report has waited. */
   #windows = 0;
-  /** Calls that came within this window. */
+  /** Calls in the current window. */
   #calls = 0;
   #writing: Promise<void> = Promise.resolve();
 
@@ -59,7 +59,7 @@ export class StatusWriter {
     this.#options = options;
   }
 
-  /** Queues the reports of one call. One about a lower state than an earlier one of this window is old news. */
+  /** Queues one call's reports. Ignores a report with a lower state than the queued one. */
   report(reports: readonly Report[]): void {
     for (const report of reports) {
       const earlier = this.#reports.get(report.taskId);
@@ -76,7 +76,7 @@ export class StatusWriter {
     return this.#options.turns.after(STATUS_WRITER.windowMs, this.#onWindow);
   }
 
-  /** The end of a window: under load it goes on, so that fewer commits carry more each. */
+  /** Ends a window, or extends it under load to make fewer, larger commits. */
   readonly #onWindow = (): void => {
     const { busyCalls, enoughReports, windowsMax } = STATUS_WRITER;
     this.#windows += 1;
@@ -112,13 +112,13 @@ export class StatusWriter {
     this.#writing = Promise.all([this.#writing, written.catch(onError)]).then(() => undefined);
   }
 
-  /** Resolves when all that was queued until now has been written or has failed. */
+  /** Resolves when all reports queued so far have been written or have failed. */
   async drain(): Promise<void> {
     this.#flush();
     await this.#writing;
   }
 
-  /** Forgets what is queued: this manager no longer leads. */
+  /** Drops the queue when this manager stops leading. */
   stop(): void {
     this.#reset();
     this.#reports.clear();
@@ -129,8 +129,8 @@ const sameTime = (a: Timestamp | undefined, b: Timestamp | undefined): boolean =
   a?.seconds === b?.seconds && a?.nanos === b?.nanos;
 
 /**
- * Whether a report repeats what is stored: engines tell old states again and again. To a task that has ended the
- * leader may have added when the next is tried, or why none is, and to one that runs, why its move failed.
+ * Whether a report repeats the stored status, as Docker Engines often do. Ignores text that the
+ * leader added: restart details on an ended task, or a failed move on a running one.
  */
 function sameReport(stored: TaskStatus, report: TaskStatus): boolean {
   const a = stored.runtimeStatus?.value;

@@ -1,6 +1,6 @@
 /**
- * The open streams of the nodes, and which of them each commit concerns. A commit only marks streams;
- * each stream's own loop reads the store when it is its turn to send.
+ * The nodes' open streams. A commit only marks the streams that it affects; each stream's loop
+ * reads the store when it sends.
  */
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Commit, TaskChange } from '../store/transaction.ts';
@@ -45,7 +45,7 @@ export class Streams {
   readonly sessions = new ByNode<Stream>();
   readonly assignments = new ByNode<AssignmentStream>();
 
-  /** Marks the streams that a commit concerns. Gives the ids of nodes that were changed or deleted. */
+  /** Marks the streams that a commit affects. Returns the IDs of changed or removed nodes. */
   commit(commit: Commit): string[] {
     const changed: string[] = [];
     for (const change of commit.changes) {
@@ -79,7 +79,7 @@ export class Streams {
     for (const session of this.sessions.all()) session.flag.set();
   }
 
-  /** Ends the streams of a node, but for those of the session `except`. Most often there are none. */
+  /** Ends a node's streams, except those of the session `except`. Usually there are none. */
   end(nodeId: string, error: () => Error, except = ''): void {
     for (const streams of [this.sessions, this.assignments]) {
       for (const stream of streams.of(nodeId)) {

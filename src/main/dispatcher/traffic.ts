@@ -12,7 +12,7 @@ export class Traffic {
     this.#nowMs = nowMs;
   }
 
-  /** Counts an event. Returns whether the last period, with this one, has had no more than light traffic. */
+  /** Counts an event. Returns whether traffic in the last period, including it, was light. */
   count(): boolean {
     const nowMs = this.#nowMs();
     const isLight = nowMs - (this.#times[this.#oldest] ?? nowMs) >= LIGHT_TRAFFIC.periodMs;

@@ -1,9 +1,9 @@
 /**
- * Who is calling, and may they: pure functions.
+ * Pure functions for authenticating and authorising callers.
  *
- * A caller is a verified certificate, or somebody whom a manager forwards in metadata, or nobody.
- * Only certificates of this cluster's organisation count, and only those not removed from it. A manager's
- * certificate counts as a worker's once the store says that the node is a worker.
+ * A caller is a verified certificate, an identity that a manager forwards in metadata, or
+ * anonymous. Only this cluster's certificates are accepted, except those of removed nodes. A
+ * manager's certificate is treated as a worker's once the store has the node as a worker.
  */
 import type { X509Certificate } from 'node:crypto';
 import type { PeerCertificate } from 'node:tls';
@@ -14,9 +14,9 @@ import { SERVICES } from '../../shared/wire/gen/services.ts';
 export const Role = { MANAGER: 'swarm-manager', WORKER: 'swarm-worker' } as const;
 export type Role = (typeof Role)[keyof typeof Role];
 
-/** What a certificate says about its holder. */
+/** The identity in a certificate. */
 export type Identity = {
-  /** Common name. Empty when nobody is known. */
+  /** Common name. Empty for an anonymous caller. */
   readonly nodeId: string;
   /** First organization: the cluster id. */
   readonly organization: string;
@@ -24,21 +24,21 @@ export type Identity = {
   readonly roles: readonly string[];
 };
 
-/** On whose behalf a handler works. `nodeId` is set whenever the method's table asks for a role. */
+/** The caller of a handler. `nodeId` is set whenever the method requires a role. */
 export type Caller = Identity & {
-  /** `ip:port` of whoever asked first, also through a forwarder. */
+  /** `ip:port` of the original caller, even if the call was forwarded. */
   readonly remoteAddress: string;
-  /** Came over this node's control socket, and counts as this node itself. */
+  /** The call came over this node's control socket, and has this node's identity. */
   readonly local: boolean;
-  /** `host:port` where the caller itself says that it is reached: a manager to another one. */
+  /** The `host:port` that a calling manager advertises. */
   readonly listensAt?: string;
-  /** Node id of the manager that passed the call on. */
+  /** Node ID of the manager that forwarded the call. */
   readonly forwardedBy: string | undefined;
   /** The name of the API token that the call was authorised for. */
   readonly token?: string | undefined;
 };
 
-/** What a listener knows of a connection. */
+/** The remote end of a connection. */
 export type Peer = {
   readonly identity: Identity | undefined;
   readonly address: string;
@@ -54,14 +54,14 @@ export type Forwarded = {
   readonly remoteAddress: string;
 };
 
-/** What a cluster knows of certificates beside its roots; nothing unless given. */
+/** Optional exceptions to certificate verification, from the cluster's records. */
 export type Records = {
   /**
-   * Whether the cluster has given a node this very certificate: whoever was away while the root was replaced
-   * has none of the new one yet.
+   * Whether this exact certificate was issued to a node. A node that was down during a root
+   * rotation has none from the new root.
    */
   readonly isOnRecord?: ((leaf: X509Certificate) => boolean) | undefined;
-  /** Whether it counts though it has expired. */
+  /** Whether to accept the certificate although it has expired. */
   readonly mayBeExpired?: ((leaf: X509Certificate) => boolean) | undefined;
 };
 
@@ -70,7 +70,7 @@ export type Policy = Records & {
   readonly organization: string;
   /** True for a node that was removed from the cluster. */
   readonly isRemoved: (nodeId: string) => boolean;
-  /** True for a node that is a worker in this manager's store. A node that the store does not have is none. */
+  /** True for a node that is a worker in this manager's store; false for an unknown node. */
   readonly isWorker?: ((nodeId: string) => boolean) | undefined;
 };
 
@@ -96,7 +96,7 @@ function list(value: string | readonly string[] | undefined): readonly string[] 
   return typeof value === 'string' ? [value] : value;
 }
 
-/** The identity in a verified certificate; `undefined` when it names nobody. */
+/** The identity in a verified certificate; `undefined` if it has no CN and no O. */
 export function identityOf(certificate: PeerCertificate): Identity | undefined {
   const subject: Partial<Record<string, string | string[]>> = { ...certificate.subject };
   const nodeId = list(subject['CN']).at(0) ?? '';
@@ -126,7 +126,7 @@ export function forwardedFrom(header: Header): Forwarded | undefined {
 
 const denied = (text: string): RpcError => new RpcError(Code.PERMISSION_DENIED, text);
 
-/** Go prints a string list so. */
+/** Formats a string list as Go does. */
 const goList = (items: readonly string[]): string => `[${items.join(' ')}]`;
 
 function direct(
@@ -154,7 +154,7 @@ function stillManager<T extends Identity>(identity: T, policy: Policy): T {
   throw denied(`Permission denied: node ${identity.nodeId} is no longer a manager`);
 }
 
-/** Runs a check and, when it refuses, says so in the words of the outer rule. */
+/** Runs a check, and prefixes its refusal with `outer`. */
 function within(outer: string, check: () => Identity): Identity {
   try {
     return check();
@@ -175,7 +175,7 @@ function relayed(forwarded: Forwarded, roles: readonly string[], policy: Policy)
   if (organization !== policy.organization) {
     throw denied(`Permission denied: organization mismatch, expecting: ${policy.organization}`);
   }
-  // SwarmKit forgets this check for forwarded callers: a removed node could go through a follower.
+  // SwarmKit omits this check, so a removed node could call through a follower.
   if (policy.isRemoved(nodeId)) {
     throw denied(`Permission denied: node ${nodeId} was removed from swarm`);
   }
@@ -183,9 +183,9 @@ function relayed(forwarded: Forwarded, roles: readonly string[], policy: Policy)
 }
 
 /**
- * The manager that passes somebody else's call on.
+ * Authorises the manager that forwards a call.
  *
- * @throws RpcError PermissionDenied when the peer may not speak for others.
+ * @throws RpcError PermissionDenied if the peer may not forward calls.
  */
 export function authoriseForwarder(peer: Peer, policy: Policy): Identity {
   return within('unauthorized forwarder role', () =>
@@ -194,9 +194,9 @@ export function authoriseForwarder(peer: Peer, policy: Policy): Identity {
 }
 
 /**
- * The caller of a method that asks for one of `roles`.
+ * Authorises the caller of a method that requires one of `roles`.
  *
- * @throws RpcError PermissionDenied, in SwarmKit's words.
+ * @throws RpcError PermissionDenied, with SwarmKit's text.
  */
 export function authorise(
   peer: Peer,
@@ -230,7 +230,7 @@ export function authoriseCall(
   return stillManager(caller, policy);
 }
 
-/** The manager that passed a call on, if it is one that may. */
+/** The manager that forwarded a call, if it is authorised to. */
 function forwarderOf(peer: Peer, policy: Policy): Identity | undefined {
   try {
     return authoriseForwarder(peer, policy);
@@ -240,7 +240,7 @@ function forwarderOf(peer: Peer, policy: Policy): Identity | undefined {
   }
 }
 
-/** The caller of a method that anybody may call: whoever can be recognised, else nobody. */
+/** The caller of a public method: its identity if that is valid, or else anonymous. */
 export function recognise(peer: Peer, forwarded: Forwarded | undefined, policy: Policy): Caller {
   try {
     return authorise(peer, forwarded, Object.values(Role), policy);

@@ -1,6 +1,6 @@
 /**
- * What every call goes through before and after its handler, whatever its shape: where it is answered,
- * who may call, decoding, and turning errors into statuses.
+ * The steps common to all call types: routing, authorisation, decoding, and converting errors to
+ * statuses.
  */
 import type { PeerCertificate } from 'node:tls';
 import type { Metadata } from '@grpc/grpc-js';
@@ -14,24 +14,24 @@ import type { LiveCalls } from './live-calls.ts';
 import type { AnyHandler, Relay, RelayContext } from './service.ts';
 import { Encoded, type Method } from '../../shared/rpc/service.ts';
 
-/** What gRPC knows of a call of any shape. */
+/** The part of a gRPC call that all call types share. */
 export type RawCall = {
   readonly metadata: Metadata;
   getPeer(): string;
   getAuthContext(): { readonly sslPeerCertificate?: PeerCertificate };
 };
 
-/** What a listener decides for every call. */
+/** A listener's policy and state for its calls. */
 export type Gate = {
-  /** Who calls, or an RpcError when they may not. */
+  /** Returns the caller, or throws an RpcError if it is not authorised. */
   readonly admit: (call: RawCall, method: Method) => Caller;
-  /** Whose connection the call came over. */
+  /** The remote end of the call's connection. */
   readonly peer: (call: RawCall) => Peer;
   /** `undefined`: handle the call here. */
   readonly route: (method: Method) => Relay | undefined;
   /** The calls being answered. */
   readonly calls: LiveCalls;
-  /** Where calls that were read wait for their turn. */
+  /** The queue of received calls. */
   readonly line: RequestQueue;
   readonly log: Log;
 };
@@ -79,7 +79,7 @@ export async function* one(bytes: Buffer): AsyncGenerator<Buffer, void> {
 export const noWrite = (): Promise<void> =>
   Promise.reject(new Error('this call has no response stream'));
 
-/** Lets the gate's relay answer a call; `undefined` when it ends well but without a message. */
+/** Answers a call through a relay; `undefined` if it succeeds without a message. */
 export async function relayed(
   relay: Relay,
   { method, gate }: Bound,

@@ -10,10 +10,10 @@ import {
 import { Code, RpcError, rpcError } from '../../shared/rpc/errors.ts';
 import { frame, FrameReader } from './frames.ts';
 
-/** Messages that may wait for a slow reader before the stream is paused. */
+/** Messages buffered for a slow reader before the stream is paused. */
 const QUEUE_MAX = 16;
 
-/** What a stream that was reset without a status means. */
+/** The code for a stream that was reset without a status. */
 const CODE_OF_RESET: Readonly<Record<number, Code>> = {
   [constants.NGHTTP2_CANCEL]: Code.CANCELLED,
   [constants.NGHTTP2_REFUSED_STREAM]: Code.UNAVAILABLE,
@@ -70,12 +70,12 @@ export class ChannelCall {
     return this.#ended.promise;
   }
 
-  /** How it ended; `undefined` while it runs. Messages that came before may still be taken. */
+  /** The outcome; `undefined` while the call runs. Earlier messages can still be taken. */
   get outcome(): RpcError | 'ok' | undefined {
     return this.#outcome;
   }
 
-  /** Whether it ended with its connection: the server may have answered, or never have seen it. */
+  /** Whether its connection was lost, so that the server may or may not have handled it. */
   get connectionLost(): boolean {
     return this.#connectionLost;
   }
@@ -95,7 +95,7 @@ export class ChannelCall {
   async room(): Promise<void> {
     const drained = Promise.withResolvers<void>();
     this.#stream.once('drain', drained.resolve);
-    // Not a race with `ended`: each would stay attached to that promise for as long as the call lasts.
+    // Not a race with `ended`, which would leak a handler per wait until the call ends.
     this.#writers.add(drained.resolve);
     if (this.#outcome === undefined) await drained.promise;
     this.#writers.delete(drained.resolve);
@@ -115,14 +115,14 @@ export class ChannelCall {
     return new Promise((resolve) => (this.#wake = resolve));
   }
 
-  /** Ends the call with this outcome, unless it is over, and tells the server. */
+  /** Ends the call with this error, unless it is over, and notifies the server. */
   cancel(reason: RpcError): void {
     if (this.#outcome !== undefined) return;
     this.#queue.length = 0;
     this.#finish(reason);
   }
 
-  /** Ends the call because its connection is given up. */
+  /** Ends the call because its connection is being closed. */
   lose(reason: RpcError): void {
     if (this.#outcome === undefined) this.#connectionLost = true;
     this.cancel(reason);
@@ -148,7 +148,7 @@ export class ChannelCall {
     this.#wake?.();
   }
 
-  /** The stream closed without a status: with its connection, or by itself. */
+  /** The error for a stream that closed without a status, alone or with its connection. */
   #lost(): RpcError {
     if (this.#session?.destroyed !== false) {
       this.#connectionLost = true;
@@ -168,7 +168,7 @@ export class ChannelCall {
     this.#ended.resolve();
   }
 
-  /** Gives the stream up: nothing to do when both sides have ended it. */
+  /** Closes the stream, unless both sides have ended it. */
   #release(): void {
     if (this.#stream.closed) return;
     if (this.#status === undefined) this.#stream.close(constants.NGHTTP2_CANCEL);

@@ -5,7 +5,7 @@ import { type Bound, decode, encode, failure, noWrite, relayed } from './calls.t
 import type { LiveCall } from './live-calls.ts';
 import type { Method } from '../../shared/rpc/service.ts';
 
-/** Counts a call until gRPC says that it is over, which it does however a call ends. */
+/** Tracks a call until gRPC's `cancelled` event, which fires however a call ends. */
 function follow(
   { gate }: Bound,
   call: { on(event: 'cancelled', listener: () => void): unknown },
@@ -39,7 +39,7 @@ async function answerClientStream(
   return await relayed(relay, bound, call, { requests, signal: live.signal, write: noWrite, here });
 }
 
-/** Sends the one answer of a call; "none" is a good end without a message. */
+/** Sends a call's single response; `undefined` is success without a message. */
 async function respondWith(
   respond: grpc.sendUnaryData<Buffer>,
   answer: Promise<Buffer | undefined>,

@@ -1,7 +1,7 @@
 /**
- * Calling another manager, or this node's control socket: typed clients over the generated table.
+ * Typed clients for another manager or this node's control socket, built from the generated table.
  *
- * Every failure is an `RpcError`, so a caller asks for codes and never for strings.
+ * Every failure is an `RpcError`, so callers check codes and never strings.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { WireError } from '../../shared/wire/runtime.ts';
@@ -27,7 +27,7 @@ function encode(codec: AnyCodec, message: unknown): Uint8Array {
   return message instanceof Encoded ? message.bytes : codec.encode(codec.create(message));
 }
 
-/** What a manager takes, ours and Docker's; one that is sent more breaks off without a word. */
+/** The request limit of Skein and Docker managers, which drop a larger call without a reason. */
 const REQUEST_BYTES_MAX = 4 << 20;
 
 function checkLength({ length }: Uint8Array): void {
@@ -79,7 +79,7 @@ class Limits {
     if (timeoutMs !== undefined) this.#timer = setTimeout(() => this.#end(expired()), timeoutMs);
   }
 
-  /** The call that `opening` yields, or the reason why time or patience ended first. */
+  /** Resolves with the opened call, or rejects if the deadline or signal comes first. */
   async follow(opening: Promise<ChannelCall>): Promise<ChannelCall> {
     const early = Promise.withResolvers<never>();
     this.#reject = early.reject;
@@ -130,7 +130,7 @@ function unary(connection: Connection, method: Method) {
   };
 }
 
-/** The messages of a call as they come; whoever stops reading cancels it. */
+/** Yields a call's messages. Ending the iteration cancels the call. */
 export async function* messagesOf(call: ChannelCall): AsyncGenerator<Buffer, void> {
   try {
     for (;;) {
@@ -164,7 +164,7 @@ class ChannelUpload implements Upload<unknown, unknown>, Duplex<unknown, unknown
   constructor(connection: Connection, method: Method, options: CallOptions) {
     this.#method = method;
     this.#call = new Limits(options).follow(connection.call(method.path, headersOf(options)));
-    // Whoever writes or finishes learns of a failure; it must not crash one who does neither.
+    // `write` and `finish` report a failure; avoid an unhandled rejection without them.
     this.#call.catch(() => undefined);
   }
 
@@ -214,14 +214,14 @@ function callable(connection: Connection, method: Method): unknown {
   return method.responseStream ? serverStream(connection, method) : unary(connection, method);
 }
 
-/** One connection to one place, and the clients of its services. */
+/** A connection to one target, with clients for its services. */
 export class Channel {
   /** `host:port`, or the path of a control socket. */
   readonly address: string;
   readonly #connection: Connection;
   readonly #services = new Map<ServiceName, unknown>();
 
-  /** Connects at the first call. `onLost` is told when a connection has ended, unless by `close`. */
+  /** Connects on the first call. `onLost` is called when a connection ends, except by `close`. */
   constructor(target: ChannelTarget, onLost?: () => void) {
     this.address = placeOf(target);
     this.#connection = new Connection(target, onLost);
@@ -250,7 +250,7 @@ export class Channel {
     return await new Limits(options).follow(this.#connection.call(path, headersOf(options)));
   }
 
-  /** Ends the connection; calls under way fail with `reason`, by default Cancelled. */
+  /** Closes the connection; calls in progress fail with `reason`, by default Cancelled. */
   close(reason?: RpcError): void {
     this.#connection.close(reason);
   }

@@ -1,8 +1,8 @@
 /**
- * Answers that this manager gives from its own state. A read, by the leader or not, waits until that
- * state has everything that was acknowledged, by whichever manager, before the read came. A write that
- * the leader refuses was a read too: the refusal waits until what it was judged by is decided, and a
- * majority has confirmed who leads.
+ * Makes responses from this manager's local state linearizable. A read waits until that state has
+ * every write that any manager acknowledged before the read arrived. A refused write is a read too,
+ * so the refusal waits until the state that caused it is committed and a majority has confirmed the
+ * leader.
  */
 import { cancelled } from './client.ts';
 import { Code, hasCode, type RpcError } from '../../shared/rpc/errors.ts';
@@ -11,17 +11,17 @@ import { noLeader } from '../../shared/rpc/unavailable.ts';
 
 export type ConfirmOptions = {
   /**
-   * Resolves when this manager's state has all that was acknowledged at the time of the call; rejects
-   * with the signal's reason, or with an RpcError when that will never be.
+   * Resolves when the local state has every write acknowledged before the call. Rejects with the
+   * signal's reason, or with an RpcError if that can never happen.
    */
   readonly readIndex: (signal: AbortSignal) => Promise<void>;
   /**
-   * Notes this manager's leadership of now. What it returns resolves when all that was proposed in it
-   * so far is committed, and a majority has confirmed that it goes on; rejects with what a write is
-   * told whose fate is unknown when it does not.
+   * Captures the current term. The returned function resolves when all of that term's proposals so
+   * far are committed and a majority has confirmed it. If the term has ended, it rejects like a
+   * write with an unknown outcome.
    */
   readonly leadership: () => (signal: AbortSignal) => Promise<void>;
-  /** How long a read waits for a leader that a majority confirms. */
+  /** How long a read waits for a majority to confirm a leader. */
   readonly waitLimitMs: number;
 };
 
@@ -30,14 +30,14 @@ type Kind = 'reads' | 'writes';
 export class ConfirmedAnswers {
   readonly #options: ConfirmOptions;
   readonly #waiting = new Set<AbortController>();
-  /** Why nothing is answered any more. */
+  /** The error for all calls after `close`. */
   #closed: RpcError | undefined;
 
   constructor(options: ConfirmOptions) {
     this.#options = options;
   }
 
-  /** For a listener: one that answers each kind of call here. */
+  /** Relays that answer each kind of call locally, for a listener. */
   readonly relays: Readonly<Record<Kind, Relay>> = {
     reads: { relay: (_method, _requests, context) => this.answer('reads', context) },
     writes: { relay: (_method, _requests, context) => this.answer('writes', context) },
@@ -47,7 +47,7 @@ export class ConfirmedAnswers {
     return kind === 'reads' ? this.#read(context) : this.#write(context);
   }
 
-  /** Takes no more calls, and ends those that wait. */
+  /** Rejects waiting and future calls. */
   close(reason: RpcError): void {
     this.#closed ??= reason;
     for (const waiting of this.#waiting) waiting.abort(reason);
@@ -68,7 +68,7 @@ export class ConfirmedAnswers {
     try {
       return await context.here();
     } catch (error) {
-      // Who may not call was told nothing of the state.
+      // An authorisation error reveals nothing about the state.
       if (!hasCode(error, Code.PERMISSION_DENIED)) await this.#wait(goesOn, context.signal);
       throw error;
     }

@@ -1,4 +1,4 @@
-/** gRPC's framing: every message behind one byte of flags and four of length. */
+/** gRPC framing: each message is prefixed with one byte of flags and four of length. */
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 
 const HEAD_BYTES = 5;
@@ -12,12 +12,12 @@ export function frame(message: Uint8Array): Buffer {
   return framed;
 }
 
-/** Cuts a stream of bytes into messages, however it was chopped on the way. */
+/** Splits a byte stream into messages, regardless of chunk boundaries. */
 export class FrameReader {
-  /** Bytes of a message that is not complete yet, with its head. */
+  /** The bytes of an incomplete frame, including its header. */
   #parts: Buffer[] = [];
   #bytes = 0;
-  /** How many bytes make the next step possible: a head, or a head with its message. */
+  /** Bytes needed to continue: a header, or a whole frame. */
   #wanted = HEAD_BYTES;
   readonly #bytesMax: number;
 
@@ -27,10 +27,10 @@ export class FrameReader {
   }
 
   /**
-   * The messages that `chunk` completes. They are views, valid while the caller works on them.
+   * The messages that `chunk` completes, as views that are valid while the caller handles them.
    *
-   * @throws RpcError Internal for a compressed message, which nobody asked for; ResourceExhausted for
-   * one that is too large.
+   * @throws RpcError Internal for a compressed message; ResourceExhausted for one that is too
+   * large.
    */
   push(chunk: Buffer): readonly Buffer[] {
     if (this.#bytes + chunk.length < this.#wanted) {
@@ -66,7 +66,7 @@ export class FrameReader {
   }
 }
 
-/** Size of the frame at the start of `bytes`, or of a head when not even that is there. */
+/** The size of the frame at the start of `bytes`, or of a header if that is incomplete. */
 function frameBytes(bytes: Buffer): number {
   if (bytes.length < HEAD_BYTES) return HEAD_BYTES;
   if (bytes[0] !== 0) throw new RpcError(Code.INTERNAL, 'received a compressed message');

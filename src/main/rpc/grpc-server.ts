@@ -1,4 +1,4 @@
-/** The gRPC server under a listener: every method of its services, by its shape. */
+/** A listener's gRPC server, which registers each method by its call type. */
 import {
   Server,
   ServerInterceptingCall,
@@ -14,7 +14,7 @@ import { UnaryCall } from './unary-call.ts';
 
 const same = (bytes: Buffer): Buffer => bytes;
 
-/** gRPC wants a handler to know the method; the interceptor answers in its place. */
+/** gRPC requires a handler for each method, but the interceptor answers instead. */
 const answeredBefore = (): never => {
   throw new Error('a unary call bypassed its interceptor');
 };
@@ -28,7 +28,7 @@ function register(server: Server, bound: Bound): void {
   }
 }
 
-/** Answers the calls of these methods; client streams go on to gRPC's handlers. */
+/** Answers the calls of these methods; client streams pass through to gRPC's handlers. */
 const ownCalls =
   (methods: ReadonlyMap<string, Bound>): ServerInterceptor =>
   (definition, call) => {
@@ -40,7 +40,7 @@ const ownCalls =
       : new UnaryCall(bound, call);
   };
 
-/** A server that answers these services; it listens nowhere yet. */
+/** A server for these services that is not bound to a port. */
 export function grpcServer(
   services: readonly Implementation[],
   gate: Gate,

@@ -1,43 +1,42 @@
 /**
- * Connections that have come in and wait for their TLS handshake.
+ * Accepted connections that wait for their TLS handshake.
  *
- * A handshake takes this thread about a millisecond. When thousands of nodes come back at once, as
- * after a restart, only a few begin in each turn of the event loop, so that those that are through get
- * their answers meanwhile; and only so many are under way that their clients can follow, since the work
- * on one whose client gives up is lost, and its next attempt is more work still. One that takes long is
- * its client's fault and takes no place from others.
+ * A handshake takes this thread about a millisecond. When thousands of nodes reconnect at once,
+ * only a few handshakes start per event-loop iteration, so that connected clients still get
+ * responses. Concurrent handshakes are limited too, because the work for a client that times out is
+ * wasted and its retry adds more. A slow handshake is the client's fault and stops counting towards
+ * that limit.
  *
- * Node accepts one connection in a turn, the oldest. Were its handshake begun there and then, all others
- * would wait in the kernel, and once that takes longer than a client waits, everybody who is accepted has
- * given up already: thousands of handshakes, and none that succeeds. So turns go by in which connections
- * are only accepted until one brings none.
+ * Node accepts one connection per iteration, the oldest. If each handshake started immediately, the
+ * rest would wait in the kernel, and once that wait exceeds the clients' timeout, no handshake
+ * would ever succeed. So iterations only accept connections until one brings none.
  *
- * The youngest goes first: the oldest will soon be given up by its client, who tries again later, and
- * one that has surely been given up is closed before any work is spent on it.
+ * The queue is LIFO, because the oldest client will soon time out and retry. A connection that has
+ * certainly timed out is closed without a handshake.
  */
 import type { Socket } from 'node:net';
 
 export const HANDSHAKES = {
   /** Handshakes that begin in one turn. */
   perTurn: 8,
-  /** Turns in a row that only accept: after them some begin, even if more connections come all the time. */
+  /** Maximum consecutive accept-only turns, so that handshakes are never starved. */
   acceptTurnsMax: 64,
-  /** Handshakes under way. */
+  /** Maximum concurrent handshakes. */
   atOnceMax: 128,
-  /** A handshake that takes longer no longer counts as under way: its client is slow, or gone. */
+  /** A longer handshake stops counting towards the limit: its client is slow or gone. */
   slowMs: 500,
   /**
-   * A node's agent gives a manager five seconds to open its session. The handshake, the registration and
-   * their answers need as long as the wait when all come at once: what begins later is given up half-way.
+   * An agent allows five seconds to open a session. In a burst, the handshake and registration take
+   * as long as the wait, so one that starts later would time out.
    */
   waitMaxMs: 2500,
-  /** Who was turned away comes again within so long: what a node's agent waits at most. */
+  /** A dropped client retries within this time, which is the agent's maximum backoff. */
   returnMs: 8000,
 } as const;
 
 type QueuedSocket = { readonly socket: Socket; readonly atMs: number };
 
-/** The event loop and its clock; `after` gives a function that takes the call back. */
+/** The event loop and its clock; `after` returns a cancel function. */
 type Turns = {
   readonly nowMs: () => number;
   readonly nextTurn: (run: () => void) => unknown;
@@ -58,15 +57,15 @@ export class HandshakeQueue {
   readonly #turns: Turns;
   /** Oldest first. */
   #waiting: QueuedSocket[] = [];
-  /** Handshakes under way and when they began, oldest first. */
+  /** Handshakes in progress and their start times, oldest first. */
   readonly #underWay = new Map<Socket, number>();
   #turnIsBooked = false;
-  /** Connections came since the last turn. */
+  /** Whether connections arrived since the last turn. */
   #hasCome = false;
   #acceptTurns = 0;
-  /** When connections were last closed that had waited too long. */
+  /** When stale connections were last closed. */
   #turnedAwayAtMs = -Infinity;
-  /** Takes back the call that comes when the oldest handshake counts no more. */
+  /** Cancels the timer for the oldest handshake becoming slow. */
   #cancelWake: (() => void) | undefined;
 
   /** `begin` starts the handshake of a connection; `ended` must follow. */
@@ -75,32 +74,32 @@ export class HandshakeQueue {
     this.#turns = turns;
   }
 
-  /** A connection has come in; nothing was read of it yet. */
+  /** Queues a new connection, from which nothing has been read. */
   add(socket: Socket): void {
     this.#waiting.push({ socket, atMs: this.#turns.nowMs() });
     this.#hasCome = true;
     this.#scheduleTurn();
   }
 
-  /** The handshake of a connection is over, or the connection is: well or not, and even if it never began. */
+  /** Called when a handshake or its connection ends for any reason, even before it began. */
   ended(socket: Socket): void {
     if (this.#underWay.delete(socket) && this.#waiting.length > 0) this.#scheduleTurn();
   }
 
-  /** Whether more come than can be answered: some wait, or were turned away and may not be back yet. */
+  /** Whether the listener is overloaded: connections are queued, or were recently dropped. */
   get isBehind(): boolean {
     if (this.#waiting.length > 0) return true;
     return this.#turns.nowMs() - this.#turnedAwayAtMs < HANDSHAKES.returnMs;
   }
 
-  /** Closes those that wait. */
+  /** Closes the queued connections. */
   clear(): void {
     for (const { socket } of this.#waiting.splice(0)) socket.destroy();
     this.#cancelWake?.();
     this.#cancelWake = undefined;
   }
 
-  /** Begins what may begin in this turn. */
+  /** Starts this turn's handshakes. */
   #work(): void {
     this.#dropStale();
     this.#forgetSlow();
@@ -145,7 +144,7 @@ export class HandshakeQueue {
     this.#work();
   }
 
-  /** When all places are taken: the end of a handshake makes room, or time does. */
+  /** At the limit, wakes up when the oldest handshake becomes slow. */
   #scheduleWake(): void {
     const [oldestMs] = this.#underWay.values();
     if (this.#cancelWake !== undefined || oldestMs === undefined) return;

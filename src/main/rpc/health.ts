@@ -1,18 +1,18 @@
-/** Health service: which parts of a manager serve, by name. */
+/** The Health service: the serving status of a manager's components, by name. */
 import { HealthCheckResponseServingStatus as Serving } from '../../shared/wire/gen/health.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { implement, type Implementation } from './service.ts';
 
 /**
- * `Raft` stands on the remote port, `ControlAPI` on the control socket. `Skein` tells our managers
- * from a Docker Engine's.
+ * `Raft` is served on the remote port, `ControlAPI` on the control socket. `Skein` distinguishes
+ * Skein managers from Docker Engines.
  */
 export type HealthName = 'Raft' | 'ControlAPI' | 'Skein';
 
 export class Health {
   readonly #serving = new Map<string, boolean>();
 
-  /** Names the parts that exist; none of them serves yet. The empty name always serves. */
+  /** The named components start as not serving. The empty name always serves. */
   constructor(names: readonly HealthName[]) {
     for (const name of names) this.#serving.set(name, false);
   }

@@ -1,9 +1,10 @@
 /**
- * The one channel of a follower to its leader: made at the first call, and anew when the leader or this
- * manager's credentials change.
+ * A follower's channel to its leader. It is opened on the first call, and again when the leader or
+ * this manager's credentials change.
  *
- * New credentials leave the calls under way alone: their connection closes after the last of them. A
- * new leader ends them, since the old one may be gone without a goodbye.
+ * After a credentials change, the old connection closes once its calls have finished. A leader
+ * change ends them at once, because the old leader may have vanished without closing the
+ * connection.
  */
 import { Channel } from './client.ts';
 import type { CallOptions } from '../../shared/rpc/service.ts';
@@ -11,12 +12,11 @@ import type { ChannelCall } from './channel-call.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Credentials } from './listener.ts';
 
-/** Who leads. */
 export type Leader = {
   readonly nodeId: string;
   /** `host:port`. */
   readonly address: string;
-  /** This manager itself. */
+  /** Whether the leader is this manager. */
   readonly self: boolean;
 };
 

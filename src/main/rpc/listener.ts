@@ -1,9 +1,9 @@
 /**
- * Where calls come in: the TCP listener for nodes and clients, and the control socket of this node.
+ * The gRPC listeners: TCP for nodes and clients, and this node's control socket.
  *
- * TLS ends here, before gRPC: a client certificate is optional but must verify when there is one, and
- * a client that offers no ALPN is served all the same, since a Docker Engine forgets ALPN after its
- * first certificate renewal. Which services stand on a listener is the caller's list.
+ * TLS is terminated here, before gRPC. A client certificate is optional, but must verify if
+ * present. Clients without ALPN are served too, because a Docker Engine omits ALPN after its first
+ * certificate renewal. The caller chooses each listener's services.
  */
 import { constants, type X509Certificate } from 'node:crypto';
 import { chmod } from 'node:fs/promises';
@@ -39,7 +39,7 @@ import { clientCertificate } from './peer-certificate.ts';
 import { shownChain } from './shown-chain.ts';
 import { subjectOf } from './subject.ts';
 
-/** The certificate that a node shows, and the roots it believes; all PEM. */
+/** A node's certificate, key and trusted roots, all in PEM. */
 export type Credentials = {
   /** Leaf first, then intermediates. */
   readonly certificatePem: string;
@@ -56,12 +56,12 @@ const LISTENER_LIMITS = {
   handshakeTimeoutMs: 10_000,
   /** A connection without any call is closed after this. */
   idleConnectionMs: 300_000,
-  /** The server asks a silent client for a sign of life this often, and waits so long for it. */
+  /** Interval and timeout of the keepalive pings to a silent client. */
   keepalivePeriodMs: 60_000,
   keepaliveTimeoutMs: 20_000,
-  /** What `stop` gives to calls that are being answered. */
+  /** How long `stop` waits for calls in progress. */
   stopGraceMs: 8000,
-  /** What `stop` then gives to answers on their way. */
+  /** How long `stop` then waits for responses to be sent. */
   flushMs: 250,
 } as const;
 
@@ -90,7 +90,7 @@ type CommonOptions = {
   readonly log: Log;
   /** Only tests have other limits. */
   readonly limits?: Partial<ListenerLimits>;
-  /** Says whether to answer a call here (`undefined`) or to pass it on. Default: all here. */
+  /** Returns a relay for a call, or `undefined` to answer it locally, which is the default. */
   readonly route?: (method: Method) => Relay | undefined;
   /** Takes the links that nodes open. Without it, none are offered. */
   readonly onLink?: (socket: tls.TLSSocket, peer: LinkPeer) => void;
@@ -98,14 +98,14 @@ type CommonOptions = {
 
 export type TcpOptions = CommonOptions & {
   readonly host: string;
-  /** 0 takes any free port; `address` tells which. */
+  /** 0 picks a free port, which `address` reports. */
   readonly port: number;
   readonly policy: Policy;
 };
 
 export type SocketOptions = CommonOptions & {
   readonly path: string;
-  /** Who this node is: calls over its control socket count as its own. */
+  /** This node's identity, which calls over its control socket get. */
   readonly self: () => Identity & { readonly remoteAddress: string };
 };
 
@@ -114,15 +114,15 @@ export type Listener = AsyncDisposable & {
   readonly address: string;
   /** The TCP port; 0 for a socket. */
   readonly port: number;
-  /** Whether more connections come than can be answered: some wait for their handshake, or were turned away lately. */
+  /** Whether the listener is overloaded: handshakes are queued, or were recently dropped. */
   readonly isBehind: boolean;
-  /** Calls that were read and wait for their turn. */
+  /** The number of queued calls. */
   readonly callsInLine: number;
-  /** New connections see this certificate and are held against these roots. */
+  /** Sets the certificate and trusted roots for new connections. */
   readonly useCredentials: (credentials: Credentials) => void;
   /** Authorises the open response streams again, and ends those that are now refused. */
   readonly reauthorise: () => void;
-  /** Takes no more calls, lets those under way end for `graceMs`, then cuts every connection. */
+  /** Stops accepting calls, waits up to `graceMs` for current ones, then closes all connections. */
   readonly stop: (graceMs?: number) => Promise<void>;
 };
 
@@ -142,7 +142,7 @@ const secureContext = ({
   minVersion: 'TLSv1.2',
   ciphers: CIPHERS,
   honorCipherOrder: true,
-  // A resumed session would skip the check of the certificate against today's roots.
+  // A resumed session would skip verification against the current roots.
   secureOptions: constants.SSL_OP_NO_TICKET,
 });
 
@@ -166,7 +166,7 @@ function peerOf(call: RawCall): Peer {
   return peer;
 }
 
-/** Certificate checks for the TCP port: by the method's roles, or whoever can be recognised. */
+/** Authorises TCP calls by the method's roles. A public method only identifies its caller. */
 function admitByCertificate(policy: Policy): Gate['admit'] {
   return (call, method) => {
     const peer = peerOf(call);
@@ -204,7 +204,7 @@ function endsOf(socket: net.Socket): string | undefined {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }
 
-/** Connections that the kernel may hold for us; it has a limit of its own as well. */
+/** The listen backlog; the kernel has its own limit too. */
 const BACKLOG = 4096;
 
 const NO_BYTES = Buffer.alloc(0);
@@ -218,11 +218,11 @@ class TlsListener {
   readonly #net: net.Server;
   readonly #tls: tls.Server;
   readonly #handshakes: HandshakeQueue;
-  /** TCP connections still shaking hands, by both their ends: Node does not tell whose TLS it is. */
+  /** TCP sockets in a handshake, by both endpoints: Node does not link a TLS socket to them. */
   readonly #handshaking = new Map<string, net.Socket>();
-  /** The TLS sockets that gRPC has got. */
+  /** The TLS sockets handed to gRPC. */
   readonly #served = new Set<net.Socket>();
-  /** Those that a client's certificate must come from. */
+  /** The roots for verifying client certificates. */
   #roots: readonly X509Certificate[];
   readonly #records: Records | undefined;
   readonly #log: Log;
@@ -260,13 +260,13 @@ class TlsListener {
       ...secureContext(options.credentials),
       requestCert: true,
       rejectUnauthorized: false,
-      // A list would be copied for every connection, into a page that it keeps from being freed.
+      // An ALPN list would be copied for every connection, and each copy would pin a buffer page.
       ALPNCallback: ({ protocols }) =>
         protocols.find((name) => name === 'h2' || (name === LINK.protocol && this.#onLink)),
       handshakeTimeout: limits.handshakeTimeoutMs,
     });
     this.#handshakes = new HandshakeQueue((socket) => this.#shakeHands(socket));
-    // Paused: what a client sends waits in the kernel until its turn has come.
+    // Paused, so that a client's data stays in the kernel until its handshake starts.
     this.#net = net.createServer({ pauseOnConnect: true }, (socket) => this.#onConnection(socket));
     this.#tls.on('secureConnection', (socket) => this.#accept(socket, injector));
     this.#tls.on('tlsClientError', (error, socket) => {
@@ -321,7 +321,7 @@ class TlsListener {
   #shakeHands(socket: net.Socket): void {
     const ends = endsOf(socket);
     if (ends === undefined) {
-      // The control socket, where nobody comes by the thousand; or gone already, which TLS finds out.
+      // The control socket, which needs no limit, or a closed socket, which TLS detects.
       this.#handshakes.ended(socket);
     } else {
       this.#handshaking.set(ends, socket);
@@ -350,10 +350,10 @@ class TlsListener {
       else this.#onLink?.(socket, peer);
       return;
     }
-    // Where gRPC looks whether there is a certificate to ask for.
+    // gRPC reads this to decide whether there is a client certificate.
     socket.authorized = certificate !== undefined;
-    // gRPC asks for it on every call, and Node would make it anew each time. Only its names are asked for,
-    // and the rest would stay as long as the connection.
+    // gRPC calls this for every call, and Node would rebuild the object each time. Only the subject
+    // is used; the rest would occupy memory for the connection's lifetime.
     const names =
       certificate === undefined ? {} : { subject: subjectOf(certificate), raw: NO_BYTES };
     Object.defineProperty(socket, 'getPeerCertificate', { value: () => names });
@@ -373,13 +373,13 @@ class TlsListener {
 
   async #stop(graceMs: number): Promise<void> {
     const closed = new Promise<void>((resolve) => this.#net.close(() => resolve()));
-    this.#grpc.tryShutdown(() => undefined); // says goodbye on every connection
+    this.#grpc.tryShutdown(() => undefined); // sends GOAWAY on every connection
     this.local.close();
     this.#handshakes.clear();
     for (const socket of this.#handshaking.values()) socket.destroy();
     await within(this.#calls.idle(), graceMs);
     this.#calls.endAll();
-    // The last answers are on their way; a client that does not hang up by itself is cut off.
+    // Let the last responses flush, then disconnect clients that have not closed.
     await within(closed, Math.min(graceMs, LISTENER_LIMITS.flushMs));
     for (const socket of this.#served) socket.destroy();
     for (const socket of this.#handshaking.values()) socket.destroy();

@@ -1,6 +1,6 @@
-/** The calls that a listener is answering, and what a handler may ask of its own. */
+/** Tracks a listener's calls in progress, and gives handlers their call's context. */
 
-/** The call is over: the reason of its signal, and what a write after that throws. */
+/** The abort reason of an ended call, and the error of later writes. */
 export class CallEnded extends Error {
   override readonly name = 'CallEnded';
 
@@ -9,11 +9,11 @@ export class CallEnded extends Error {
   }
 }
 
-/** What a handler may ask of its call. The signal is made when it is asked for: most calls need none. */
+/** A handler's call context. The signal is created lazily, because most calls do not use it. */
 export type CallContext = {
   /** Aborted when the call is over: its caller is gone, its deadline has passed, or it was answered. */
   readonly signal: AbortSignal;
-  /** Values of a request header. Only calls of one message each way have it. */
+  /** The values of a request header. Available only in unary calls. */
   header?(name: string): readonly string[];
 };
 
@@ -21,7 +21,7 @@ export type CallContext = {
 export class LiveCall implements CallContext {
   #controller: AbortController | undefined;
   over = false;
-  /** Where its headers are. */
+  /** The request headers. */
   metadata: { get(name: string): readonly (string | Buffer)[] } | undefined;
   /** Set on response streams. It sends the refusal, if the caller may no longer make the call. */
   stream: { isStillAuthorised(): boolean } | undefined;
@@ -44,7 +44,7 @@ export class LiveCall implements CallContext {
   }
 }
 
-/** The calls that a listener is answering: each can be waited for, and all can be ended. */
+/** A listener's calls in progress, which can be awaited or ended together. */
 export class LiveCalls {
   readonly #calls = new Set<LiveCall>();
   #onIdle: (() => void) | undefined;
@@ -62,7 +62,7 @@ export class LiveCalls {
     return new Promise((resolve) => (this.#onIdle = resolve));
   }
 
-  /** Ends every call for its handler. */
+  /** Ends every call, aborting its handler's signal. */
   endAll(): void {
     for (const call of this.#calls) this.end(call);
   }

@@ -1,9 +1,9 @@
 /**
- * Calls that send one message: all but those of a client stream.
+ * The base class of calls with one request message.
  *
- * They are answered where gRPC's interceptors stand, in front of its own handlers, which make a stream
- * object, its metadata and a few promises for each call, and keep them as long as it lasts. Thousands of
- * calls come in a second while tasks come up, and each node has three open all the time.
+ * They are answered in a gRPC interceptor. gRPC's own handlers would create a stream object,
+ * metadata and several promises per call, and keep them until it ends. Thousands of calls arrive
+ * per second while tasks start, and each node keeps three open.
  */
 import {
   Metadata,
@@ -23,7 +23,7 @@ export const isStatus = (code: number): code is GrpcStatus => code in GrpcStatus
 
 export abstract class OneRequestCall extends ServerInterceptingCall implements Listener, RawCall {
   protected readonly bound: Bound;
-  /** gRPC's end of the call, past the checks that an interceptor needs and this does not. */
+  /** The underlying gRPC call, which skips the interceptor checks that are not needed here. */
   protected readonly base: ServerInterceptingCallInterface;
   #metadata: Metadata | undefined;
   #request: Buffer | undefined;
@@ -38,7 +38,7 @@ export abstract class OneRequestCall extends ServerInterceptingCall implements L
   /** Answers, and ends the call with `succeed` or `fail`. */
   protected abstract answer(request: Buffer, live: LiveCall): void;
 
-  /** Takes the place of gRPC's own handler, which would have listened. */
+  /** Registers this object as the listener instead of gRPC's own handler. */
   override start(): void {
     this.base.start(this);
   }
@@ -61,7 +61,7 @@ export abstract class OneRequestCall extends ServerInterceptingCall implements L
   onReceiveHalfClose(): void {
     const request = this.#request;
     if (request === undefined) return this.#refuse('Received no request message');
-    // Not kept: it may be part of a page that many small buffers share.
+    // Not kept, because it may pin a page that many small buffers share.
     this.#request = undefined;
     const { gate, method } = this.bound;
     const live = (this.#live = gate.calls.begin());
@@ -69,7 +69,7 @@ export abstract class OneRequestCall extends ServerInterceptingCall implements L
   }
 
   #begin(request: Buffer, live: LiveCall): void {
-    if (live.over) return; // while it waited
+    if (live.over) return; // ended while it was queued
     try {
       this.answer(request, live);
     } catch (error) {
@@ -77,7 +77,7 @@ export abstract class OneRequestCall extends ServerInterceptingCall implements L
     }
   }
 
-  /** Comes at the end of every call, however it ended. */
+  /** Called at the end of every call, however it ended. */
   onCancel(): void {
     if (this.#live !== undefined) this.bound.gate.calls.end(this.#live);
   }

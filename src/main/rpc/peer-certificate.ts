@@ -1,10 +1,9 @@
 /**
- * Who is at the other end of a TLS connection: the one place where a certificate that was shown is
- * verified, by those who connect and by those who listen.
+ * Verifies TLS peer certificates. Clients and servers both use only this code.
  *
- * OpenSSL's own verdict does not count. While Docker replaces a cluster's root, nodes show the new one as
- * signed by the old one. Both have one name, which OpenSSL takes for a certificate signed by itself, and so
- * it looks no further.
+ * OpenSSL's verdict is ignored. While Docker rotates a cluster's root CA, nodes present the new
+ * root cross-signed by the old one. Both have the same name, so OpenSSL mistakes it for a
+ * self-signed certificate and stops building the chain.
  */
 import type { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
@@ -14,7 +13,7 @@ import { CHAIN_LENGTH_MAX, verifyChain } from '../x509/chains.ts';
 import { checkHolder, Purpose } from '../x509/uses.ts';
 import type { Records } from './authorise.ts';
 
-/** The certificates as they were sent, the holder's first. */
+/** The presented chain, leaf first. */
 function shown(leaf: X509Certificate): readonly X509Certificate[] {
   const chain: X509Certificate[] = [];
   let next: X509Certificate | undefined = leaf;
@@ -43,9 +42,9 @@ function verify(
 }
 
 /**
- * The certificate of a client after the handshake; undefined when it shows none.
+ * The client's verified certificate after the handshake; undefined if it presented none.
  *
- * @throws CertificateError when it shows one that is not to be believed.
+ * @throws CertificateError if the certificate is not trusted.
  */
 export function clientCertificate(
   socket: TLSSocket,
@@ -65,7 +64,7 @@ export function clientCertificate(
   }
 }
 
-/** @throws CertificateError unless the server has shown after the handshake that it is `name`. */
+/** @throws CertificateError unless the server's certificate is trusted and valid for `name`. */
 export function checkServer(
   socket: TLSSocket,
   roots: readonly X509Certificate[],

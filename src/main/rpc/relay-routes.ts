@@ -1,15 +1,13 @@
-/**
- * Where a manager answers which call: as SwarmKit's, and the one place where Skein goes further.
- */
+/** Decides where each call is answered. This follows SwarmKit, except as noted at `PLACES`. */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { Method, ServiceName } from '../../shared/rpc/service.ts';
 
-/** The two ways into a manager. */
+/** A manager's two listeners. */
 export type Entrance = 'tcp' | 'socket';
 
 /**
- * Where a call is answered, and what of it only from a state that is known to be the newest: all that a
- * read tells, or what a write is refused.
+ * Where a call is answered, and which responses must be linearizable: a read's result, or a write's
+ * refusal.
  */
 export type RelayRoute = {
   readonly at: 'leader' | 'here';
@@ -19,9 +17,9 @@ export type RelayRoute = {
 type Places = Readonly<Record<Entrance, RelayRoute['at']>>;
 
 /**
- * SwarmKit answers Control and Logs on the TCP port of whichever manager was asked, and so fails
- * every write there unless that one leads. Here any manager answers any client: writes go to the
- * leader, reads are answered by the manager that was asked, and neither goes back in time.
+ * SwarmKit answers Control and Logs on whichever manager's TCP port was called, so writes fail on a
+ * follower. Here any manager accepts any call: writes go to the leader, reads are answered locally,
+ * and both are linearizable.
  */
 const PLACES: Readonly<Record<ServiceName, Places>> = {
   CA: { tcp: 'leader', socket: 'leader' },
@@ -52,7 +50,7 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   Metrics: { tcp: 'here', socket: 'here' },
   Problems: { tcp: 'here', socket: 'here' },
   Events: { tcp: 'here', socket: 'here' },
-  // What one manager knows and has on its disk; it tells when no leader can.
+  // A manager's local state and disk, which must be available without a leader.
   Operations: { tcp: 'here', socket: 'here' },
   Operator: { tcp: 'leader', socket: 'leader' },
   Certificates: { tcp: 'leader', socket: 'leader' },

@@ -1,4 +1,4 @@
-/** What happens to a node's certificate in the store: pure over objects. */
+/** Pure state transitions of a node's stored certificate. */
 import { type Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { type NodeSpecAvailability, NodeSpecMembership } from '../../../shared/wire/gen/specs.ts';
 import { IssuanceStatusState as State, NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -10,7 +10,7 @@ export function needsCertificate(node: Node): boolean {
   return state === State.PENDING && node.spec.membership === NodeSpecMembership.ACCEPTED;
 }
 
-/** Whether whoever waits for this certificate has their answer. ROTATE: it is there, but old. */
+/** Whether a request has been answered. ROTATE means issued, but due for renewal. */
 export function isSettled(node: Node): boolean {
   const { state } = node.certificate.status;
   return state === State.ISSUED || state === State.FAILED || state === State.ROTATE;
@@ -44,7 +44,7 @@ export function renewing(node: Node, csr: Uint8Array): Node {
       role: node.role,
       csr,
       status: { state: State.RENEW, err: '' },
-      // Until there is another, this is the one by which the node is known.
+      // The old certificate identifies the node until it is replaced.
       certificate: node.certificate.certificate,
       cn: node.id,
     },
@@ -57,25 +57,25 @@ export function issued(node: Node, certificate: Uint8Array): Node {
   return { ...node, certificate: { ...node.certificate, certificate, status } };
 }
 
-/** The node, which is to ask for another certificate when it hears of this. */
+/** Marks the node to request a new certificate. */
 export function askedToRenew(node: Node): Node {
   const status = { state: State.ROTATE, err: '' } as const;
   return { ...node, certificate: { ...node.certificate, status } };
 }
 
-/** The node, which gets its certificate later, with why. */
+/** Records why the node's certificate is delayed. */
 export function waiting(node: Node, err: string): Node {
   const { status } = node.certificate;
   if (status.err === err) return node;
   return { ...node, certificate: { ...node.certificate, status: { ...status, err } } };
 }
 
-/** The node whose request cannot be signed. */
+/** Records why the node's request was refused. */
 export function refused(node: Node, err: string): Node {
   return { ...node, certificate: { ...node.certificate, status: { state: State.FAILED, err } } };
 }
 
-/** Which role a join token gives; `undefined` when it is none of the cluster's. */
+/** The role that a join token grants; `undefined` if it is not one of the cluster's tokens. */
 export function roleOfToken(
   token: string,
   cluster: Cluster,

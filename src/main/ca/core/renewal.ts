@@ -5,11 +5,11 @@ import type { Env } from '../../../shared/kit/env.ts';
 const MINUTE_MS = 60_000;
 
 export const RENEWAL_LIMITS = {
-  /** Renewal falls between these parts of a certificate's life. */
+  /** Renewal happens between these percentages of a certificate's lifetime. */
   fromPercent: 50,
   toPercent: 80,
   retry: { firstMs: 5000, maxMs: 3_600_000 },
-  /** A forced renewal waits so long, for the certificate status to reach every manager. */
+  /** A forced renewal waits this long for the certificate status to reach every manager. */
   forcedDelayMs: 500,
 } as const;
 

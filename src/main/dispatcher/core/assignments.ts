@@ -1,10 +1,9 @@
 /**
- * What one node has been told, and what it must be told next (DSP7 to DSP9).
+ * Tracks what one node has been sent, and what to send next (DSP7 to DSP9).
  *
- * A node is sent its tasks from ASSIGNED on, with the secrets and configs that they name. Changes are
- * only marked here; `take` turns the marks into one message's worth. The first take is the complete
- * set, however large: a node removes whatever it runs that is not in it, so that it cannot be sent in
- * pieces.
+ * A node gets its tasks from ASSIGNED on, with the secrets and configs that they reference. Changes
+ * are only marked here; `take` turns the marks into one message. The first message is the complete
+ * set, however large. It cannot be split, because a node removes every task that is not in it.
  */
 import type { TaskRow } from '../../store/view.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -12,7 +11,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 /** A secret or a config, as tasks refer to it. */
 export type Dependency = { readonly kind: 'secret' | 'config'; readonly id: string };
 
-/** What a message carries: ids; the shell looks up and writes the objects. */
+/** A message's content as IDs; the shell looks up and encodes the objects. */
 export type Delta = {
   readonly complete: boolean;
   readonly dependencies: readonly Dependency[];
@@ -21,7 +20,7 @@ export type Delta = {
   readonly releasedDependencies: readonly Dependency[];
 };
 
-/** Whether the node need not hear of it. */
+/** Whether there is nothing to send. */
 export const isNothing = (delta: Delta): boolean =>
   !delta.complete &&
   delta.dependencies.length +
@@ -56,7 +55,7 @@ export function dependenciesOf(row: Pick<TaskRow, 'shared'>): readonly Dependenc
   return [...found.values()];
 }
 
-/** Whether a committed change of a task that its node has must reach it. */
+/** Whether a committed change of a task must be sent to its node. */
 export function mustSend(old: TaskRow, row: TaskRow): boolean {
   return (
     row.state <= TaskState.ASSIGNED || old.desiredState !== row.desiredState || !row.sameBody(old)
@@ -64,7 +63,7 @@ export function mustSend(old: TaskRow, row: TaskRow): boolean {
 }
 
 export class NodeAssignments {
-  /** What each task of the node needs, unless that is nothing or the task has ended. */
+  /** The dependencies of each task that has any and has not ended. */
   readonly #needs = new Map<string, readonly Dependency[]>();
   /** Users of each dependency that the node holds. */
   readonly #users = new Map<
@@ -72,19 +71,19 @@ export class NodeAssignments {
     { readonly dependency: Dependency; readonly tasks: Set<string> }
   >();
   /**
-   * Whether to send the task for the first time, or again, or only to look whether it has ended. The node
-   * knows all its tasks but the new ones here, so nothing is kept of one that merely runs.
+   * Marked tasks: to send for the first time, to resend, or only to check for having ended. The
+   * node has all its tasks except the new ones here, so an unchanged task needs no state.
    */
   readonly #changed = new Map<string, 'new' | 'send' | 'check'>();
   readonly #removed = new Set<string>();
   #complete = true;
 
-  /** Marks a task that has become the node's. */
+  /** Marks a task that was assigned to the node. */
   add(taskId: string): void {
     this.#changed.set(taskId, this.#removed.delete(taskId) ? 'send' : 'new');
   }
 
-  /** Marks a task of the node whose change it must see. */
+  /** Marks a task whose change must be sent. */
   change(taskId: string): void {
     if (this.#changed.get(taskId) !== 'new') this.#changed.set(taskId, 'send');
   }
@@ -95,7 +94,7 @@ export class NodeAssignments {
     this.#changed.delete(taskId);
   }
 
-  /** Marks a task that has ended: the node may drop what only it needed. */
+  /** Marks a task that has ended, so that its dependencies are released. */
   end(taskId: string): void {
     if (this.#needs.has(taskId) && !this.#changed.has(taskId)) this.#changed.set(taskId, 'check');
   }
@@ -105,8 +104,8 @@ export class NodeAssignments {
   }
 
   /**
-   * What to send now; undefined when the marks come to nothing. `get` reads the committed tasks. After
-   * the first time at most `changesMax` changed tasks are taken, those marked first; the rest stay.
+   * The next message's content; undefined if there is nothing to send. `get` reads committed tasks.
+   * After the first call, it takes at most `changesMax` changed tasks, oldest first.
    */
   take(get: (taskId: string) => TaskRow | undefined, changesMax = Infinity): Delta | undefined {
     const complete = this.#complete;
@@ -139,7 +138,7 @@ export class NodeAssignments {
     return isNothing(delta) ? undefined : delta;
   }
 
-  /** Counts a task as user of what it needs; gives what the node does not hold yet. */
+  /** Records a task's dependencies; returns those that the node does not have yet. */
   #hold(taskId: string, needed: readonly Dependency[]): Dependency[] {
     const fresh: Dependency[] = [];
     for (const dependency of needed) {
@@ -155,7 +154,7 @@ export class NodeAssignments {
     return fresh;
   }
 
-  /** Ends a task's use; gives what nobody on the node uses any more. */
+  /** Releases a task's dependencies; returns those that are now unused. */
   #release(taskId: string): Dependency[] {
     const free: Dependency[] = [];
     for (const dependency of this.#needs.get(taskId) ?? NONE) {
