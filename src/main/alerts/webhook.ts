@@ -1,7 +1,6 @@
 /** Posts a message to an alert's URL. No result contains a part of the URL or of the response. */
 import { createHmac } from 'node:crypto';
-import http from 'node:http';
-import https from 'node:https';
+import { httpRequest, HttpTimeoutError } from '../../shared/host/http.ts';
 import { isAlertType } from '../../shared/model/alerts.ts';
 import type { AlertMessage, StoredAlert } from '../../shared/wire/gen/alerts.ts';
 import { type Origin, type Payload, PAYLOADS } from './core/payload.ts';
@@ -48,33 +47,6 @@ function signatureOf(key: Uint8Array, id: string, body: string, nowMs: number): 
   return { 'webhook-id': id, 'webhook-timestamp': seconds, 'webhook-signature': `v1,${digest}` };
 }
 
-async function statusOf(
-  url: URL,
-  { headers, body }: Payload,
-  signal: AbortSignal,
-  { proxyEnv = process.env, timeoutMs = TIMEOUT_MS }: PostOptions,
-): Promise<number> {
-  const client = url.protocol === 'https:' ? https : http;
-  // The agent's timeout closes a proxy tunnel that is still being opened, which the signal does not reach.
-  const agent = new client.Agent({ proxyEnv, timeout: timeoutMs });
-  const status = Promise.withResolvers<number>();
-  const abort = (): void => status.reject(signal.reason);
-  signal.addEventListener('abort', abort);
-  try {
-    const all = { ...headers, 'user-agent': 'skein' };
-    const request = client.request(url, { method: 'POST', headers: all, agent, signal });
-    request.on('error', status.reject).on('response', (response) => {
-      status.resolve(response.statusCode ?? 0);
-      response.destroy();
-    });
-    request.end(body);
-    return await status.promise;
-  } finally {
-    signal.removeEventListener('abort', abort);
-    agent.destroy();
-  }
-}
-
 /**
  * @returns why the message was not delivered, or undefined if it was
  * @throws the signal's reason
@@ -85,20 +57,29 @@ export async function post(
   options: PostOptions,
 ): Promise<string | undefined> {
   if (!isAlertType(alert.type)) return 'this version of Skein does not support its type';
-  const { clusterId, manager, nowMs, signal, timeoutMs = TIMEOUT_MS } = options;
+  const {
+    clusterId,
+    manager,
+    nowMs,
+    signal,
+    timeoutMs = TIMEOUT_MS,
+    proxyEnv = process.env,
+  } = options;
   const { headers, body } = PAYLOADS[alert.type](message, {
     alert: alert.name,
     clusterId,
     manager,
   });
   const signature = signingKey.length > 0 && signatureOf(signingKey, message.id, body, nowMs);
-  const timeout = AbortSignal.timeout(timeoutMs);
   try {
-    const payload = { headers: { ...headers, ...signature }, body };
-    const limited = AbortSignal.any([signal, timeout]);
-    return refusalOf(await statusOf(new URL(url), payload, limited, options));
+    const { status } = await httpRequest(
+      new URL(url),
+      { method: 'POST', headers: { ...headers, ...signature, 'user-agent': 'skein' }, body },
+      { signal, timeoutMs, proxyEnv, bodyBytesMax: 'unread' },
+    );
+    return refusalOf(status);
   } catch (error) {
     signal.throwIfAborted();
-    return timeout.aborted ? `no response within ${timeoutMs / 1000} s` : causeOf(error);
+    return error instanceof HttpTimeoutError ? error.message : causeOf(error);
   }
 }

@@ -1,15 +1,13 @@
 /** S3's ListObjects, signed with Signature Version 4. It finds the server as restic does. */
 import { createHash, createHmac } from 'node:crypto';
-import http from 'node:http';
-import https from 'node:https';
-import { text } from 'node:stream/consumers';
 import { getCACertificates } from 'node:tls';
+import { httpRequest, isLoopback } from '../../shared/host/http.ts';
 import type { Credentials } from '../../shared/model/backups.ts';
 import { printable } from '../../shared/restic/output.ts';
 
 /** A page has up to 1,000 entries. */
 const PAGES_MAX = 100;
-const BODY_BYTES_MAX = 4 << 20;
+const LIMITS = { timeoutMs: 60_000, bodyBytesMax: 4 << 20 };
 /** By default, restic puts the bucket into the host name for these, and into the path for all other servers. */
 const VIRTUAL_HOSTS = /(?:^|\.)(?:amazonaws\.com(?:\.cn)?|googleapis\.com|aliyuncs\.com)$/;
 const AMAZON = /^s3(?:[.-](?:dualstack\.)?([a-z]{2}-[a-z-]+-\d))?\.amazonaws\.com$/;
@@ -51,26 +49,12 @@ function signedHeaders(url: URL, credentials: Credentials, region: string): Reco
 
 async function get(url: URL, headers: Record<string, string>, signal: AbortSignal) {
   const isSecure = url.protocol === 'https:';
-  const client = isSecure ? https : http;
   // Like restic, it trusts the system's CAs and uses no proxy for this host.
   const ca = isSecure ? [...getCACertificates('default'), ...getCACertificates('system')] : [];
-  const isLoopback = /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/.test(url.hostname);
-  const agent = new client.Agent({ ca, proxyEnv: isLoopback ? {} : process.env, timeout: 60_000 });
-  try {
-    const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
-      client.get(url, { headers, agent, signal }, resolve).on('error', reject);
-    });
-    const reading = text(response);
-    let bytes = 0;
-    response.on('data', (chunk: Buffer) => {
-      if ((bytes += chunk.length) > BODY_BYTES_MAX)
-        response.destroy(new Error('the response is larger than 4 MiB'));
-    });
-    const region = response.headers['x-amz-bucket-region'];
-    return { status: response.statusCode, region, body: await reading };
-  } finally {
-    agent.destroy();
-  }
+  const options = { ...LIMITS, signal, tls: { ca }, proxyEnv: isLoopback(url) ? {} : process.env };
+  const response = await httpRequest(url, { method: 'GET', headers }, options);
+  const region = response.headers['x-amz-bucket-region'];
+  return { status: response.status, region, body: response.body.toString() };
 }
 
 const ENTITIES: Readonly<Record<string, string>> = {

@@ -3,9 +3,10 @@
  * token server that it names, over TLS unless the registry is on this host, and never follow a redirect.
  */
 import * as v from 'valibot';
+import { type HttpRequest, type HttpResponse, isLoopback } from '../../shared/host/http.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { type Credentials, DOCKER_HUB, TOKEN_USER } from '../../shared/model/registries.ts';
-import { type HttpOptions, type HttpRequest, type HttpResponse, isLoopback, send } from './http.ts';
+import { type HttpOptions, send } from './http.ts';
 
 const TIMEOUT_MS = 5000;
 const REDIRECTS_MAX = 5;

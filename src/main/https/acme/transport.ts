@@ -1,14 +1,12 @@
 /** HTTPS requests to an ACME server, with limits on time and size. */
-import type { IncomingMessage } from 'node:http';
-import https from 'node:https';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
+import { httpRequest, type HttpResponse } from '../../../shared/host/http.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import manifest from '../../../../package.json' with { type: 'json' };
 import { AcmeError } from './error.ts';
 import { oneLine } from './messages.ts';
 
-const TIMEOUT_MS = 30_000;
-const RESPONSE_BYTES_MAX = 256 << 10;
+const LIMITS = { timeoutMs: 30_000, bodyBytesMax: 256 << 10 };
 
 export type Reply = {
   readonly status: number;
@@ -36,14 +34,8 @@ function jsonOf(text: string): unknown {
   }
 }
 
-async function replyOf(response: IncomingMessage, nowMs: () => number): Promise<Reply> {
-  let text = '';
-  for await (const chunk of response.setEncoding('utf8')) {
-    text += String(chunk);
-    if (text.length > RESPONSE_BYTES_MAX)
-      throw new Error(`its response exceeds ${RESPONSE_BYTES_MAX} bytes`);
-  }
-  const { statusCode: status = 0, headers } = response;
+function replyOf({ status, headers, body }: HttpResponse, nowMs: () => number): Reply {
+  const text = body.toString();
   return {
     status,
     text,
@@ -63,7 +55,7 @@ function causeOf(error: unknown): string {
 
 /** @param caPem roots to trust besides Node's own; may be empty */
 export function transport(caPem: string, nowMs: () => number, stop: AbortSignal): Send {
-  const trust: { secureContext?: SecureContext } =
+  const tls: { secureContext?: SecureContext } =
     caPem === ''
       ? {}
       : { secureContext: createSecureContext({ ca: [...getCACertificates(), caPem] }) };
@@ -74,26 +66,14 @@ export function transport(caPem: string, nowMs: () => number, stop: AbortSignal)
         `the ACME server named "${oneLine(address)}", which is not an https:// URL`,
       );
     }
-    const timeout = AbortSignal.timeout(TIMEOUT_MS);
-    const signal = AbortSignal.any([stop, timeout]);
-    // The agent's timeout closes a proxy tunnel that is still being opened, which the signal does not reach.
-    const agent = new https.Agent({ ...trust, proxyEnv: process.env, timeout: TIMEOUT_MS });
     const type = body === undefined ? {} : { 'content-type': 'application/jose+json' };
     const headers = { 'user-agent': `skein/${manifest.version}`, ...type };
     try {
-      const response = Promise.withResolvers<IncomingMessage>();
-      signal.addEventListener('abort', () => response.reject(signal.reason));
-      https
-        .request(url, { method, headers, agent, signal }, response.resolve)
-        .on('error', response.reject)
-        .end(body);
-      return await replyOf(await response.promise, nowMs);
+      const options = { ...LIMITS, tls, proxyEnv: process.env, signal: stop };
+      return replyOf(await httpRequest(url, { method, headers, body }, options), nowMs);
     } catch (error) {
       stop.throwIfAborted();
-      const cause = timeout.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : causeOf(error);
-      throw new AcmeError(`cannot reach the ACME server ${url.host}: ${cause}`);
-    } finally {
-      agent.destroy();
+      throw new AcmeError(`cannot reach the ACME server ${url.host}: ${causeOf(error)}`);
     }
   };
 }

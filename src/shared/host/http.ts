@@ -1,0 +1,95 @@
+/** One outgoing HTTP or HTTPS request on its own connection, with limits on time and size. */
+import http from 'node:http';
+import https from 'node:https';
+
+export type HttpRequest = {
+  readonly method: 'GET' | 'HEAD' | 'POST';
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body?: string | undefined;
+};
+
+export type HttpResponse = {
+  readonly status: number;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly body: Buffer;
+};
+
+type HttpOptions = {
+  readonly signal: AbortSignal;
+  /** For the whole request, including the response's body. */
+  readonly timeoutMs: number;
+  /** With `unread`, the request ends when the response's headers arrive. */
+  readonly bodyBytesMax: number | 'unread';
+  /** The variables that name a proxy. */
+  readonly proxyEnv: NodeJS.ProcessEnv;
+  /** Default: Node's own CAs. */
+  readonly tls?: Pick<https.AgentOptions, 'ca' | 'secureContext' | 'rejectUnauthorized'>;
+};
+
+export class HttpTimeoutError extends Error {
+  override readonly name = 'HttpTimeoutError';
+}
+
+export const isLoopback = ({ hostname }: URL): boolean =>
+  /^(?:localhost|127(?:\.\d+){3}|\[::1\])$/.test(hostname);
+
+const MIB = 1 << 20;
+
+function tooLarge(bytes: number): Error {
+  const text = bytes % MIB === 0 ? `is larger than ${bytes / MIB} MiB` : `exceeds ${bytes} bytes`;
+  return new Error(`the response ${text}`);
+}
+
+async function read(
+  response: http.IncomingMessage,
+  bytesMax: number | 'unread',
+): Promise<HttpResponse> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  if (bytesMax === 'unread') response.destroy();
+  else {
+    for await (const chunk of response as AsyncIterable<Buffer>) {
+      bytes += chunk.length;
+      if (bytes > bytesMax) throw tooLarge(bytesMax);
+      chunks.push(chunk);
+    }
+  }
+  const { statusCode: status = 0, headers } = response;
+  return { status, headers, body: Buffer.concat(chunks) };
+}
+
+/**
+ * Resolves for every status, and follows no redirect.
+ * @throws HttpTimeoutError, the signal's reason, or Node's error, whose message may name the host
+ */
+export async function httpRequest(
+  url: URL,
+  { method, headers, body }: HttpRequest,
+  { signal, timeoutMs, bodyBytesMax, proxyEnv, tls }: HttpOptions,
+): Promise<HttpResponse> {
+  signal.throwIfAborted();
+  const client = url.protocol === 'https:' ? https : http;
+  // The agent's timeout closes a proxy tunnel that is still being opened, which `destroy` does not reach.
+  const agent = new client.Agent({ ...tls, proxyEnv, timeout: timeoutMs });
+  const { promise, resolve, reject } = Promise.withResolvers<HttpResponse>();
+  const timer = setTimeout(
+    () => reject(new HttpTimeoutError(`no response within ${timeoutMs / 1000} s`)),
+    timeoutMs,
+  );
+  const abort = (): void => reject(signal.reason);
+  signal.addEventListener('abort', abort);
+  let request: http.ClientRequest | undefined;
+  try {
+    request = client
+      .request(url, { method, headers, agent })
+      .on('error', reject)
+      .on('response', (response) => void read(response, bodyBytesMax).then(resolve, reject))
+      .end(body);
+    return await promise;
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', abort);
+    request?.destroy();
+    agent.destroy();
+  }
+}
