@@ -1,9 +1,11 @@
 /** The few calls to the Docker Engine that this directory makes. The main thread does not load dockerode. */
-import { type IncomingMessage, request } from 'node:http';
-import { text } from 'node:stream/consumers';
 import * as v from 'valibot';
+import { callEngine } from '../../shared/host/engine-call.ts';
 
 export type Engine = { readonly socketPath: string; readonly signal: AbortSignal };
+
+/** Removing a large image takes minutes on a slow disk. */
+const TIMEOUT_MS = 10 * 60_000;
 
 const strings = v.nullish(v.array(v.string()), []);
 const string = v.nullish(v.string(), '');
@@ -34,14 +36,14 @@ async function call(
   path: string,
   tolerated: readonly number[] = [],
 ): Promise<string | undefined> {
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request({ socketPath, method, path, agent: false, signal }, resolve).on('error', reject).end();
+  const { status, body } = await callEngine(socketPath, path, {
+    method,
+    signal,
+    timeoutMs: TIMEOUT_MS,
   });
-  const body = await text(response);
-  const { statusCode = 0 } = response;
-  if (statusCode === 200) return body;
-  if (tolerated.includes(statusCode)) return undefined;
-  throw new Error(`Docker Engine responded with HTTP status ${statusCode}: ${body.trim()}`);
+  if (status === 200) return body;
+  if (tolerated.includes(status)) return undefined;
+  throw new Error(`Docker Engine responded with HTTP status ${status}: ${body.trim()}`);
 }
 
 const imagePath = (name: string): string => `/images/${encodeURIComponent(name)}`;

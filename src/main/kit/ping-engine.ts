@@ -1,5 +1,5 @@
 /** Checks whether a Docker Engine responds on its socket. */
-import { request } from 'node:http';
+import { callEngine } from '../../shared/host/engine-call.ts';
 import { FORWARDED_HEADER, LOOP_STATUS } from '../../shared/kit/engine-loop.ts';
 
 export type PingFailure = {
@@ -18,31 +18,22 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 /** Resolves with undefined if the engine responds in time. Never rejects. */
-export function pingEngine(
+export async function pingEngine(
   socketPath: string,
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<PingFailure | undefined> {
-  return new Promise((resolve) => {
-    const fail = (code: string, otherwise: string): void =>
-      resolve({ code, reason: `${REASONS[code] ?? otherwise} at ${socketPath}` });
-    // A new connection each time: an engine that shuts down closes its listener first.
-    const headers = { [FORWARDED_HEADER]: '1' };
-    const options = { socketPath, path: '/_ping', headers, timeout: timeoutMs, agent: false };
-    const ping = request({ ...options, ...(signal && { signal }) }, (response) => {
-      response.resume();
-      if (response.statusCode === 200) resolve(undefined);
-      else
-        fail(
-          response.statusCode === LOOP_STATUS ? 'SKEIN' : '',
-          `HTTP status ${response.statusCode}`,
-        );
-    });
-    ping.on('timeout', () => {
-      fail('ETIMEDOUT', '');
-      ping.destroy();
-    });
-    ping.on('error', (error) => fail('code' in error ? String(error.code) : '', error.message));
-    ping.end();
+  const failure = (code: string, otherwise: string): PingFailure => ({
+    code,
+    reason: `${REASONS[code] ?? otherwise} at ${socketPath}`,
   });
+  const headers = { [FORWARDED_HEADER]: '1' };
+  try {
+    const { status } = await callEngine(socketPath, '/_ping', { headers, timeoutMs, signal });
+    if (status === 200) return undefined;
+    return failure(status === LOOP_STATUS ? 'SKEIN' : '', `HTTP status ${status}`);
+  } catch (error) {
+    if (!(error instanceof Error)) return failure('', String(error));
+    return failure('code' in error ? String(error.code) : '', error.message);
+  }
 }

@@ -1,10 +1,9 @@
 /** A process that unpauses containers if the node is killed, or hangs, while it has them paused. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type IncomingMessage, request } from 'node:http';
 import { isSea } from 'node:sea';
-import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { callEngine } from '../../shared/host/engine-call.ts';
 
 /** The first argument with which the single binary runs `unpauseAfterCrash`; see tools/binary/entry.ts. */
 const GUARD_ARGUMENT = '--unpause-containers';
@@ -25,16 +24,12 @@ export async function setPaused(
   action: 'pause' | 'unpause',
 ): Promise<boolean> {
   const path = `/containers/${id}/${action}`;
-  const signal = AbortSignal.timeout(CALL_TIMEOUT_MS);
-  const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request({ socketPath, path, method: 'POST', agent: false, signal }, resolve)
-      .on('error', reject)
-      .end();
+  const { status, body } = await callEngine(socketPath, path, {
+    method: 'POST',
+    timeoutMs: CALL_TIMEOUT_MS,
   });
-  const body = await text(response);
-  const { statusCode } = response;
-  if (statusCode === 204) return true;
-  if (statusCode === 404 || statusCode === 409 || body.includes('is not paused')) return false;
+  if (status === 204) return true;
+  if (status === 404 || status === 409 || body.includes('is not paused')) return false;
   throw new Error(`cannot ${action} container ${id.slice(0, 12)}: ${body.trim()}`);
 }
 
