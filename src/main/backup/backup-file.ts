@@ -22,7 +22,7 @@ import {
   RecordWriter,
   type Source,
 } from './records.ts';
-import { newEncryption, Encryptor } from './encryption.ts';
+import { newEncryption, Encryptor, WrongPassphraseError } from './encryption.ts';
 
 export type BackupContent = {
   readonly header: BackupHeader;
@@ -141,10 +141,11 @@ export class BackupFile implements Disposable {
   readonly #encryptor: Encryptor | undefined;
 
   /**
+   * @param alternative is used if `passphrase` is wrong
    * @throws BackupError when its beginning is that of no backup, or its passphrase is missing; the
    * system's errors when it cannot be read
    */
-  constructor(path: string, passphrase?: Uint8Array) {
+  constructor(path: string, passphrase?: Uint8Array, alternative?: Uint8Array) {
     this.#fd = openSync(path, 'r');
     try {
       this.#size = fstatSync(this.#fd).size;
@@ -153,7 +154,10 @@ export class BackupFile implements Disposable {
       this.header = BackupHeader.decode(first.payload);
       if (second?.kind === RecordKind.SEAL) {
         if (passphrase === undefined) throw new PassphraseMissingError();
-        this.#encryptor = Encryptor.forReading(passphrase, BackupSeal.decode(second.payload));
+        const seal = BackupSeal.decode(second.payload);
+        this.#encryptor = Encryptor.forReading(passphrase, seal);
+        if (alternative && !this.#decrypts())
+          this.#encryptor = Encryptor.forReading(alternative, seal);
       }
     } catch (error) {
       closeSync(this.#fd);
@@ -191,6 +195,16 @@ export class BackupFile implements Disposable {
 
   [Symbol.dispose](): void {
     closeSync(this.#fd);
+  }
+
+  #decrypts(): boolean {
+    try {
+      this.pieces().next();
+      return true;
+    } catch (error) {
+      if (error instanceof WrongPassphraseError) return false;
+      throw error;
+    }
   }
 
   #beginning(): BackupRecord[] {

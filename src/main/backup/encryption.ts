@@ -39,6 +39,8 @@ function derive(passphrase: Uint8Array, seal: BackupSeal): Buffer {
   }
 }
 
+export class WrongPassphraseError extends BackupError {}
+
 export class Encryptor {
   readonly #key: Buffer;
 
@@ -69,7 +71,7 @@ export class Encryptor {
     return Buffer.concat([nonce, cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
   }
 
-  /** @throws BackupError when another passphrase sealed it */
+  /** @throws WrongPassphraseError */
   decrypt(encrypted: Uint8Array, before: Uint8Array): Buffer {
     const end = encrypted.length - TAG_BYTES;
     try {
@@ -81,7 +83,7 @@ export class Encryptor {
         decipher.final(),
       ]);
     } catch (error) {
-      throw new BackupError('cannot be decrypted: wrong passphrase', { cause: error });
+      throw new WrongPassphraseError('cannot be decrypted: wrong passphrase', { cause: error });
     }
   }
 }

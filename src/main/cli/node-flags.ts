@@ -1,5 +1,4 @@
 /** The flags that `skein manager` and `skein worker` share, and what they mean. */
-import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Flags } from '@oclif/core';
@@ -20,7 +19,7 @@ import { flagMap, forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
 import { offeredResourcesOf } from '../../shared/spec/syntax/container-settings.ts';
 import { bytesOf, nanoCpusOf } from '../../shared/spec/syntax/quantities.ts';
-import { whyOf } from '../../shared/kit/why.ts';
+import { secretFile } from './secret-file.ts';
 
 /** Docker Swarm's port. */
 export const DEFAULT_PORT = 2377;
@@ -129,19 +128,13 @@ export const nodeFlags = {
 };
 
 /** The join token of the flags, the file or the environment. @throws CommandError that names the file */
-export function joinTokenOf(flags: {
+export async function joinTokenOf(flags: {
   readonly 'join-token'?: string | undefined;
   readonly 'join-token-file'?: string | undefined;
-}): string | undefined {
+}): Promise<string | undefined> {
   const path = flags['join-token-file'];
   if (path === undefined) return flags['join-token'];
-  let token: string;
-  try {
-    token = readFileSync(path, 'utf8').trim();
-  } catch (error) {
-    const why = whyOf(error);
-    throw new CommandError(`cannot read --join-token-file ${path}: ${why}`);
-  }
+  const token = (await secretFile('join-token-file', path)).trim();
   if (token === '')
     throw new CommandError(
       `--join-token-file ${path} is empty; "skein cluster token" on a manager prints the token`,

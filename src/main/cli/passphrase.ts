@@ -1,24 +1,27 @@
-/** The passphrase of a backup, which a file holds: on a command line everybody could read it. */
-import { readFile } from 'node:fs/promises';
+/** The passphrase of a backup. It comes from a file, because other users can read a command line. */
 import { Flags } from '@oclif/core';
 import { CommandError } from './command-error.ts';
-import { whyOf } from '../../shared/kit/why.ts';
+import { secretBytes, secretText } from './secret-file.ts';
 
 export const passphraseFlag = {
   'passphrase-file': Flags.string({
-    description: "File that contains the backup's passphrase; a trailing newline is ignored",
+    description: "File that contains the backup's passphrase; white space around it is ignored",
   }),
 };
 
-/** @throws CommandError that names the flag when the file cannot be read or is empty */
-export async function passphraseOf(path: string | undefined): Promise<Uint8Array | undefined> {
-  if (path === undefined) return undefined;
-  const content = await readFile(path).catch((error: unknown) => {
-    const why = whyOf(error);
-    throw new CommandError(`cannot read --passphrase-file ${path}: ${why}`);
-  });
+/**
+ * The passphrases to try on a backup: first the bytes that older versions used, then the text. A new backup uses the
+ * last one. A file that is not text, such as random bytes, has only the first.
+ *
+ * @throws CommandError that names the flag when the file cannot be read or is empty
+ */
+export async function passphrasesOf(path: string | undefined): Promise<readonly Uint8Array[]> {
+  if (path === undefined) return [];
+  const content = await secretBytes('passphrase-file', path);
   const end = content.at(-1) === 0x0a ? (content.at(-2) === 0x0d ? -2 : -1) : content.length;
-  const passphrase = content.subarray(0, end);
-  if (passphrase.length > 0) return passphrase;
-  throw new CommandError(`--passphrase-file ${path} is empty; write the passphrase to it`);
+  const [exact, text] = [content.subarray(0, end), secretText(content).trim()];
+  if (exact.length === 0)
+    throw new CommandError(`--passphrase-file ${path} is empty; write the passphrase to it`);
+  const isSame = exact.equals(Buffer.from(text));
+  return isSame || text === '' || text.includes('\uFFFD') ? [exact] : [exact, Buffer.from(text)];
 }

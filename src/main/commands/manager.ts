@@ -51,7 +51,8 @@ export class ManagerCommand extends Command {
       stateDir: flags['state-dir'],
       hostname: await hostnameOf(flags),
       forceNewCluster: flags['force-new-cluster'],
-      join: address === undefined ? undefined : { address, token: joinTokenOf(flags) ?? '' },
+      join:
+        address === undefined ? undefined : { address, token: (await joinTokenOf(flags)) ?? '' },
       // Where nothing can run, nothing shall be placed.
       availability: availabilityOf(flags.availability ?? (executor ? 'active' : 'drain')),
       requestedAvailability:

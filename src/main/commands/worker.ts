@@ -39,7 +39,7 @@ export class WorkerCommand extends Command {
     const { daemonLog } = await import('../daemon/daemon-log.ts');
     const { hasIdentity } = await import('../node/identity-files.ts');
     const address = flags['join-addr'];
-    const token = joinTokenOf(flags);
+    const token = await joinTokenOf(flags);
     const stateDir = flags['state-dir'];
     if (!(await hasIdentity(stateDir)) && (address === undefined || token === undefined)) {
       throw new CommandError(

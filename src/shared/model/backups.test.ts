@@ -5,7 +5,6 @@ import {
   locationProblem,
   parseCredentials,
   passphraseProblem,
-  passphraseText,
 } from './backups.ts';
 
 const KEY = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'a/b=' };
@@ -19,11 +18,9 @@ test('a location is an absolute path, or an S3 server with a bucket', () => {
   assert.match(locationProblem(`/${'x'.repeat(1024)}`) ?? '', /limited to 1024/);
 });
 
-test('a passphrase file may have a byte order mark and a line ending, but not two lines', () => {
-  assert.equal(passphraseText(Buffer.from('\uFEFFtwo wörds\r\n')), 'two wörds');
+test('a passphrase is one line of text', () => {
   assert.equal(passphraseProblem('two wörds'), undefined);
-  for (const bad of [Buffer.from('a\nb'), Buffer.from([0xff, 0x41]), Buffer.from('\n')])
-    assert.ok(passphraseProblem(passphraseText(bad)));
+  for (const bad of ['a\nb', '\uFFFDA', '']) assert.ok(passphraseProblem(bad));
 });
 
 test("credentials are read from an environment file or from AWS's format", () => {

@@ -52,9 +52,6 @@ export function locationProblem(location: string): string | undefined {
   return 'the URL must not contain credentials; pass them with --credentials-file';
 }
 
-/** Restic ignores a byte order mark and surrounding white space in a password file, and so does Skein. */
-export const passphraseText = (bytes: Uint8Array): string => new TextDecoder().decode(bytes).trim();
-
 export function passphraseProblem(passphrase: string): string | undefined {
   if (passphrase === '') return 'the passphrase is empty';
   if (passphrase.length > BACKUP_PASSPHRASE_LENGTH_MAX) {

@@ -4,9 +4,9 @@ import type { FileKind } from './compose/kind.ts';
 import type { Source } from './compose/project.ts';
 import { projectName } from './compose/project-name.ts';
 import { Outside, type FileContext } from './outside.ts';
-import { looseTextOf } from './source/encoding.ts';
 import { withVariables } from './source/interpolation.ts';
 import { treeOf } from './source/yaml.ts';
+import { looseTextOf } from '../kit/text-encoding.ts';
 
 /** A name for a cluster whose file gives none: that of the file. */
 export function nameFrom(path: string): string {

@@ -1,13 +1,9 @@
 /** The files with a backup target's passphrase and credentials. */
 import { Flags } from '@oclif/core';
 import { whyOf } from '../../../shared/kit/why.ts';
-import {
-  type Credentials,
-  parseCredentials,
-  passphraseText,
-} from '../../../shared/model/backups.ts';
+import { type Credentials, parseCredentials } from '../../../shared/model/backups.ts';
 import { CommandError } from '../command-error.ts';
-import { flagFile } from '../flag-file.ts';
+import { secretFile } from '../secret-file.ts';
 
 export const credentialsFlag = {
   'credentials-file': Flags.string({
@@ -16,12 +12,13 @@ export const credentialsFlag = {
   }),
 };
 
-export const targetPassphraseOf = (path: string): string =>
-  passphraseText(flagFile('passphrase-file', path));
+/** Restic also ignores white space around a password. */
+export const targetPassphraseOf = async (path: string): Promise<string> =>
+  (await secretFile('passphrase-file', path)).trim();
 
-export function credentialsOf(path: string | undefined): Credentials {
+export async function credentialsOf(path: string | undefined): Promise<Credentials> {
   if (path === undefined) return {};
-  const text = flagFile('credentials-file', path).toString();
+  const text = await secretFile('credentials-file', path);
   try {
     return parseCredentials(text);
   } catch (error) {

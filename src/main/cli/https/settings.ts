@@ -6,7 +6,7 @@ import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 import type { ExternalAccount } from '../../../shared/wire/gen/certificates.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { forFlag } from '../flag-map.ts';
-import { smallTextFile } from './files.ts';
+import { pemFile, secretFile } from '../secret-file.ts';
 
 const editOf =
   (setting: HttpsSetting) =>
@@ -40,7 +40,7 @@ export const HTTPS_EDITS = {
 };
 
 export async function withAcmeCaFile(spec: ClusterSpec, path: string): Promise<ClusterSpec> {
-  const pem = path === '' ? '' : await smallTextFile('acme-ca-file', path);
+  const pem = path === '' ? '' : await pemFile('acme-ca-file', path);
   return forFlag('acme-ca-file', () => {
     if (path !== '' && pem === '') throw new SyntaxProblem(`${path} is empty`);
     return editOf('acmeCa')(spec, pem);
@@ -50,7 +50,7 @@ export async function withAcmeCaFile(spec: ClusterSpec, path: string): Promise<C
 /** Undefined for the empty path. */
 export async function externalAccountIn(path: string): Promise<ExternalAccount | undefined> {
   if (path === '') return undefined;
-  const [keyId = '', key = '', ...rest] = (await smallTextFile('acme-eab-file', path))
+  const [keyId = '', key = '', ...rest] = (await secretFile('acme-eab-file', path))
     .trim()
     .split(/\s+/);
   return forFlag('acme-eab-file', () => {

@@ -1,9 +1,7 @@
 /** `skein alert add`. */
-import { createReadStream } from 'node:fs';
 import { Flags } from '@oclif/core';
 import { addAlert } from '../../../shared/client/alerts.ts';
-import { whyOf } from '../../../shared/kit/why.ts';
-import { ALERT_TYPES, ALERT_URL_LENGTH_MAX, isAlertType } from '../../../shared/model/alerts.ts';
+import { ALERT_TYPES, isAlertType } from '../../../shared/model/alerts.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
@@ -12,23 +10,14 @@ import { forFlag } from '../../cli/flag-map.ts';
 import { alertJson } from '../../cli/present/alerts.ts';
 import { realEnv } from '../../env.ts';
 import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
+import { secretFile } from '../../cli/secret-file.ts';
 
 async function readUrl(path: string): Promise<string> {
   if (/^https?:/i.test(path)) {
     const text = '--url-file: expected the path of a file that contains the URL, or - for stdin';
     throw new CommandError(text, ExitCode.USAGE);
   }
-  let text = '';
-  try {
-    const stream = path === '-' ? process.stdin : createReadStream(path);
-    for await (const chunk of stream.setEncoding('utf8')) {
-      text += String(chunk);
-      if (text.length > 2 * ALERT_URL_LENGTH_MAX) break;
-    }
-  } catch (error) {
-    throw new CommandError(`cannot read --url-file ${path}: ${whyOf(error)}`);
-  }
-  return text.trim();
+  return (await secretFile('url-file', path)).trim();
 }
 
 const msOf = (flag: string, text: string | undefined): number | undefined =>

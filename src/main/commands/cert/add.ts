@@ -5,8 +5,8 @@ import { addCertificate } from '../../../shared/client/certificates.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { smallTextFile } from '../../cli/https/files.ts';
 import { parsePem } from '../../x509/core/pem.ts';
+import { pemFile } from '../../cli/secret-file.ts';
 
 /** Whether the file has one certificate, and that is not self-signed. */
 function lacksChain(text: string): boolean {
@@ -40,8 +40,8 @@ export class CertAddCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(CertAddCommand);
-    const chainPem = await smallTextFile('cert', flags.cert);
-    const keyPem = flags.key === flags.cert ? chainPem : await smallTextFile('key', flags.key);
+    const chainPem = await pemFile('cert', flags.cert);
+    const keyPem = flags.key === flags.cert ? chainPem : await pemFile('key', flags.key);
     const { certificate, replaced } = await withCluster(flags.socket, (cluster) =>
       addCertificate(cluster, { name: args.name, chainPem, keyPem }),
     );

@@ -15,6 +15,7 @@ import { theCluster } from '../../../shared/client/lookup.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
+import { pemFile } from '../../cli/secret-file.ts';
 
 const POLL_MS = 500;
 const CALL = { timeoutMs: 5000 } as const;
@@ -59,9 +60,11 @@ export class ClusterCaCommand extends ClientCommand {
   async run(): Promise<void> {
     const { flags } = await this.parse(ClusterCaCommand);
     const timeoutMs = timeoutMsOf(flags.timeout);
+    const { 'ca-cert': cert, 'ca-key': key } = flags;
     const given = {
-      signingCaCert: fileOf('ca-cert', flags['ca-cert']),
-      signingCaKey: fileOf('ca-key', flags['ca-key']),
+      // Byte for byte, because join tokens contain its digest.
+      signingCaCert: cert === undefined ? new Uint8Array() : flagFile('ca-cert', cert),
+      signingCaKey: Buffer.from(key === undefined ? '' : await pemFile('ca-key', key)),
       ...(flags['external-ca'] && { externalCas: externalCasOf(flags['external-ca']) }),
     };
     await withCluster(flags.socket, async ({ control }) => {
@@ -89,10 +92,6 @@ export class ClusterCaCommand extends ClientCommand {
     }
   }
 }
-
-/** What stands in the file of a flag, if it was given. */
-const fileOf = (flag: string, path: string | undefined): Uint8Array =>
-  path === undefined ? new Uint8Array() : flagFile(flag, path);
 
 async function begin(control: Control, given: Partial<CAConfig>): Promise<void> {
   const { id, meta, spec } = await theCluster(control);

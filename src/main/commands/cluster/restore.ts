@@ -18,13 +18,13 @@ import type { Restored } from '../../restore/restore.ts';
 import { inspectFlags } from '../../cli/client-command.ts';
 import { credentialsFlag, credentialsOf, targetPassphraseOf } from '../../cli/backup/secrets.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
-import { flagFile } from '../../cli/flag-file.ts';
 import { availabilityOf } from '../../cli/availability.ts';
-import { passphraseFlag, passphraseOf } from '../../cli/passphrase.ts';
+import { passphraseFlag, passphrasesOf } from '../../cli/passphrase.ts';
 import { givenIn, localContextFlag, requireLocal } from '../../cli/remote/selection.ts';
 import { processTerminal, type Terminal } from '../../cli/terminal.ts';
 import { realEnv } from '../../env.ts';
 import { findBlobFiles, importBlobFiles } from '../../images/backup.ts';
+import { pemFile } from '../../cli/secret-file.ts';
 
 export class ClusterRestoreCommand extends Command {
   static override summary = "Restore a manager's state directory from a backup";
@@ -102,14 +102,14 @@ export class ClusterRestoreCommand extends Command {
         ? await fetched(flags, resolve(stateDir), cleanup)
         : {
             path: args.file,
-            passphrase: await passphraseOf(flags['passphrase-file']),
+            passphrases: await passphrasesOf(flags['passphrase-file']),
             directory: undefined,
           };
     try {
-      using file = new BackupFile(source.path, source.passphrase);
+      using file = new BackupFile(source.path, ...source.passphrases);
       const availability = availabilityOf(flags.availability);
       const path = flags['ca-key'];
-      const rootKeyPem = path === undefined ? undefined : flagFile('ca-key', path).toString();
+      const rootKeyPem = path === undefined ? undefined : await pemFile('ca-key', path);
       const resumesBackups = flags['resume-backups'];
       const restored = await restore({
         file,
@@ -161,8 +161,8 @@ type TargetFlags = Readonly<
 async function fetched(flags: TargetFlags, stateDir: string, cleanup: AsyncDisposableStack) {
   const { from = '', id } = flags;
   const location = withoutTrailingSlash(isS3(from) ? from : resolve(from));
-  const password = targetPassphraseOf(flags['passphrase-file'] ?? '');
-  const credentials = credentialsOf(flags['credentials-file']);
+  const password = await targetPassphraseOf(flags['passphrase-file'] ?? '');
+  const credentials = await credentialsOf(flags['credentials-file']);
   const problem =
     locationProblem(location) ??
     passphraseProblem(password) ??
@@ -176,7 +176,7 @@ async function fetched(flags: TargetFlags, stateDir: string, cleanup: AsyncDispo
       throw new CommandError(`cannot restore the cluster from ${location}: ${whyOf(error)}`);
     },
   );
-  return { directory, path: join(directory, CLUSTER_FILE), passphrase: Buffer.from(password) };
+  return { directory, path: join(directory, CLUSTER_FILE), passphrases: [Buffer.from(password)] };
 }
 
 const timeOf = ({ header }: BackupFile): string => new Date(millisOf(header.time)).toISOString();

@@ -5,6 +5,7 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import type { Terminal } from '../../cli/terminal.ts';
 import { unlockKeyOf } from '../../cli/unlock-key.ts';
+import { secretText } from '../../cli/secret-file.ts';
 
 export class ClusterUnlockCommand extends ClientCommand {
   static override summary = 'Unlock a manager after a restart';
@@ -21,7 +22,7 @@ export class ClusterUnlockCommand extends ClientCommand {
     const { flags } = await this.parse(ClusterUnlockCommand);
     const text = process.stdin.isTTY
       ? await asked(this.terminal)
-      : (await this.terminal.read()).toString();
+      : secretText(await this.terminal.read());
     const unlockKey = unlockKeyOf(text);
     await withCluster(flags.socket, ({ operations }) => operations.Unlock({ unlockKey }));
     this.print('The manager is unlocked and is starting.');

@@ -5,6 +5,7 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
+import { secretText } from '../../cli/secret-file.ts';
 
 export class RegistryLoginCommand extends ClientCommand {
   static override summary = 'Store credentials with which the nodes pull from a registry';
@@ -55,10 +56,10 @@ export class RegistryLoginCommand extends ClientCommand {
 
   /** Inner line breaks stay: Google's registries take a JSON file as the password. */
   async #password(): Promise<string> {
-    const bytes = await this.terminal.read();
-    if (bytes.includes(0)) {
+    const password = secretText(await this.terminal.read());
+    if (password.includes('\0')) {
       throw new CommandError('cannot read the password: it is not UTF-8 text; save it as UTF-8');
     }
-    return new TextDecoder().decode(bytes).replace(/\r?\n$/, '');
+    return password;
   }
 }

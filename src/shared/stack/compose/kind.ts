@@ -3,12 +3,12 @@
  * Compose it is, unless it says something that only cluster files say.
  */
 import { SERVICE } from '../schema.ts';
-import { looseTextOf } from '../source/encoding.ts';
 import type { Tree } from '../source/tree.ts';
 import { treeOf } from '../source/yaml.ts';
 import { SERVICE_KEYS } from './keys.ts';
 import type { Source } from './project.ts';
 import { entriesOf, wordOf } from './trees.ts';
+import { looseTextOf } from '../../kit/text-encoding.ts';
 
 /** What only one of them has at the top. */
 const CLUSTER_ONLY = ['manager', 'workers'];

@@ -1,17 +1,10 @@
-/** A file's bytes as the text that was saved. */
+/** Decodes a stack's files. */
 import { ConfigError } from '../problems.ts';
 import { FILE_BYTES_MAX, FILE_TOO_LARGE } from './limits.ts';
+import { encodingOf } from '../../kit/text-encoding.ts';
 
-/** DOS has ended texts by a letter of its own, and some editors still do. */
+/** The end-of-file character of DOS, which some editors still write. */
 const DOS_END = '\u001a';
-
-/** How YAML tells encodings apart: by a byte-order mark, or by the zero beside the first letter. */
-function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  if (first === undefined || second === undefined) return 'utf-8';
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';
-  return 'utf-8';
-}
 
 /**
  * Without its byte-order mark; a carriage return alone ends a line where nothing else does.
@@ -34,11 +27,7 @@ export function textOf(bytes: Uint8Array, file: string): string {
   }
 }
 
-/** The same, with marks for what is no Unicode text. */
-export const looseTextOf = (bytes: Uint8Array): string =>
-  new TextDecoder(encodingOf(bytes)).decode(bytes);
-
-/** Where the first byte stands that is no part of a letter. */
+/** The position of the first invalid byte. */
 function firstLoss(
   bytes: Uint8Array,
   encoding: string,
@@ -55,7 +44,7 @@ function firstLoss(
   return { line: lines.length, column: (lines.at(-1)?.length ?? 0) + 1 };
 }
 
-/** Whether a text can begin so; it may end in the middle of a letter. */
+/** Whether the bytes are a valid prefix, which may end inside a character. */
 function begins(encoding: string, bytes: Uint8Array): boolean {
   try {
     new TextDecoder(encoding, { fatal: true }).decode(bytes, { stream: true });

@@ -33,8 +33,8 @@ export class BackupTargetCreateCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(BackupTargetCreateCommand);
-    const passphrase = targetPassphraseOf(flags['passphrase-file']);
-    const credentials = credentialsOf(flags['credentials-file']);
+    const passphrase = await targetPassphraseOf(flags['passphrase-file']);
+    const credentials = await credentialsOf(flags['credentials-file']);
     const { target, updated, localTo } = await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups', 'managers');
       return cluster.backups.CreateTarget({ ...args, passphrase, credentials });
