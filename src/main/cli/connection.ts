@@ -5,7 +5,7 @@ import type { WithAccess } from '../../shared/client/access.ts';
 import type { Cluster, WithUploads } from '../../shared/client/cluster.ts';
 import { Channel } from '../rpc/client.ts';
 import { clusterOver } from '../rpc/cluster.ts';
-import { Code, hasCode, type RpcError } from '../../shared/rpc/errors.ts';
+import { DialError } from '../../shared/rpc/errors.ts';
 import { CommandError } from './command-error.ts';
 import type { Reached, Remote } from '../ssh/dialer.ts';
 import { isRemoteSocket, remoteOf } from './remote/selection.ts';
@@ -13,14 +13,11 @@ import { checkedControl } from '../../shared/client/features.ts';
 
 type Clients = Cluster & WithAccess & WithUploads;
 
-/** Nobody manages at that socket, or nobody yet. */
+/** No manager listens on that socket, or none does yet. */
 export class NoManagerError extends CommandError {}
 
 const clientsOf = (channel: Channel): Clients =>
   clusterOver(channel, checkedControl(clusterOver(channel)));
-
-const isDialError = (error: unknown): error is RpcError =>
-  hasCode(error, Code.UNAVAILABLE) && error.message.startsWith('cannot connect');
 
 /**
  * Like `withCluster`, over SSH. `reached` returns the host of the latest connection.
@@ -38,8 +35,8 @@ export async function withRemote<T>(
     await dialer.connect();
     return await use(clientsOf(channel), () => dialer.reached ?? assert.fail('not connected'));
   } catch (error) {
-    if (!isDialError(error)) throw error;
-    throw new NoManagerError(error.message.split(/; (?=cannot connect to ssh:)/));
+    if (!(error instanceof DialError)) throw error;
+    throw new NoManagerError(error.lines);
   }
 }
 
@@ -61,9 +58,9 @@ export async function withCluster<T>(
   try {
     return await use(clientsOf(channel));
   } catch (error) {
-    if (!isDialError(error)) throw error;
+    if (!(error instanceof DialError)) throw error;
     if (error.message.includes('EACCES')) throw notAllowed(socketPath);
-    const reason = explained(error.message.slice(error.message.indexOf(': ') + 2));
+    const reason = explained(error.failures[0]?.reason ?? '');
     throw new NoManagerError(
       `cannot connect to the manager at ${socketPath} (${reason}). ${HOW_TO_START}`,
     );

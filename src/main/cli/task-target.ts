@@ -1,6 +1,7 @@
 /** What `exec`, `cp` and `port-forward` have in common. */
 import { Flags } from '@oclif/core';
 import { CommandError } from './command-error.ts';
+import { DialError } from '../../shared/rpc/errors.ts';
 
 export const TARGET_HELP =
   'TARGET is a service, a slot such as web.2, or a task ID. Of a service, the running task with the ' +
@@ -19,7 +20,7 @@ export async function attempt<T>(action: string, work: () => Promise<T>): Promis
   } catch (error) {
     if (!(error instanceof Error) || error instanceof CommandError) throw error;
     // `withCluster` recognizes this one, and adds how to start a manager.
-    if (/^cannot connect to (?:\/|ssh:)/.test(error.message)) throw error;
+    if (error instanceof DialError) throw error;
     throw new CommandError(`cannot ${action}: ${error.message}`);
   }
 }

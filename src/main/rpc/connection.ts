@@ -17,7 +17,7 @@ import type { Socket } from 'node:net';
 import tls from 'node:tls';
 import { parseCertificates } from '../x509/chains.ts';
 import { ChannelCall } from './channel-call.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { Code, RpcError, DialError } from '../../shared/rpc/errors.ts';
 import type { Records } from './authorise.ts';
 import { checkServer } from './peer-certificate.ts';
 import { shownChain } from './shown-chain.ts';
@@ -82,8 +82,7 @@ type DialTarget = Exclude<ChannelTarget, { to: 'node' | 'dialer' }>;
 
 type Headers = Readonly<Record<string, string | string[]>>;
 
-const unavailable = (text: string, cause?: unknown): RpcError =>
-  new RpcError(Code.UNAVAILABLE, text, { cause });
+const unavailable = (text: string): RpcError => new RpcError(Code.UNAVAILABLE, text);
 
 /**
  * Why a call got no connection, if that says something of the other side: `refused` when nobody
@@ -198,7 +197,7 @@ function openSocket(target: DialTarget, onSecure: () => void): tls.TLSSocket {
   } catch (error) {
     if (error instanceof RpcError) throw error;
     const text = error instanceof Error ? error.message : String(error);
-    throw unavailable(`cannot connect to ${placeOf(target)}: ${text}`);
+    throw new DialError([{ place: placeOf(target), reason: text }]);
   }
 }
 
@@ -212,7 +211,7 @@ export function dial(target: DialTarget, signal: AbortSignal): Promise<tls.TLSSo
     });
     const fail = (text: string, cause?: unknown): void => {
       socket.destroy();
-      reject(unavailable(`cannot connect to ${placeOf(target)}: ${text}`, cause));
+      reject(new DialError([{ place: placeOf(target), reason: text }], cause));
     };
     const onAbort = (): void => fail('the connection was closed');
     const settle = (): void => {

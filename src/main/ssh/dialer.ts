@@ -1,7 +1,7 @@
 /** Connects to a control socket on another host, through `ssh HOST skein dial-stdio`. */
 import type { TLSSocket } from 'node:tls';
 import { shellQuote } from '../../shared/kit/shell-quote.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { Code, RpcError, DialError } from '../../shared/rpc/errors.ts';
 import { type ChannelTarget, dial } from '../rpc/connection.ts';
 import { subjectField } from '../x509/chains.ts';
 import type { SshAddress } from './address.ts';
@@ -33,8 +33,8 @@ export type Reached = {
 
 type Connected = Reached & { readonly socket: TLSSocket };
 
-const unavailable = ({ text }: SshAddress, reason: string): RpcError =>
-  new RpcError(Code.UNAVAILABLE, `cannot connect to ${text}: ${reason}`);
+const unavailable = ({ text }: SshAddress, reason: string): DialError =>
+  new DialError([{ place: text, reason }]);
 
 /** Has no time limit, because ssh may be waiting for a passphrase. */
 function untilMarker(address: SshAddress, { stream, exited }: Session): Promise<void> {
@@ -84,7 +84,7 @@ async function connectTo(
 
 /** The first manager that can serve; without one, a worker or a locked manager, whose answers explain it (SSH3). */
 async function connectToFirst(remote: Remote, signal: AbortSignal): Promise<Connected> {
-  const failures: string[] = [];
+  const failures: DialError['failures'][number][] = [];
   let fallback: Connected | undefined;
   for (const address of remote.addresses) {
     if (signal.aborted) break;
@@ -103,12 +103,13 @@ async function connectToFirst(remote: Remote, signal: AbortSignal): Promise<Conn
       if (fallback === undefined) fallback = connected;
       else socket.destroy();
     } catch (error) {
-      if (!(error instanceof RpcError)) throw error;
-      failures.push(error.message);
+      if (!(error instanceof DialError)) throw error;
+      failures.push(...error.failures);
     }
   }
   if (fallback !== undefined) return fallback;
-  throw new RpcError(Code.UNAVAILABLE, failures.join('; ') || 'the client was closed');
+  if (failures.length > 0) throw new DialError(failures);
+  throw new RpcError(Code.UNAVAILABLE, 'the client was closed');
 }
 
 export class SshDialer implements Disposable {

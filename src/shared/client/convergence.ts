@@ -6,7 +6,7 @@
  * none of an older spec is meant to run, and that has held for a while. Tasks that were to run once
  * and have completed count as running; a job has converged when it is complete.
  */
-import { isHopeless, needsOf } from '../model/depends-on.ts';
+import { needsOf } from '../model/depends-on.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
 import { durationMs, millisOf } from '../model/time.ts';
 import type { Service, Task } from '../wire/gen/objects.ts';
@@ -19,6 +19,7 @@ import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
+import { awaitsService, taskCause } from '../model/task-cause.ts';
 
 /** What is seen of a service at one moment. */
 export type Observation = {
@@ -317,7 +318,8 @@ export function completedSlots(service: Service, current: readonly Task[]): Read
   return slots;
 }
 
-const waitsInVain = (task: Task): boolean => isLive(task) && isHopeless(task.status.err);
+const waitsInVain = (task: Task): boolean =>
+  isLive(task) && taskCause(task.status) === 'dependency-failed';
 
 /** A waiting task's error names each dependency that is not ready, as in `waits for db to start`. */
 function awaitedBy({ spec }: Service, current: readonly Task[]): readonly string[] {
@@ -326,7 +328,7 @@ function awaitedBy({ spec }: Service, current: readonly Task[]): readonly string
   );
   if (held === undefined) return [];
   const names = needsOf(spec.annotations.labels).map(({ name }) => name);
-  return names.filter((name) => held.status.err.includes(` for ${name} to `));
+  return names.filter((name) => awaitsService(held.status.err, name));
 }
 
 function stopped(task: Task, message: string): Diagnosis {

@@ -25,6 +25,7 @@ import {
   serviceObject,
   skeinCommand,
 } from './diagnosis.ts';
+import { taskCause } from '../model/task-cause.ts';
 
 export type PlacementCause = {
   readonly code: DiagnosisCode;
@@ -185,13 +186,10 @@ function missingPlugin(task: Task, nodes: readonly Node[]): PlacementCause | und
 
 /** The scheduler's error is the best explanation. @param idle nodes that fit, but have no executor */
 export function schedulerCause(task: Task, idle: readonly Node[] = []): PlacementCause {
-  const { err } = task.status;
+  const cause = taskCause(task.status);
   const detail =
     idle.length === 0 ? '' : `the only eligible nodes have no executor: ${nodeNames(idle)}`;
   const command = skeinCommand('service', 'inspect', '--pretty', serviceName(task));
-  if (err.includes('insufficient resources')) {
-    return { code: 'insufficient-resources', detail, command };
-  }
-  const isPort = err.includes('port already in use');
-  return { code: isPort ? 'host-port-in-use' : 'no-suitable-node', detail, command };
+  const isKnown = cause === 'insufficient-resources' || cause === 'host-port-in-use';
+  return { code: isKnown ? cause : 'no-suitable-node', detail, command };
 }

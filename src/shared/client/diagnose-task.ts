@@ -1,5 +1,4 @@
 /** Why a task does not run. */
-import { isHopeless, WAITS_FOR } from '../model/depends-on.ts';
 import { isHeld, isRestarting, isTimedOut, isUnresponsive } from '../model/node-status.ts';
 import type { Node, Task } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
@@ -7,6 +6,7 @@ import type { Control } from './cluster.ts';
 import { type PlacementCause, placementCause, schedulerCause } from './diagnose-placement.ts';
 import { type Diagnosis, type DiagnosisCode, skeinCommand, taskObject } from './diagnosis.ts';
 import { isOver } from './task-order.ts';
+import { taskCause } from '../model/task-cause.ts';
 
 export type TaskDiagnoser = (task: Task) => Diagnosis | undefined;
 
@@ -71,15 +71,14 @@ export function unplaced(task: Task, { code, detail, command }: PlacementCause):
 }
 
 function codeOf(task: Task): DiagnosisCode {
-  const { state, err } = task.status;
+  const { state } = task.status;
+  const cause = taskCause(task.status);
   if (state === TaskState.FAILED) return 'task-failed';
-  if (state === TaskState.REJECTED) {
-    return err.includes('No such image') ? 'image-unavailable' : 'task-rejected';
-  }
+  if (state === TaskState.REJECTED) return cause === 'image-unavailable' ? cause : 'task-rejected';
   if (isOver(task) || state > TaskState.RUNNING) return 'task-stopped';
   if (state === TaskState.NEW) return 'allocation-failed';
-  if (!err.startsWith(WAITS_FOR)) return 'task-waiting';
-  return isHopeless(err) ? 'dependency-failed' : 'dependency-pending';
+  if (cause === 'dependency-failed' || cause === 'dependency-pending') return cause;
+  return cause === 'dependency-blocked' ? 'dependency-pending' : 'task-waiting';
 }
 
 function commandFor(code: DiagnosisCode, { id, serviceAnnotations: { name } }: Task): string {

@@ -3,9 +3,9 @@ import { labelledRoutes, routeName, routesOf, withRoutes } from '../model/http-r
 import { type Route, ROUTE_LIMITS } from '../model/route-syntax.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { Cluster } from './cluster.ts';
-import { isOutOfSequence } from './deploy/state.ts';
 import { ClientError } from './errors.ts';
 import { findService } from './lookup.ts';
+import { isOutOfSequence } from '../rpc/errors.ts';
 
 const UPDATE_ATTEMPTS_MAX = 10;
 

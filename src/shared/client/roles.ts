@@ -1,7 +1,7 @@
 /** Asks the cluster for another role of a node, and waits until the node has it or says what it waits for. */
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeRole } from '../wire/gen/types.ts';
-import { Code, hasCode, RpcError } from '../rpc/errors.ts';
+import { Code, RpcError, DialError, isOutOfSequence } from '../rpc/errors.ts';
 import type { Cluster, Control } from './cluster.ts';
 import { judgeRoleChange, type RoleChange } from './role-change.ts';
 import { Changes, POLL_MS } from './changes.ts';
@@ -51,8 +51,7 @@ export async function askForRole(
       await control.UpdateNode({ nodeId: id, nodeVersion: node.meta.version, spec }, CALL);
       return;
     } catch (error) {
-      const isOld = error instanceof RpcError && error.message === 'update out of sequence';
-      if (!isOld || attempt >= UPDATES_MAX) throw error;
+      if (!isOutOfSequence(error) || attempt >= UPDATES_MAX) throw error;
     }
   }
 }
@@ -103,9 +102,8 @@ async function check(control: Control, { node, role, isOwn }: Subject): Promise<
     // The leader refuses the demoted manager's calls until that has stopped.
     const isWorkers =
       error.code === Code.FAILED_PRECONDITION || error.code === Code.PERMISSION_DENIED;
-    const isGone = hasCode(error, Code.UNAVAILABLE) && error.message.startsWith('cannot connect');
     const demoted = isOwn && role === NodeRole.WORKER;
-    if (demoted && (isWorkers || isGone)) return { state: 'done' };
+    if (demoted && (isWorkers || error instanceof DialError)) return { state: 'done' };
     // Leaders change meanwhile.
     return { state: 'waiting', why: `the manager is not responding (${error.goText})` };
   }

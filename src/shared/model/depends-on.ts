@@ -138,15 +138,3 @@ export const circleText = (circle: readonly string[]): string =>
     .slice(1)
     .map((name, at) => `${circle[at]} waits for ${name}`)
     .join(', ');
-
-/** In what a waiting task says, before the error of a service that will not come to what it waits for. */
-export const HAS_FAILED = ', but it failed: ';
-
-/** How the error of a task that waits for other services begins. */
-export const WAITS_FOR = 'waits for ';
-export const HAS_ENDED = ', but it has ended';
-export const NEVER_COMPLETES = ', but it is started again whenever it ends';
-
-/** Whether a waiting task's error says that it cannot start until the other service is changed. */
-export const isHopeless = (err: string): boolean =>
-  [HAS_FAILED, HAS_ENDED, NEVER_COMPLETES].some((words) => err.includes(words));

@@ -70,6 +70,3 @@ export function protectionText(service: string, target: string): string {
 
 /** What a node has found in a task's container, as in `skein.v1.TaskMounts`. */
 export type MountFacts = Omit<TaskMounts, 'taskId'>;
-
-/** How the error of a task that waits for the node with a bind mount's directory begins. */
-export const DIRECTORY_WAIT = 'waiting for directory ';

@@ -2,6 +2,7 @@
  * What the leader adds to a tracked mount when it sends a task to its node, so that the task cannot
  * start on anything but its record's data. The stored task never has these settings.
  */
+import { CAUSE_WORDS } from './task-cause.ts';
 
 /**
  * A driver option that no driver knows. An engine ignores options for a volume that exists, and
@@ -15,10 +16,6 @@ export const EPOCH_LABEL = 'com.skein.volume.epoch';
 
 /** The error of a task that was rejected because its volume is gone or holds other data. */
 export const missingVolumeText = (name: string, hostname: string): string =>
-  `volume ${name} is missing on node ${hostname}, so the task was not started. Restore the data ` +
+  `volume ${name}${CAUSE_WORDS.volumeMissing}${hostname}, so the task was not started. Restore the data ` +
   `there and run "skein volume adopt ${name} ${hostname}", or start with an empty volume: ` +
   `skein volume reset ${name}`;
-
-/** The volume that an error made by `missingVolumeText` names. */
-export const missingVolumeOf = (err: string): string | undefined =>
-  /^volume (\S+) is missing on node /.exec(err)?.[1];

@@ -59,6 +59,24 @@ export class RpcError extends Error {
   }
 }
 
+/** This process got no connection. A manager that relays such an error sends a plain status instead. */
+export class DialError extends RpcError {
+  /** One for each address that was tried. */
+  readonly failures: readonly { readonly place: string; readonly reason: string }[];
+  readonly lines: readonly string[];
+
+  constructor(failures: DialError['failures'], cause?: unknown) {
+    const lines = failures.map(({ place, reason }) => `cannot connect to ${place}: ${reason}`);
+    super(Code.UNAVAILABLE, lines.join('; '), { cause });
+    this.failures = failures;
+    this.lines = lines;
+  }
+}
+
+/** The object was changed since it was read. SwarmKit's managers report that only by this text. */
+export const isOutOfSequence = (error: unknown): boolean =>
+  error instanceof RpcError && error.message.includes('update out of sequence');
+
 /** True when `error` is a status with this code. */
 export function hasCode(error: unknown, code: Code): error is RpcError {
   return error instanceof RpcError && error.code === code;

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Flags, type Interfaces } from '@oclif/core';
 import manifest from '../../../../package.json' with { type: 'json' };
 import type { Control } from '../../../shared/client/cluster.ts';
-import { RpcError } from '../../../shared/rpc/errors.ts';
+import { RpcError, isOutOfSequence } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
@@ -317,8 +317,7 @@ export class HostSetup {
         await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, CALL);
         return;
       } catch (error) {
-        const isStale = error instanceof RpcError && error.message.includes('out of sequence');
-        if (!isStale || attempt === 5) throw error;
+        if (!isOutOfSequence(error) || attempt === 5) throw error;
       }
     }
   }

@@ -6,7 +6,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { type NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
-import { RpcError } from '../../../shared/rpc/errors.ts';
+import { RpcError, isOutOfSequence } from '../../../shared/rpc/errors.ts';
 import { askForRole, untilRole, type Wait } from '../../../shared/client/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -28,8 +28,7 @@ export async function retryingConflicts(update: () => Promise<void>): Promise<vo
     try {
       return await update();
     } catch (error) {
-      const isOld = error instanceof RpcError && error.message === 'update out of sequence';
-      if (!isOld || attempt >= UPDATES_MAX) throw error;
+      if (!isOutOfSequence(error) || attempt >= UPDATES_MAX) throw error;
     }
   }
 }

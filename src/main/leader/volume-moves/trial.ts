@@ -1,6 +1,5 @@
 /** A move whose task cannot start on the new node goes back (VMOV12). */
 import { millisOf } from '../../../shared/model/time.ts';
-import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import {
@@ -19,6 +18,7 @@ import { volumeRecords } from '../../volumes/records.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
+import { missingVolumeOf } from '../../../shared/model/task-cause.ts';
 
 const { MOVE } = VolumeOperationKind;
 

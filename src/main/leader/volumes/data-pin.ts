@@ -1,7 +1,7 @@
 /** Where a task's volumes and directories let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
-import { BIND_LABEL, DIRECTORY_WAIT } from '../../../shared/model/node-data.ts';
+import { BIND_LABEL } from '../../../shared/model/node-data.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -21,6 +21,7 @@ import {
 import { staysWithBinds } from '../../volumes/node-data/records.ts';
 import { type Pin, pinOf } from './pin.ts';
 import { preferredNodeOf } from './anonymous.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 /** The pin of a task that waits for a node. */
 export function taskPinOf(view: View, row: TaskRow): Pin {
@@ -36,7 +37,7 @@ export function dataPinOf(view: View, claimant: Claimant): Pin {
   const [tie, ...others] = tiesOf(view, claimant);
   if (tie === undefined || ofVolumes.homes?.length === 0) return ofVolumes;
   const hostname = hostnameOf(view, tie.home);
-  const lead = `${DIRECTORY_WAIT}${tie.path} (a bind mount), which is on node ${hostname}`;
+  const lead = `${CAUSE_WORDS.directory}${tie.path} (a bind mount), which is on node ${hostname}`;
   const nowhere = (problem: string): Pin => ({ homes: [], preferred: undefined, lead, problem });
   const nodes = nodesOfMachine(view, tie.home.nodeId);
   const matches = constraintTest(claimant.spec.placement?.constraints ?? []);

@@ -1,6 +1,5 @@
 /** Updates a volume's record from the states of one slot's tasks (VOL2, VOL5, VOL8). */
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -16,6 +15,7 @@ import { placeOf, rehomed } from '../../volumes/records.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
 import { hasPrepared, hasStarted } from './evidence.ts';
+import { missingVolumeOf } from '../../../shared/model/task-cause.ts';
 
 const { NEW, BOUND, MISSING } = VolumeRecordState;
 

@@ -12,7 +12,7 @@ import { bindingsOf, type Claimant } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
 import { isLost, mayMove, outlastsDrain } from '../../volumes/moves/wishes.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
-import { VOLUME_WAIT } from '../services/core/volume-wait.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 export type Pin = {
   /** The only nodes that may get the task; undefined for any. */
@@ -39,7 +39,7 @@ export function pinOf(view: View, claimant: Claimant): Pin {
   if (held !== undefined) {
     const doubt = held.operation ? undefined : unconfirmedDoubt(held, isLost(view, held));
     const why = doubt === undefined ? `, which is ${operationText(held)}` : `: ${doubtText(doubt)}`;
-    const problem = `${VOLUME_WAIT}${held.name}${why}${failoverHint(view, held)}`;
+    const problem = `${CAUSE_WORDS.volume}${held.name}${why}${failoverHint(view, held)}`;
     return { homes: [], preferred: undefined, lead: problem, problem };
   }
   const records = bound.filter(isHomed);
@@ -49,7 +49,7 @@ export function pinOf(view: View, claimant: Claimant): Pin {
     return preferred === undefined ? NO_PIN : { ...NO_PIN, preferred };
   }
   const nodes = nodesOfMachine(view, first.home.nodeId);
-  const lead = `${VOLUME_WAIT}${first.name}, which is on node ${hostnameOf(view, first)}`;
+  const lead = `${CAUSE_WORDS.volume}${first.name}, which is on node ${hostnameOf(view, first)}`;
   const apart = others.find(({ home }) => nodes.every(({ id }) => id !== home.nodeId));
   if (apart !== undefined && nodes.length > 0) {
     const problem =
@@ -72,11 +72,11 @@ export function pinOf(view: View, claimant: Claimant): Pin {
   };
   if (isUsable) return pin;
   if (first.operation !== undefined) {
-    const problem = `${VOLUME_WAIT}${first.name}, which is ${operationText(first)}${failoverHint(view, first)}`;
+    const problem = `${CAUSE_WORDS.volume}${first.name}, which is ${operationText(first)}${failoverHint(view, first)}`;
     return { ...pin, problem };
   }
   if (mayMove(first) && !isLost(view, first) && !nodes.some(matches)) {
-    const problem = `${VOLUME_WAIT}${first.name}, which is moving from ${hostnameOf(view, first)}: waiting for its turn`;
+    const problem = `${CAUSE_WORDS.volume}${first.name}, which is moving from ${hostnameOf(view, first)}: waiting for its turn`;
     return { ...pin, problem };
   }
   const why = whyNot(view.nodes.get(first.home.nodeId), matches, first.name);

@@ -5,7 +5,6 @@
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
-import { missingVolumeOf } from '../../../shared/model/volume-guard.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
 import { isSticky, localVolumesOf, writesLocalVolume } from '../../../shared/model/volumes.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -17,12 +16,13 @@ import { bindingsOf, claimantOf, claimantOfSlot, writtenNamesOf } from '../../vo
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../../store/controller.ts';
-import { type SlotVolumes, VOLUME_WAIT, type VolumeWait } from '../services/core/volume-wait.ts';
+import { type SlotVolumes, type VolumeWait } from '../services/core/volume-wait.ts';
 import { lastReportMs } from '../services/core/tasks.ts';
 import { dataPinOf } from './data-pin.ts';
 import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
 import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';
+import { missingVolumeOf, CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 /** Docker Engine's default stop grace period. */
 const STOP_GRACE_MS = 10_000;
@@ -198,7 +198,7 @@ function waitText(view: View, other: TaskRow, name: string): string {
   const service = other.shared().serviceAnnotations.name;
   const hostname = view.nodes.get(other.nodeId)?.description?.hostname ?? other.nodeId;
   return (
-    `${VOLUME_WAIT}${name}: task ${other.id.slice(0, 12)} of ${service} may still be writing ` +
+    `${CAUSE_WORDS.volume}${name}: task ${other.id.slice(0, 12)} of ${service} may still be writing ` +
     `to it on node ${hostname}`
   );
 }

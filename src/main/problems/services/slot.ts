@@ -1,5 +1,4 @@
 /** Decides whether one slot of a service has a problem. Pure: it reads the slot's tasks, their nodes and the time. */
-import { isHopeless, WAITS_FOR } from '../../../shared/model/depends-on.ts';
 import type { ProblemCode } from '../../../shared/model/problems.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -16,9 +15,9 @@ import {
   newestFirst,
   wasPlaced,
 } from '../../leader/services/core/tasks.ts';
-import { VOLUME_WAIT } from '../../leader/services/core/volume-wait.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { isDown } from '../nodes.ts';
+import { taskCause } from '../../../shared/model/task-cause.ts';
 
 /** How long a task may wait before that is a problem. */
 const GRACE_MS = {
@@ -160,24 +159,21 @@ function waitOf(slot: Attempts): Wait | undefined {
 }
 
 function graceOf({ head, rows, nodeOf }: Attempts): number {
-  const { err } = head;
-  if (err === '' || !wasPlaced(head)) return GRACE_MS.slow;
-  if (err.startsWith(WAITS_FOR)) {
-    // Each obstacle that waiting does not remove has a "but". A deploy creates a missing service in a moment.
-    if (isHopeless(err)) return GRACE_MS.blocked;
-    return err.includes(', but ') ? GRACE_MS.error : GRACE_MS.slow;
-  }
+  if (head.err === '' || !wasPlaced(head)) return GRACE_MS.slow;
+  const cause = taskCause(head);
+  if (cause === 'dependency-failed') return GRACE_MS.blocked;
+  // A deploy creates a missing service in a moment, so a blocked dependency gets the time of an error.
+  if (cause === 'dependency-pending') return GRACE_MS.slow;
   const isStopping = (row: TaskRow): boolean =>
     !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isDown(nodeOf(row));
-  return err.startsWith(VOLUME_WAIT) && rows.some(isStopping) ? GRACE_MS.slow : GRACE_MS.error;
+  const awaitsVolume = cause === 'volume-wait' || cause === 'volume-operation';
+  return awaitsVolume && rows.some(isStopping) ? GRACE_MS.slow : GRACE_MS.error;
 }
 
 function codeOfFailure(row: TaskRow): ProblemCode {
-  const { state, err } = row;
-  if (state === TaskState.REJECTED) return err.includes('No such image') ? 'image' : 'rejected';
-  if (err.endsWith('out of memory')) return 'out-of-memory';
-  // A Docker Engine puts the exit code first if the container has exited.
-  return /(?:^|: )(?:dockerexec|process): unhealthy/.test(err) ? 'unhealthy' : 'crashing';
+  const cause = taskCause(row);
+  if (row.state === TaskState.REJECTED) return cause === 'image-unavailable' ? 'image' : 'rejected';
+  return cause === 'out-of-memory' || cause === 'unhealthy' ? cause : 'crashing';
 }
 
 const ranMs = (row: TaskRow, before: TaskRow | undefined): number =>

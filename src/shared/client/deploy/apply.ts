@@ -1,5 +1,5 @@
 /** Executes a plan. */
-import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
+import { Code, hasCode, RpcError, isOutOfSequence } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Cluster } from '../cluster.ts';
@@ -9,7 +9,6 @@ import { withIds } from '../references.ts';
 import { specDigest } from '../spec-digest.ts';
 import { byLowerName } from './draft.ts';
 import { planDeploy } from './plan.ts';
-import { isOutOfSequence } from './state.ts';
 import {
   type Change,
   decodeSpec,

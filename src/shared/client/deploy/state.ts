@@ -1,7 +1,7 @@
 /** Reads everything that a plan depends on. Reading changes nothing in the cluster. */
 import { serviceNeeds } from '../../model/features.ts';
 import { BRIEF } from '../../rpc/brief.ts';
-import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
+import { Code, hasCode, isOutOfSequence } from '../../rpc/errors.ts';
 import { ofStack } from '../../stack/labels.ts';
 import type { Config, Network, Node, Secret, Service, Task } from '../../wire/gen/objects.ts';
 import type { ManagerFeatures } from '../../wire/gen/operations.ts';
@@ -121,9 +121,6 @@ async function matchingSecrets(
   }
   return matching;
 }
-
-export const isOutOfSequence = (error: unknown): boolean =>
-  error instanceof RpcError && error.message.includes('update out of sequence');
 
 /**
  * Sends an update with an outdated version, which never succeeds. A manager compares the data before the

@@ -12,6 +12,7 @@ import { hasPlatform, hasRuntime } from '../../../shared/model/node-fit.ts';
 import { hasPlugin } from '../../../shared/model/plugins.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 /** What is left of a node, and how many active tasks of the service are on it. */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
@@ -66,7 +67,7 @@ export const FILTERS = [
     asks: 'rest',
     passes: ({ nodes, node }, profile) =>
       hasPlainly(nodes, node, profile) && hasGenerically(nodes, node, profile),
-    describe: (nodes) => `insufficient resources on ${nodes}`,
+    describe: (nodes) => `${CAUSE_WORDS.resources} on ${nodes}`,
   },
   {
     name: 'plugin',
@@ -99,13 +100,13 @@ export const FILTERS = [
     name: 'hostPort',
     asks: 'rest',
     passes: ({ nodes, node }, { hostPorts }) => nodes.portsFree(node, hostPorts),
-    describe: (nodes) => `host-mode port already in use on ${nodes}`,
+    describe: (nodes) => `host-mode ${CAUSE_WORDS.hostPort} on ${nodes}`,
   },
   {
     name: 'maxReplicas',
     asks: 'rest',
     passes: ({ replicas }, { replicasMax }) => replicas < replicasMax,
-    describe: () => 'max replicas per node limit exceed',
+    describe: () => `${CAUSE_WORDS.maxReplicas} limit exceed`,
   },
   {
     name: 'home',

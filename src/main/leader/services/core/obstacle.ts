@@ -1,13 +1,7 @@
 /** Describes why a service's tasks must wait for a service that it depends on. */
-import {
-  type Condition,
-  HAS_ENDED,
-  HAS_FAILED,
-  type Need,
-  NEVER_COMPLETES,
-  WAITS_FOR,
-} from '../../../../shared/model/depends-on.ts';
+import type { Condition, Need } from '../../../../shared/model/depends-on.ts';
 import type { Outcome } from './progress.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 
 /** The state of the service that is depended on. */
 export type DependencyState =
@@ -33,27 +27,30 @@ export function obstacleOf(
   { name, condition }: Need,
   dependency: DependencyState,
 ): string | undefined {
-  if (condition === undefined) return `${name}, but its label has no valid condition`;
+  const but = CAUSE_WORDS.dependencyBlocked;
+  if (condition === undefined) return `${name}${but}its label has no valid condition`;
   const goal = `${name} ${GOALS[condition]}`;
-  if (dependency.is === 'missing') return `${goal}, but there is no service ${name}`;
+  if (dependency.is === 'missing') return `${goal}${but}there is no service ${name}`;
   if (dependency.is === 'waiting for us')
-    return `${goal}, but the dependency is circular: ${dependency.circle}`;
+    return `${goal}${but}the dependency is circular: ${dependency.circle}`;
   const { runs, hasStarted, ends, outcome } = dependency;
   const hasCompleted = ends && outcome.kind === 'completed';
   if (condition === 'completed') {
-    if (!ends) return `${goal}${NEVER_COMPLETES}`;
+    if (!ends) return `${goal}${CAUSE_WORDS.dependencyNeverCompletes}`;
     return hasCompleted ? undefined : `${goal}${failureText(outcome)}`;
   }
   if (condition === 'started') {
     return hasStarted || hasCompleted ? undefined : `${goal}${failureText(outcome)}`;
   }
   if (runs) return undefined;
-  return hasCompleted ? `${goal}${HAS_ENDED}` : `${goal}${failureText(outcome)}`;
+  return hasCompleted ? `${goal}${CAUSE_WORDS.dependencyEnded}` : `${goal}${failureText(outcome)}`;
 }
 
 const failureText = (outcome: Outcome): string =>
-  outcome.kind === 'failed' ? `${HAS_FAILED}${outcome.err}` : '';
+  outcome.kind === 'failed' ? `${CAUSE_WORDS.dependencyFailed}${outcome.err}` : '';
 
 /** `waits for db to be healthy and migrate to complete`; empty if there are no obstacles. */
 export const waitText = (obstacles: readonly string[]): string =>
-  obstacles.length === 0 ? '' : `${WAITS_FOR}${obstacles.join('; and for ')}`;
+  obstacles.length === 0
+    ? ''
+    : `${CAUSE_WORDS.dependency}${obstacles.join(CAUSE_WORDS.nextDependency)}`;

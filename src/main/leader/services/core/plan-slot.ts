@@ -5,7 +5,6 @@
  */
 import { MOVE_FAILED } from '../../../../shared/model/rebalance.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
-import { missingVolumeOf } from '../../../../shared/model/volume-guard.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
@@ -23,7 +22,8 @@ import {
   newestFirst,
 } from './tasks.ts';
 import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
-import { type SlotVolumes, VOLUME_WAIT } from './volume-wait.ts';
+import { type SlotVolumes } from './volume-wait.ts';
+import { missingVolumeOf, taskCause } from '../../../../shared/model/task-cause.ts';
 
 /** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;
@@ -272,7 +272,9 @@ function start(
     const steps = wait.text === '' ? [] : reportObstacle({ obstacle: wait.text }, row);
     return { steps, againMs: finite(wait.untilMs) };
   }
-  const reported = reportObstacle(row.err.startsWith(VOLUME_WAIT) ? { obstacle: '' } : sorted, row);
+  const cause = taskCause(row);
+  const hasWaited = cause === 'volume-wait' || cause === 'volume-operation';
+  const reported = reportObstacle(hasWaited ? { obstacle: '' } : sorted, row);
   const before = rows.slice(rows.indexOf(row) + 1).filter((other) => other !== beside);
   const isFresh = rules.isFresh(row, sorted.nodeOf(row));
   const startAtMs = startTime(sorted, before, { isFresh, sinceMs: mayStartSince(sorted, row) });

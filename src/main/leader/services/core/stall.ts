@@ -3,14 +3,17 @@ import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { hasEnded, isDead, isWanted, lastReportMs, newestFirst, wasPlaced } from './tasks.ts';
-import { awaitsVolumeWork, VOLUME_WAIT } from './volume-wait.ts';
-import { DIRECTORY_WAIT } from '../../../../shared/model/node-data.ts';
+import { type TaskCause, taskCause } from '../../../../shared/model/task-cause.ts';
 
 /** How long an update may be blocked before it is reported as stalled. */
 export const PROGRESS_DEADLINE_MS = 60_000;
 
 /** The scheduler's reasons that an old task can cause merely by running. */
-const HELD_BY_TASKS = /insufficient resources|port already in use|max replicas per node/;
+const HELD_BY_TASKS = new Set<TaskCause | undefined>([
+  'insufficient-resources',
+  'host-port-in-use',
+  'max-replicas',
+]);
 
 export type Blockage = {
   readonly sinceMs: number;
@@ -30,13 +33,14 @@ export function blockageOf(
   const [newest, ...older] = newestFirst(rows);
   if (newest === undefined || !isWanted(newest)) return undefined;
   if (newest.state > TaskState.PENDING || newest.err === '') return undefined;
-  if (awaitsVolumeWork(newest.err)) return undefined;
+  const code = taskCause(newest);
+  if (code === 'volume-operation') return undefined;
   const live = older.filter((row) => wasPlaced(row) && !hasEnded(row) && !isDead(nodeOf(row)));
   if (!live.every(isWanted)) return undefined;
   const sinceMs = Math.max(newest.createdAtMs, ...older.filter(hasEnded).map(lastReportMs));
   const cause = newest.err;
   if (newest.state < TaskState.PENDING) return { sinceMs, cause, lacks: 'allocation' };
-  const isHeld = live.length > 0 && HELD_BY_TASKS.test(cause);
+  const isHeld = live.length > 0 && HELD_BY_TASKS.has(code);
   return { sinceMs, cause, lacks: isHeld ? 'room beside the old task' : 'node' };
 }
 
@@ -48,8 +52,9 @@ export function combined(a: Blockage, b: Blockage): Blockage {
 
 /** What the update waits for, and what the operator can do about it. */
 export function stallReason({ cause, lacks }: Blockage, isRollback: boolean): string {
+  const code = taskCause({ state: TaskState.PENDING, err: cause });
   // The cause names its own remedy, and no other node would help.
-  if (cause.startsWith(VOLUME_WAIT) || cause.startsWith(DIRECTORY_WAIT))
+  if (code === 'volume-wait' || code === 'directory-wait')
     return `cannot schedule a new task: ${cause}`;
   const orRollBack = isRollback ? '' : ', or roll back';
   if (lacks === 'allocation') {

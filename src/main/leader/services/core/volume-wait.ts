@@ -1,16 +1,6 @@
 /** What the plan of a slot needs to know about the local volumes of its tasks. */
 import type { TaskRow } from '../../../store/view.ts';
 
-/** How the error of a task that waits for a volume begins. */
-export const VOLUME_WAIT = 'waiting for volume ';
-
-/** Whether a task's error says that a move, failover or restore of its volume is under way, and is not stuck. */
-export const awaitsVolumeWork = (err: string): boolean =>
-  err.startsWith(VOLUME_WAIT) &&
-  /^\S+ which is (?:moving|failing over|being restored|being reverted)[^,]*$/.test(
-    err.slice(VOLUME_WAIT.length),
-  );
-
 export type VolumeWait = {
   /** For the task's error; empty while the wait is part of every start. */
   readonly text: string;

@@ -46,6 +46,7 @@ import { readRecord, writeRecord } from './record.ts';
 import { signal, stopSignal } from './signals.ts';
 import { resolveUser } from './users.ts';
 import type { Ending, ProcessWatcher } from './watcher.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 
 /** What all processes of one executor share. */
 export type ProcessParts = {
@@ -151,7 +152,7 @@ export class ProcessController implements Controller {
         'process: exit status lost: the task exited while the worker was not running',
       );
     }
-    const reason = this.#parts.groups.ranOutOfMemory(this.#task.id) ? 'out of memory' : '';
+    const reason = this.#parts.groups.ranOutOfMemory(this.#task.id) ? CAUSE_WORDS.outOfMemory : '';
     if (exitCode !== 0) throw new ExitError(exitCode, reason);
   }
 
@@ -372,7 +373,7 @@ export class ProcessController implements Controller {
     const why = health.failure;
     if (why === undefined || readRecord(this.#directory)?.state === 'ended') return;
     await this.#stop(cancellation);
-    throw new FatalError(`process: unhealthy: ${why}`);
+    throw new FatalError(`${CAUSE_WORDS.unhealthyProcess}: ${why}`);
   }
 
   async #stop(cancellation?: Cancellation): Promise<void> {
