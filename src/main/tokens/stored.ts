@@ -2,7 +2,7 @@
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { idFrom } from '../../shared/kit/base36.ts';
 import { TOKEN_SECRET_PREFIX } from '../../shared/model/tokens.ts';
-import { Secret } from '../../shared/wire/gen/objects.ts';
+import type { Secret } from '../../shared/wire/gen/objects.ts';
 import { type ApiToken, StoredApiToken } from '../../shared/wire/gen/tokens.ts';
 import { SecretKind } from '../store/secret-kind.ts';
 import type { View } from '../store/view.ts';
