@@ -1,10 +1,9 @@
 /**
- * A client's connection: TLS and HTTP/2 to one place, made when first needed and again after it broke.
+ * A client's TLS and HTTP/2 connection to one target, opened lazily and reopened after a failure.
  *
- * It is node:http2 by itself, not a gRPC library: agents by the hundred share a machine with their
- * manager in tests and at the edge, and the library's layers cost more there than the calls
- * themselves. A failed dial fails the calls that waited for it; whoever calls decides when to try
- * again.
+ * It uses node:http2 without a gRPC library. Hundreds of agents may share a host with their
+ * manager, in tests and at the edge, and there the library's layers cost more than the calls. A
+ * failed dial fails the calls that waited for it; retrying is up to the caller.
  */
 import type { X509Certificate } from 'node:crypto';
 import {
@@ -22,11 +21,11 @@ import type { Records } from './authorise.ts';
 import { checkServer } from './peer-certificate.ts';
 import { shownChain } from './shown-chain.ts';
 
-/** The names a manager's certificate answers to. */
+/** The server names in a manager's certificate. */
 export const SERVER_NAMES = { MANAGER: 'swarm-manager', CA: 'swarm-ca' } as const;
 
 export type ChannelTarget =
-  /** A manager whose certificate must verify; `identity` is shown when given. */
+  /** A manager whose certificate must verify; `identity` is the optional client certificate. */
   | {
       readonly to: 'manager';
       /** `host:port`. */
@@ -39,7 +38,7 @@ export type ChannelTarget =
       /** For ALPN. Default: `h2`. */
       readonly protocols?: readonly string[];
     }
-  /** A control socket: TLS, but whoever may open the file is trusted, and nobody shows a certificate. */
+  /** A control socket. It uses TLS, but trusts file permissions instead of certificates. */
   | {
       readonly to: 'socket';
       readonly path: string;
@@ -55,16 +54,16 @@ export type ChannelTarget =
     }
   /** A node, over a link that it has opened. `take` is called for the socket when HTTP/2 starts on it. */
   | { readonly to: 'node'; readonly nodeId: string; readonly take: () => tls.TLSSocket }
-  /** Anybody at this address, unverified: only for fetching the root, whose digest is then checked. */
+  /** An unverified server: only for fetching the root CA, whose digest is then checked. */
   | { readonly to: 'anyone'; readonly address: string };
 
 const CONNECTION_LIMITS = {
   /** Time for TCP and TLS together. */
   dialTimeoutMs: 10_000,
-  /** What the server may send ahead of our reading, per stream and per connection. */
+  /** Flow-control windows, per stream and per connection. */
   streamWindowBytes: 1 << 20,
   sessionWindowBytes: 4 << 20,
-  /** What may wait here to be sent, in megabytes: beyond it Node ends the connection, and 10 are soon there. */
+  /** The send buffer limit in megabytes. Node closes the session above it; its 10 is too low. */
   sessionMemoryMb: 1024,
 } as const;
 
@@ -85,8 +84,8 @@ type Headers = Readonly<Record<string, string | string[]>>;
 const unavailable = (text: string): RpcError => new RpcError(Code.UNAVAILABLE, text);
 
 /**
- * Why a call got no connection, if that says something of the other side: `refused` when nobody
- * listens at the address, `reset` when whoever did broke the connection off.
+ * Classifies a failed dial: `refused` if nothing listens at the address, `reset` if the server
+ * dropped the connection.
  */
 export function dialFailure(error: unknown): 'refused' | 'reset' | undefined {
   const cause = error instanceof RpcError ? error.cause : undefined;
@@ -108,12 +107,12 @@ function parseAddress(address: string): { readonly host: string; readonly port: 
 
 const TLS_VERSION_MIN = 'TLSv1.2';
 
-/** OpenSSL is not to judge a certificate (peer-certificate.ts does), nor to load the world's roots for it. */
+/** peer-certificate.ts verifies certificates, so OpenSSL need not load the system roots. */
 const NO_ROOTS: string[] = [];
 
 export type ManagerTarget = Extract<ChannelTarget, { to: 'manager' }>;
 
-/** What TLS needs of an identity and its root, which takes as long to make as half a handshake. */
+/** The TLS context for an identity and its root, which costs half a handshake to create. */
 type Secured = {
   readonly rootPem: string;
   readonly roots: readonly X509Certificate[];
@@ -122,7 +121,7 @@ type Secured = {
 
 const secured = new WeakMap<NonNullable<ManagerTarget['identity']>, Secured>();
 
-/** Made once for each identity, as long as the root is the same. */
+/** Cached per identity, as long as the root is unchanged. */
 function securedBy({ identity, rootPem }: ManagerTarget): Secured {
   const known = identity && secured.get(identity);
   if (known?.rootPem === rootPem) return known;
@@ -138,7 +137,7 @@ function securedBy({ identity, rootPem }: ManagerTarget): Secured {
   return made;
 }
 
-/** Every certificate passes here: a manager's is verified once the handshake is over. */
+/** Accepts any certificate; a manager's is verified after the handshake. */
 const ANY_CERTIFICATE = {
   ALPNProtocols: ['h2'],
   minVersion: TLS_VERSION_MIN,
@@ -156,8 +155,8 @@ export function placeOf(target: ChannelTarget): string {
 }
 
 /**
- * Connects to a manager. `onSecure` is called after the handshake, if the manager has shown that it is one
- * of those that the target believes; else the socket fails with what is wrong.
+ * Connects to a manager. Calls `onSecure` once its certificate is verified; otherwise the socket
+ * fails with the verification error.
  */
 export function connectToManager(target: ManagerTarget, onSecure: () => void): tls.TLSSocket {
   const { context, roots } = securedBy(target);
@@ -187,7 +186,8 @@ function openSocket(target: DialTarget, onSecure: () => void): tls.TLSSocket {
   try {
     if (target.to === 'manager') return connectToManager(target, onSecure);
     if (target.to === 'socket') {
-      // Without a name: Node would compile a pattern of all addresses for it, which takes longer than the handshake.
+      // No server name: Node would compile its IP address regex, which is slower than the
+      // handshake.
       const { path, over, protocols: ALPNProtocols = ANY_CERTIFICATE.ALPNProtocols } = target;
       const where = over === undefined ? { path } : { socket: over };
       return tls.connect({ ...ANY_CERTIFICATE, ALPNProtocols, ...where }, onSecure);
@@ -222,7 +222,7 @@ export function dial(target: DialTarget, signal: AbortSignal): Promise<tls.TLSSo
       fail(`no answer within ${CONNECTION_LIMITS.dialTimeoutMs / 1000} s`);
     }, CONNECTION_LIMITS.dialTimeoutMs);
     signal.addEventListener('abort', onAbort, { once: true });
-    // Stays: a late error of a socket without a listener would end the process.
+    // Never removed, because a late socket error without a listener would end the process.
     socket.on('error', (error) => fail(error.message, error));
     socket.once('close', () => {
       settle();
@@ -241,7 +241,7 @@ export class Connection {
   #dialling: Promise<ClientHttp2Session> | undefined;
   #isLinkTaken = false;
 
-  /** `onLost` is told when the connection has ended, unless by `close`. */
+  /** `onLost` is called when the connection ends, except by `close`. */
   constructor(target: ChannelTarget, onLost?: () => void) {
     this.#target = target;
     this.#onLost = onLost;
@@ -250,7 +250,7 @@ export class Connection {
   }
 
   /**
-   * Begins a call; its headers are on their way when this resolves.
+   * Starts a call; its headers have been submitted when this resolves.
    *
    * @throws RpcError Unavailable when there is no connection, Cancelled after `close`.
    */
@@ -282,7 +282,7 @@ export class Connection {
     }
   }
 
-  /** Ends the connection; calls under way fail with `reason`, those to come with Cancelled. */
+  /** Closes the connection. Current calls fail with `reason`, later ones with Cancelled. */
   close(reason: RpcError = closed()): void {
     this.#closing.abort();
     for (const call of this.#calls) call.lose(reason);
@@ -318,7 +318,7 @@ export class Connection {
     session.once('connect', () => {
       if (!session.destroyed) session.setLocalWindowSize(CONNECTION_LIMITS.sessionWindowBytes);
     });
-    // Its calls hear of it themselves; the next call dials again.
+    // Its calls get their own errors; the next call dials again.
     session.on('error', () => this.#forget(session));
     session.on('goaway', () => this.#forget(session));
     session.on('close', () => {

@@ -94,9 +94,9 @@ const READ_AT_LEADER: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Calls that may run twice without harm, besides those that only read. Any other call whose
- * connection was lost after it had been sent may have been carried out: a second one would then be
- * refused (the name exists, the version is old), and tell the caller that a write failed that did not.
+ * Idempotent calls, besides reads. Any other call may have taken effect before its connection was
+ * lost. A retry would then be refused (the name exists, the version is stale), and report a
+ * successful write as failed.
  */
 const REPEATABLE: ReadonlySet<string> = new Set([
   SERVICES.NodeCA.NodeCertificateStatus.path,
@@ -142,11 +142,11 @@ const placesByPath = new Map(
   ),
 );
 
-/** Where calls of this method are answered; those of unknown services by whoever was asked. */
+/** The route of a method. Unknown methods are answered locally. */
 export const placeOf = ({ path }: Pick<Method, 'path'>, entrance: Entrance): RelayRoute =>
   placesByPath.get(path)?.[entrance] ?? HERE;
 
-/** What must stand at a leader that answers: its store, or also all else that only a leader runs. */
+/** What must be running on the leader: only its store, or all leader components. */
 export type LeaderNeeds = 'store' | 'parts';
 
 const NEED_THE_STORE: ReadonlySet<string> = new Set(
@@ -155,17 +155,17 @@ const NEED_THE_STORE: ReadonlySet<string> = new Set(
     .filter((path) => !READ_AT_LEADER.has(path)),
 );
 
-/** What a call of this method needs of the leader: clients need not wait for what serves nodes. */
+/** What a method needs on the leader. Clients need not wait for components that serve nodes. */
 export const needsOf = ({ path }: Pick<Method, 'path'>): LeaderNeeds =>
   NEED_THE_STORE.has(path) ? 'store' : 'parts';
 
 /**
- * Whether a manager answers a call after all when nobody leads: one that is a member already and asks
- * again may be whose vote is missing.
+ * Whether a call is answered locally when there is no leader. A member that repeats its join may be
+ * the missing vote.
  */
 export const needsNoLeader = ({ path }: Pick<Method, 'path'>): boolean =>
   path === SERVICES.RaftMembership.Join.path;
 
-/** Whether a call may be sent again although it may have been carried out. */
+/** Whether a call can be retried although it may have taken effect. */
 export const isRepeatable = ({ path }: Pick<Method, 'path'>): boolean =>
   READS.test(path) || REPEATABLE.has(path);

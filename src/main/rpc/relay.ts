@@ -1,10 +1,9 @@
 /**
- * Where a manager answers a call: itself, itself once its state is new enough, or by passing it on to
- * the leader.
+ * Routes a manager's calls: answers locally, locally after a read index, or forwards to the leader.
  *
- * Messages go through as bytes, at the pace of the slower side; whichever side ends a call ends it for
- * the other. The leader sees the caller in metadata and authorises it there. A call over the control
- * socket goes as this manager's own. Nothing is passed on twice.
+ * Messages are forwarded as bytes, with backpressure, and either side can end the call. The leader
+ * authorises the caller from metadata. A call over the control socket is forwarded as this
+ * manager's own. No call is forwarded twice.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { HealthCheckResponseServingStatus } from '../../shared/wire/gen/health.ts';
@@ -33,31 +32,31 @@ export type { Leader } from './leader-channel.ts';
 type RelayLimits = { readonly [K in keyof typeof RELAY_LIMITS]: number };
 
 const RELAY_LIMITS = {
-  /** A call without a leader looks for one this often, if nobody tells it. */
+  /** How often a waiting call polls for a leader, unless it is notified. */
   leaderPollMs: 1000,
-  /** A call whose connection failed looks for a leader that serves this often. */
+  /** How often a call whose connection failed polls for a healthy leader. */
   healthPollMs: 500,
-  /** What a leader asked for its health gets to answer. */
+  /** Timeout of the leader's health check. */
   healthTimeoutMs: 2000,
 } as const;
 
 export type RelayOptions = ConfirmOptions & {
   /**
-   * Who leads, as far as this manager knows; `self` once this manager's own services may answer. Its
-   * errors become the answer (an RpcError says that this manager is no member).
+   * The known leader; `self` once this manager's own services are ready. An error that it throws
+   * becomes the response (an RpcError means that this manager is not a member).
    */
   readonly leader: (needs: LeaderNeeds) => Leader | undefined;
-  /** This manager's certificate at the moment; the same object until it is renewed. */
+  /** This manager's current certificate; the same object until it is renewed. */
   readonly credentials: () => Credentials;
-  /** As the TCP listener has it: tells a manager that passes calls on from one who only says so. */
+  /** The TCP listener's policy, for verifying that a forwarder is a manager. */
   readonly policy: Policy;
-  /** How long a call waits for a leader, or for one that it can reach: ten ticks. */
+  /** How long a call waits for a reachable leader: ten ticks. */
   readonly waitLimitMs: number;
   /** True when it is known that no leader will come soon, so that waiting is useless. */
   readonly hasLostQuorum?: () => boolean;
   /**
-   * The check that the request of this unary method must pass before it goes to a leader, if there is one. An
-   * Unavailable from it counts as a leader that was not reached.
+   * The check, if any, that a unary request must pass before it is forwarded. If it throws
+   * Unavailable, the leader counts as unreachable.
    */
   readonly checkOf?: (
     path: string,
@@ -66,7 +65,7 @@ export type RelayOptions = ConfirmOptions & {
   readonly limits?: Partial<RelayLimits>;
 };
 
-/** The call did not get through; `unsent` when it has surely not been carried out. */
+/** Forwarding failed; `unsent` if the call has certainly not taken effect. */
 class PassFailed extends Error {
   override readonly name = 'PassFailed';
   readonly status: RpcError;
@@ -81,20 +80,20 @@ class PassFailed extends Error {
 
 type Metadata = NonNullable<CallOptions['metadata']>;
 
-/** A call on its way through. */
+/** A call being forwarded. */
 type Passage = {
   readonly entrance: Entrance;
   readonly method: Method;
-  /** A list when the caller sends one message: it may be sent again. */
+  /** An array for a single request, so that it can be resent. */
   readonly requests: AsyncIterable<Uint8Array> | readonly Uint8Array[];
   readonly metadata: Metadata;
   readonly context: RelayContext;
 };
 
 /**
- * Refuses a call that another manager has passed on already, and one that only claims so.
+ * Refuses a call that was already forwarded, or falsely claims to be.
  *
- * A Go follower sends no `redirect` over TCP: its other marks tell just as well.
+ * A Go follower sends no `redirect` over TCP, so its other headers are checked too.
  */
 function assertFirstHop(entrance: Entrance, context: RelayContext, policy: Policy): void {
   const { header, peer } = context;
@@ -106,7 +105,7 @@ function assertFirstHop(entrance: Entrance, context: RelayContext, policy: Polic
   throw redirected(from);
 }
 
-/** What the leader is told of the caller: over the control socket it is this manager itself. */
+/** The caller's identity for the leader. Over the control socket it is this manager's own. */
 function metadataOf(entrance: Entrance, { peer }: RelayContext): Metadata {
   if (entrance === 'socket') return { redirect: peer.address };
   const { identity, address } = peer;
@@ -124,7 +123,7 @@ function metadataOf(entrance: Entrance, { peer }: RelayContext): Metadata {
 
 const isStream = (method: Method): boolean => method.requestStream || method.responseStream;
 
-/** Sends all messages of the caller; never rejects, since a call that cannot go on is cancelled. */
+/** Forwards the caller's messages. Never rejects; a failure cancels the call. */
 async function upload(call: ChannelCall, { method, requests }: Passage): Promise<void> {
   try {
     for await (const message of requests) {
@@ -134,7 +133,7 @@ async function upload(call: ChannelCall, { method, requests }: Passage): Promise
     }
     if (call.outcome === undefined) call.finish();
   } catch {
-    // The caller has broken off; its own status is made where its connection ends.
+    // The caller has disconnected; its status is produced by the listener.
     call.cancel(cancelled());
   }
 }
@@ -160,7 +159,7 @@ export class LeaderRelay {
   readonly #channel = new LeaderChannel();
   readonly #closing = new AbortController();
   readonly #sleepers = new Set<() => void>();
-  /** Streams that are being passed on. */
+  /** Streams being forwarded. */
   readonly #streams = new Set<ChannelCall>();
   readonly #relays: Readonly<Record<Entrance, Relay>>;
 
@@ -185,15 +184,15 @@ export class LeaderRelay {
   }
 
   /**
-   * The leader may be another, or unknown, from now on. Calls to an old one end, those that wait look
-   * again. Without this they find out by polling, and streams only by their connection.
+   * Ends calls to the old leader and wakes the waiting ones. Without it, calls notice by polling,
+   * and streams only when their connection fails.
    */
   leaderChanged(): void {
     this.#channel.follow(this.#leaderNow());
     for (const wake of this.#sleepers) wake();
   }
 
-  /** Takes no more calls, ends those that wait and all streams; the others may still be answered. */
+  /** Refuses new calls, and ends waiting calls and streams. Unary calls in flight may finish. */
   drain(reason: RpcError = stopping()): void {
     this.#closing.abort(reason);
     this.#answers.close(reason);
@@ -201,7 +200,7 @@ export class LeaderRelay {
     for (const call of this.#streams) call.lose(reason);
   }
 
-  /** Ends every call that is being passed on, and takes no more. */
+  /** Ends all forwarded calls and refuses new ones. */
   close(): void {
     this.drain();
     this.#channel.follow(undefined);
@@ -216,7 +215,7 @@ export class LeaderRelay {
     this.close();
   }
 
-  /** As `leader`, but an error counts as none: whoever waits for a leader gets to hear it. */
+  /** Like `leader`, but returns undefined on an RpcError, which waiting calls get themselves. */
   #leaderNow(needs: LeaderNeeds = 'parts'): Leader | undefined {
     try {
       return this.#options.leader(needs);
@@ -251,7 +250,7 @@ export class LeaderRelay {
     }
   }
 
-  /** Sends a unary call that did not get through once more, when there is a leader that serves. */
+  /** Retries a unary call once, when there is a healthy leader. */
   async #passAgain(passage: Passage, failure: RpcError): Promise<Uint8Array | undefined> {
     const leader = await this.#untilServingLeader(passage, failure);
     if (leader.self)
@@ -263,7 +262,7 @@ export class LeaderRelay {
     }
   }
 
-  /** This manager has come to lead since the call came in. */
+  /** Answers locally, because this manager became leader after the call arrived. */
   #answerHere(
     entrance: Entrance,
     method: Method,
@@ -308,7 +307,7 @@ export class LeaderRelay {
     }
   }
 
-  /** @throws PassFailed unless the caller itself has given up. */
+  /** @throws PassFailed unless the caller has cancelled. */
   async #open(
     leader: Leader,
     { path }: Pick<Method, 'path'>,
@@ -329,7 +328,7 @@ export class LeaderRelay {
     return leader;
   }
 
-  /** Undefined when none comes in time. */
+  /** Undefined on timeout. */
   async #findLeader(method: Method, signal: AbortSignal): Promise<Leader | undefined> {
     const { leader: leaderOf, waitLimitMs, hasLostQuorum } = this.#options;
     const giveUpAtMs = performance.now() + waitLimitMs;
@@ -341,7 +340,7 @@ export class LeaderRelay {
     }
   }
 
-  /** Another leader than the one that failed, or the same when it is back. */
+  /** Waits for a new leader, or for the failed one to recover. */
   async #untilServingLeader({ method, context }: Passage, failure: RpcError): Promise<Leader> {
     const { signal } = context;
     const giveUpAtMs = performance.now() + this.#options.waitLimitMs;

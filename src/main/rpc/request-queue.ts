@@ -1,25 +1,24 @@
 /**
- * When calls begin that have been read.
+ * Limits the time that received calls take per event-loop iteration.
  *
- * One poll of the event loop may bring the calls of a thousand nodes, and to answer them all is one long
- * turn. So once those that began in a turn have taken their share of it, the others wait in line for the
- * next turns, and whoever comes after them stands behind them. Calls that must not be late pass the line:
- * what they cost is counted all the same, so they shorten the turn of the others.
+ * One poll may bring the calls of a thousand nodes, and answering them all would block the thread.
+ * Once a turn's budget is spent, further calls wait in a FIFO queue. Urgent calls skip the queue,
+ * but their cost still counts against the budget.
  *
- * The line needs no limit of its own: each call in it is a stream that its connection has open, and a
- * client waits for an answer before it asks much more.
+ * The queue needs no limit: each call is an open stream of its connection, and clients wait for
+ * responses before they send much more.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { Method } from '../../shared/rpc/service.ts';
 
-/** What calls may take of one turn; the one that reaches it is finished. */
+/** The budget per turn; the call that exceeds it still finishes. */
 export const TURN_MS = 4;
-/** What a call costs beside its handler, where no clock of ours sees it: frames, TLS and the socket. */
+/** A call's estimated cost outside its handler: framing, TLS and the socket. */
 const TRANSPORT_MS = 0.15;
 
 /**
- * A sign of life must not wait for the work of others, and raft's messages neither: their order counts,
- * and leadership depends on them.
+ * Calls that skip the queue: heartbeats and health checks, and raft messages, whose order matters
+ * and on which leadership depends.
  */
 const PROMPT: ReadonlySet<string> = new Set([
   SERVICES.Dispatcher.Heartbeat.path,
@@ -44,12 +43,11 @@ export class RequestQueue {
     this.#turns = turns;
   }
 
-  /** How many wait. */
   get size(): number {
     return this.#waiting.length;
   }
 
-  /** Runs `begin`, which must not throw: now, or in a later turn when its time has come. */
+  /** Runs `begin`, which must not throw, now or in a later turn. */
   add(begin: () => void, prompt = false): void {
     if (!prompt && (this.#waiting.length > 0 || this.#spentMs >= TURN_MS))
       this.#waiting.push(begin);
@@ -76,7 +74,7 @@ export class RequestQueue {
     let begun = 0;
     while (begun < waiting.length && this.#spentMs < TURN_MS) this.#run(waiting[begun++]!);
     if (begun === 0) return;
-    // What came while they ran stands at the end of the same list.
+    // Calls added meanwhile were appended to the same array.
     this.#waiting = waiting.slice(begun);
     this.#scheduleTurn();
   }

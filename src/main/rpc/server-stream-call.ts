@@ -1,11 +1,11 @@
-/** Calls with a stream of answers: those that a node keeps open with its manager. */
+/** Calls with a response stream, such as those that a node keeps open to its manager. */
 import { decode, encode, one, relayed } from './calls.ts';
 import { CallEnded, type LiveCall } from './live-calls.ts';
 import { OneRequestCall } from './one-request-call.ts';
 import { Encoded, type Method } from '../../shared/rpc/service.ts';
 import type { Sink } from './service.ts';
 
-/** Messages on their way to a client that does not read before its writer has to wait. */
+/** Unsent messages after which a writer has to wait. */
 const UNSENT_MAX = 16;
 
 const READY = Promise.resolve();
@@ -87,8 +87,8 @@ export class ServerStreamCall extends OneRequestCall {
     }
   }
 
-  // Not async, as nothing between here and the handler: its frame would keep the request for as long as
-  // the stream is open.
+  // Not async, like everything up to the handler: the frame would keep the request alive for as
+  // long as the stream is open.
   #route(request: Buffer, sink: CallSink): Promise<unknown> {
     const relay = this.bound.gate.route(this.bound.method);
     if (relay === undefined) return this.#here(request, sink);

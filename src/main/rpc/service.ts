@@ -1,5 +1,5 @@
 /**
- * Implementing a service of the generated table, without a word about gRPC: a handler takes decoded
+ * Implements services of the generated table independently of gRPC. A handler takes decoded
  * messages and the caller, and returns or streams messages.
  */
 import { SERVICES } from '../../shared/wire/gen/services.ts';
@@ -14,7 +14,7 @@ import type {
 import type { Caller, Header, Peer } from './authorise.ts';
 import type { CallContext } from './live-calls.ts';
 
-/** Where a server stream goes. */
+/** The output of a server stream. */
 export type Sink<T> = {
   /** Values of a request header. */
   header?(name: string): readonly string[];
@@ -30,7 +30,7 @@ export type Sink<T> = {
 
 type MaybePromise<T> = T | Promise<T>;
 
-/** `undefined` from a client stream ends the call well but without a message. */
+/** Returning `undefined` from a client stream succeeds without a response message. */
 type Handler<M> = M extends { readonly requestStream: true; readonly responseStream: true }
   ? (
       requests: AsyncIterable<RequestOf<M>>,
@@ -79,10 +79,10 @@ export function implement<S extends ServiceName>(
   return { service, methods };
 }
 
-/** What a relay is told of a call, besides its messages. */
+/** A relayed call's context, besides its messages. */
 export type RelayContext = {
   readonly header: Header;
-  /** Who is connected to this listener. */
+  /** The remote end of the connection. */
   readonly peer: Peer;
   /** Aborted when the caller is gone, its deadline has passed, or the listener was stopped. */
   readonly signal: AbortSignal;
@@ -92,13 +92,13 @@ export type RelayContext = {
    * @throws CallEnded once the call is over.
    */
   readonly write: (message: Uint8Array) => Promise<void>;
-  /** Answers the call here after all, authorised here; not once a client stream has been read. */
+  /** Authorises and answers the call locally. Invalid once a client stream has been read. */
   readonly here: () => Promise<Uint8Array | undefined>;
 };
 
 /**
- * Answers a call elsewhere, or here but later. It gets the raw messages; a call that is passed on is
- * authorised where it arrives.
+ * Forwards a call, or answers it locally after a wait. It gets raw messages; a forwarded call is
+ * authorised by its receiver.
  */
 export type Relay = {
   /** The answer's bytes, or `undefined` for none; server streams write to the context instead. */

@@ -1,18 +1,16 @@
 /**
- * The one place where an error becomes a gRPC status.
+ * Converts errors to gRPC statuses.
  *
- * A handler throws an `RpcError` when it knows the code; other parts throw errors of their own whose
- * `code` names a row of `ERROR_CODES`. What is in neither answers Unknown with its text, as a plain
- * Go error does.
+ * A handler throws an `RpcError` when it knows the code. Other components throw errors whose `code`
+ * is a key of `ERROR_CODES`. Anything else becomes Unknown with its message, like a plain Go error.
  */
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { StoreErrorCode } from '../store/transaction.ts';
 import { CallEnded } from './live-calls.ts';
 
 /**
- * Which status the errors of other parts become, by their `code`. SwarmKit lets the store's errors
- * through as Unknown with their text, and clients match on it; a handler that
- * knows better throws an `RpcError`.
+ * Statuses by error `code`. SwarmKit returns the store's errors as Unknown with their text, and
+ * clients match on that. A handler can throw a more specific `RpcError`.
  */
 const ERROR_CODES: Readonly<Record<string, Code>> = {
   EXISTS: Code.UNKNOWN,
@@ -28,7 +26,7 @@ const ERROR_CODES: Readonly<Record<string, Code>> = {
   OUT_OF_BOUNDS: Code.OUT_OF_RANGE,
 } satisfies Record<StoreErrorCode, Code>;
 
-/** Longer texts are cut: they travel in a header, percent-encoded, and headers have a limit. */
+/** Longer texts are truncated, because they are sent percent-encoded in a size-limited header. */
 const TEXT_LENGTH_MAX = 4096;
 
 function clean(text: string): string {
@@ -40,7 +38,7 @@ function clean(text: string): string {
 const isCancellation = (error: unknown): boolean =>
   error instanceof CallEnded || (error instanceof Error && error.cause instanceof CallEnded);
 
-/** What goes over the wire for `error`: never throws, and the text is always well-formed. */
+/** The status for `error`. Never throws, and the text is always well-formed Unicode. */
 export function statusOf(error: unknown): Status {
   if (error instanceof RpcError) {
     return { code: error.code, text: clean(error.message), expected: true };
@@ -55,5 +53,5 @@ export function statusOf(error: unknown): Status {
   };
 }
 
-/** A status to send; `expected` when the error is of a kind that somebody foresaw. */
+/** A status to send; `expected` is false for errors that should be logged. */
 export type Status = { readonly code: Code; readonly text: string; readonly expected: boolean };

@@ -1,9 +1,9 @@
-/** Calls of one message each way, by far the most. */
+/** Unary calls, which are by far the most common. */
 import { decode, encode, noWrite, one, relayed } from './calls.ts';
 import type { LiveCall } from './live-calls.ts';
 import { OneRequestCall } from './one-request-call.ts';
 
-/** The answer's bytes, or `undefined` for a good end without a message. */
+/** The encoded response, or `undefined` for success without a message. */
 type Answer = Buffer | undefined;
 
 const unsent = (): void => undefined;
@@ -39,7 +39,7 @@ export class UnaryCall extends OneRequestCall {
   }
 
   #send(answer: Answer): void {
-    // gRPC sends both in this order; nothing is gained by a wait until the answer has left.
+    // gRPC keeps the order, so the status need not wait until the message is sent.
     if (answer !== undefined) this.base.sendMessage(answer, unsent);
     this.succeed();
   }

@@ -1,6 +1,6 @@
-/** Where an engine's thread begins: its file's address, unbuilt (`.ts`) and built (`.js`). */
+/** Resolves a thread's entry file, in both the source (`.ts`) and the build (`.js`). */
 
-/** Address of `src/workers/<engine>/entry`. Tests start entries of their own by URL. */
+/** The URL of `src/workers/<pool>/entry`. Tests pass their own URLs. */
 export function workerEntry(pool: string): URL {
   // The compiler rewrites import specifiers but no URLs, so the extension follows this file's own.
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';

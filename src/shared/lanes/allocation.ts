@@ -1,28 +1,28 @@
 /**
- * What the main thread and the allocator thread say to each other.
+ * Messages between the main thread and the allocator thread.
  *
- * Networks, services, nodes and tasks are whole numbers above 0 that main hands out, and uses again only
- * once the thread has said, in `turned`, that it went past the end of what had them; ids and specs stay on main. Lists of tasks are columns, not
- * objects, and a message about tasks speaks of those that are attached alike. What needs no address
- * and no ingress port never crosses: main settles it by itself.
+ * Networks, services, nodes and tasks are positive integers that the main thread assigns. It reuses
+ * one only after `turned` has acknowledged the removal. IDs and specs stay on the main thread. Task
+ * lists are columns, and each task message covers tasks with the same networks. Objects that need
+ * no address or ingress port are never sent.
  *
- * The allocator decides only at a `turn`. Everything before the first one is what the store already
- * holds, and is kept as it is, whoever else holds it too.
+ * The allocator decides only at a `turn`. Everything before the first one is existing state from
+ * the store, and is kept even if it conflicts.
  *
- * Addresses cross in CIDR form, as they stand in the store. Where a column has one entry for each
- * task and network, it goes task by task, and an entry of several addresses joins them with commas.
+ * Addresses are in CIDR form, as in the store. A column with one entry per task and network is
+ * ordered by task, and several addresses in one entry are joined with commas.
  */
 
-/** One subnet of a network, as text; '' or empty where the user or the store named nothing. */
+/** One subnet of a network, as text. Unset fields are empty. */
 export type SubnetConfig = {
   readonly subnet: string;
   readonly range: string;
   readonly gateway: string;
-  /** Addresses never to be given. */
+  /** Addresses that are never allocated. */
   readonly reserved: readonly string[];
 };
 
-/** What a network has been given. */
+/** A network's allocation. */
 export type NetworkGrant = {
   readonly configs: readonly SubnetConfig[];
   /** VXLAN ids joined with commas, as in the driver option. */
@@ -37,7 +37,7 @@ export type PublishedPort = {
   readonly target: number;
   /** 0 where the service leaves the choice to the allocator. */
   readonly published: number;
-  /** Published on each task's own node: none of the allocator's business. */
+  /** Published in host mode, so it is not allocated. */
   readonly host: boolean;
 };
 
@@ -45,11 +45,11 @@ export type PublishedPort = {
 export type AddressOn = { readonly network: number; readonly address: string };
 
 export type ToAllocator =
-  /** First of all: the blocks to cut subnets from, and the length of their network part in bits. */
+  /** The first message: the address pools, and the prefix length of the subnets cut from them. */
   | { readonly t: 'pools'; readonly pools: readonly string[]; readonly subnetSize: number }
   /** Before a network that may need a subnet: the subnets of the nodes' hosts. Replaces the last list. */
   | { readonly t: 'hostSubnets'; readonly subnets: readonly string[] }
-  /** An overlay network is there. */
+  /** An overlay network exists. */
   | {
       readonly t: 'network';
       readonly network: number;
@@ -60,14 +60,14 @@ export type ToAllocator =
       readonly granted: NetworkGrant | undefined;
     }
   | { readonly t: 'networkGone'; readonly network: number }
-  /** A service is there, or changed. What it holds counts only when the service is new here. */
+  /** A service was added or changed. The `held` fields apply only if it is new to the thread. */
   | {
       readonly t: 'service';
       readonly service: number;
-      /** Handed back with the answer, so that main knows which spec it belongs to. */
+      /** Returned in the response, to identify the spec. */
       readonly revision: number;
       readonly name: string;
-      /** Whether it wants a virtual address on each network; its ingress address it gets anyway. */
+      /** Whether it needs a virtual IP on each network. It gets its ingress address regardless. */
       readonly wantsVips: boolean;
       readonly networks: readonly number[];
       readonly ports: readonly PublishedPort[];
@@ -83,7 +83,7 @@ export type ToAllocator =
       readonly t: 'request';
       readonly service: number;
       readonly networks: readonly number[];
-      /** For each network the addresses asked for by name, or ''. */
+      /** For each network the explicitly requested addresses, or ''. */
       readonly wanted: readonly string[];
       readonly tasks: Int32Array;
       /** The node of each task that has one already, else 0. */
@@ -99,17 +99,17 @@ export type ToAllocator =
     }
   /** These tasks have been given to these nodes. */
   | { readonly t: 'placed'; readonly tasks: Int32Array; readonly nodes: Int32Array }
-  /** These tasks are over, or deleted: they want nothing and hold nothing any more. */
+  /** These tasks have ended or were deleted, so their allocations are released. */
   | { readonly t: 'gone'; readonly tasks: Int32Array }
-  /** How full each network is; answered at the next turn. */
+  /** Requests each network's usage; answered at the next turn. */
   | { readonly t: 'measure' }
   /** End of a batch: decide now. */
   | { readonly t: 'turn'; readonly turn: number };
 
-/** Answers, in an order in which each may be written after those before it. */
+/** Results, which must be written in this order. */
 export type FromAllocator =
   | { readonly t: 'network'; readonly network: number; readonly grant: NetworkGrant }
-  /** All the service wants: its virtual addresses, and the published number of each of its ports. */
+  /** A service's full allocation: its virtual IPs, and the published number of each port. */
   | {
       readonly t: 'service';
       readonly service: number;
@@ -119,14 +119,14 @@ export type FromAllocator =
     }
   /** All attachments of the node. */
   | { readonly t: 'node'; readonly node: number; readonly attachments: readonly AddressOn[] }
-  /** These tasks have all they want; `networks` has the ingress network first if they use it. */
+  /** These tasks are allocated; `networks` has the ingress network first if they use it. */
   | {
       readonly t: 'tasks';
       readonly networks: readonly number[];
       readonly tasks: Int32Array;
       readonly addresses: readonly string[];
     }
-  /** These cannot have what they want yet, and why. They are tried again when that changes. */
+  /** These objects cannot be allocated yet. They are retried when the cause changes. */
   | {
       readonly t: 'waiting';
       readonly text: string;
@@ -135,13 +135,13 @@ export type FromAllocator =
       readonly nodes: readonly number[];
       readonly tasks: Int32Array;
     }
-  /** Something in the store that should not be, such as an address with two holders; left alone. */
+  /** An inconsistency in the store, such as a duplicate address. It is only reported. */
   | { readonly t: 'notice'; readonly text: string }
   | { readonly t: 'usage'; readonly networks: readonly NetworkUsage[] }
-  /** All messages up to this turn are dealt with. */
+  /** All messages up to this turn have been processed. */
   | { readonly t: 'turned'; readonly turn: number };
 
-/** How full a network is: of the addresses it gives by itself, those in use. */
+/** A network's dynamically allocated addresses. */
 type NetworkUsage = {
   readonly network: number;
   readonly used: number;

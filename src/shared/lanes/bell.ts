@@ -1,13 +1,13 @@
 /**
- * A bell: how one thread sleeps until another has something for it.
+ * A bell lets one thread sleep until another has work for it.
  *
- * The sleeper says what it wants (`want`), looks once more whether it is already there, and sleeps on
- * the count it saw before looking. The peer changes the state first and then rings: it raises the
- * count only when the sleeper wants that. Whatever the interleaving, either the sleeper's look finds
- * the change or the count differs from the one it sleeps on; so no wake-up is lost, and a busy peer
- * costs its partner one load instead of a system call.
+ * The sleeper reads the count, declares what it waits for (`want`), checks the state again, and
+ * sleeps on that count. The peer changes the state and then rings, which increments the count only
+ * if the sleeper waits for that event. In any interleaving, either the check sees the change or the
+ * count has changed, so no wake-up is lost. Ringing a busy thread costs one load instead of a
+ * system call.
  *
- * One thread sleeps on a bell; the peer rings it, and the sleeper may ring its own.
+ * Only one thread sleeps on a bell. Its peer rings it, and it may ring its own.
  */
 
 /** What a sleeper waits for; a bit set. */
@@ -32,12 +32,12 @@ export class Bell {
     return Atomics.load(this.#words, WAKE_UPS) >>> 0;
   }
 
-  /** Sleeper: the count to sleep on; read it before looking at any state. */
+  /** Sleeper: the count to sleep on. Read it before checking any state. */
   ticket(): number {
     return Atomics.load(this.#words, COUNT);
   }
 
-  /** Sleeper: asks to be rung for `wants`; look at the state once more after this. */
+  /** Sleeper: asks to be woken for `wants`. Check the state again afterwards. */
   want(wants: number): void {
     Atomics.or(this.#words, WANTED, wants);
   }
@@ -49,7 +49,7 @@ export class Bell {
     this.ringAlways();
   }
 
-  /** Wakes the sleeper whatever it wants. */
+  /** Wakes the sleeper unconditionally. */
   ringAlways(): void {
     Atomics.add(this.#words, COUNT, 1);
     Atomics.notify(this.#words, COUNT);
@@ -61,7 +61,7 @@ export class Bell {
     if (outcome === 'ok') Atomics.add(this.#words, WAKE_UPS, 1);
   }
 
-  /** Sleeper: resolves when the count differs from `ticket`; the thread goes on meanwhile. */
+  /** Sleeper: resolves when the count differs from `ticket`, without blocking the thread. */
   async wait(ticket: number): Promise<void> {
     const waiting = Atomics.waitAsync(this.#words, COUNT, ticket);
     if (!waiting.async) return;

@@ -1,22 +1,22 @@
 /**
- * The messages of a lane as msgpack: each distinct shape of object is described once and then named
- * by one byte (msgpackr's records), in sequence.
+ * Encodes a lane's messages as msgpack with msgpackr's sequential records: each object shape is
+ * described once and then referenced by one byte.
  *
- * The two ends agree because they see the same bytes in the same order: an encoder and its decoder
- * start empty together, live exactly as long as one lane, and every byte encoded is decoded. After a
- * message that could not be encoded the encoder starts afresh and says so with its next frame.
+ * Both ends stay in sync because they start empty, live as long as one lane, and process the same
+ * bytes in the same order. After an encoding failure the encoder restarts, and flags that in its
+ * next frame.
  *
- * Typed arrays, Map, Set, Date, bigint and `undefined` pass unchanged, and decoded values never share
- * memory with the frame. Objects of a few fixed shapes are cheap; for a dictionary with arbitrary
- * keys send a Map or pairs, since every new set of keys is one more shape to describe.
+ * Typed arrays, Map, Set, Date, bigint and `undefined` are preserved, and decoded values never
+ * share memory with the frame. A few fixed shapes are cheap. Send a dictionary with arbitrary keys
+ * as a Map or as pairs, because each new set of keys is another shape.
  */
 import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr';
 import { LaneError } from './lane-error.ts';
 
-/** Shapes remembered at a time; more are right but are described again (one byte names 64). */
+/** Cached shapes, the most that one byte can name. Further shapes are described again. */
 const SHAPES_MAX = 64;
 
-/** The packing buffer is shared by the whole thread; after a message above this it is given back. */
+/** The thread's shared packing buffer is released after a message larger than this. */
 const KEPT_BYTES_MAX = 1 << 20;
 
 function options(): ConstructorParameters<typeof Packr>[0] {
@@ -52,10 +52,10 @@ export class Decoder<Message> {
   #unpackr = new Unpackr(options());
 
   /**
-   * Decodes the messages of one frame, in order. That they are of the type is a promise of the two
-   * ends, which come from one source tree.
+   * Decodes the messages of one frame, in order. Their type is not checked, because both ends are
+   * built from the same source.
    *
-   * @throws LaneError `NOT_DECODABLE`; the lane is then of no more use
+   * @throws LaneError `NOT_DECODABLE`; the lane is then unusable
    */
   decode(frame: Uint8Array): Message[] {
     try {

@@ -1,6 +1,6 @@
 /**
- * Frames of any size over a ring: a frame that is too long for one write travels as parts and is put
- * together again on the other side, bounded by a stated maximum.
+ * Frames of any size over a ring. A frame too long for one write is split into parts and
+ * reassembled by the reader, up to a maximum size.
  */
 import assert from 'node:assert/strict';
 import { LaneError } from './lane-error.ts';
@@ -23,12 +23,12 @@ export class FrameWriter {
   }
 
   /**
-   * Writes as much of a frame as there is room for.
+   * Writes as much of a frame as fits.
    *
    * @param offset where an earlier call stopped, 0 at first
-   * @param tag 0 to 3; told to the reader with the frame
-   * @returns undefined when the whole frame is written, otherwise the offset to go on from. Until
-   *   then no other frame may be written.
+   * @param tag 0 to 3; delivered with the frame
+   * @returns undefined when the whole frame is written, otherwise the offset to resume from. Until
+   * then no other frame may be written.
    */
   write(frame: Uint8Array, offset: number, tag: number): number | undefined {
     if (offset === 0 && frame.length <= this.#ring.frameBytesMax) {
@@ -55,7 +55,7 @@ export class FrameWriter {
 /** A frame as read: private memory of the reader, valid until its next `read`. */
 export type Frame = { readonly bytes: Buffer; readonly tag: number };
 
-/** Reads frames and puts parts together. */
+/** Reads frames and reassembles their parts. */
 export class FrameReader {
   readonly #ring: RingReader;
   readonly #frameBytesMax: number;

@@ -1,10 +1,10 @@
-/** What a lane refuses or finds broken, as one error with a code. */
+/** The error type of lanes. */
 
 /**
- * - `MESSAGE_TOO_LONG`: the encoded message exceeds what a lane carries; nothing of it was sent.
- * - `NOT_ENCODABLE`: the message holds something msgpack cannot carry; nothing of it was sent.
- * - `OVERRUN`: the producer went on far beyond `full`; the message was not taken.
- * - `FRAME_TOO_LONG`, `NOT_DECODABLE`: the peer sent garbage; the lane is to be dropped.
+ * - `MESSAGE_TOO_LONG`: the encoded message exceeds the lane's limit; nothing was sent.
+ * - `NOT_ENCODABLE`: msgpack cannot encode the message; nothing was sent.
+ * - `OVERRUN`: the producer continued far beyond `full`; the message was not queued.
+ * - `FRAME_TOO_LONG`, `NOT_DECODABLE`: the peer sent garbage; the lane must be dropped.
  */
 export type LaneErrorCode =
   | 'MESSAGE_TOO_LONG'
@@ -13,7 +13,6 @@ export type LaneErrorCode =
   | 'FRAME_TOO_LONG'
   | 'NOT_DECODABLE';
 
-/** An error of a lane; `code` says which. */
 export class LaneError extends Error {
   override readonly name = 'LaneError';
   readonly code: LaneErrorCode;

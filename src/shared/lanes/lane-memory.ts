@@ -1,8 +1,8 @@
 /**
- * The shared memory of one lane: a control line for each end and two rings.
+ * The shared memory of one lane: a control block for each end, and two rings.
  *
- * It is made by the main thread, fresh for every thread it starts, and handed over with the thread's
- * start; nothing in it survives a thread, so a new one never meets its predecessor's half frames.
+ * The main thread allocates it for each thread that it starts. It is never reused, so a new thread
+ * never sees its predecessor's partial frames.
  */
 import { BELL_WORDS, Bell } from './bell.ts';
 import { ringMemoryBytes, type RingLocation } from './ring.ts';
@@ -10,7 +10,7 @@ import { ringMemoryBytes, type RingLocation } from './ring.ts';
 /** The two ends of a lane. */
 export type LaneEnd = 'main' | 'thread';
 
-/** What a thread is given to open its end; passes through structured clone. */
+/** What a thread needs to open its end; it survives structured cloning. */
 export type LaneMemory = {
   readonly memory: SharedArrayBuffer;
   readonly toThreadBytes: number;
@@ -33,7 +33,7 @@ export function createLaneMemory(
   return { memory: new SharedArrayBuffer(bytes), toThreadBytes, toMainBytes };
 }
 
-/** Where the ring towards an end lies. */
+/** The location of the ring that an end reads. */
 export function ringTowards(end: LaneEnd, lane: LaneMemory): RingLocation {
   const { memory, toThreadBytes, toMainBytes } = lane;
   return end === 'thread'
@@ -45,7 +45,7 @@ export function ringTowards(end: LaneEnd, lane: LaneMemory): RingLocation {
       };
 }
 
-/** The control line of one end: its bell, and what it has told its peer. */
+/** The control block of one end: its bell, and its opened and ended flags. */
 export class EndControl {
   readonly bell: Bell;
   readonly #words: Int32Array<SharedArrayBuffer>;

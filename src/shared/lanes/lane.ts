@@ -1,22 +1,22 @@
 /**
- * A lane: the two-way connection between the main thread and one thread of an engine.
+ * A lane is the two-way channel between the main thread and one worker thread.
  *
- * How an engine's author uses it:
+ * Usage:
  *
- * - Declare one closed union of messages for each direction in `src/shared/lanes/<boundary>.ts`
- *   and type both ends with them: `Lane<ToPlacement, FromPlacement>` on the main thread and
+ * - Declare a closed union of messages for each direction in `src/shared/lanes/<boundary>.ts`, and
+ *   type both ends: `Lane<ToPlacement, FromPlacement>` on the main thread and
  *   `Lane<FromPlacement, ToPlacement>` in the thread.
- * - The main side gets its lane from `src/main/threads/thread-pool.ts`, the thread from serve.ts. Neither
- *   builds one by hand.
- * - `send` encodes the message at once and never blocks the main thread; what one turn sends goes
- *   out in as few frames as possible at the end of the turn. Messages arrive once and in order.
- * - Nothing is dropped, so a producer must hold back: stop taking input while `full` is true and
- *   `await ready()`; one that goes on regardless is refused with an OVERRUN error in the end. In a
- *   blocking thread `send` itself waits for room.
- * - Never await `ready()` of a lane inside the main side's message handler of the same lane: the
- *   main side always takes, which is what makes a cycle of two full rings impossible.
- * - `send` returns false once the lane is gone (its thread died). Do not retry: the successor's
- *   `onStart` sends a fresh snapshot of the store.
+ * - The main thread gets its lane from `src/main/threads/thread-pool.ts`, the thread from serve.ts.
+ *   Neither constructs one.
+ * - `send` encodes the message immediately and never blocks the main thread. One turn's messages
+ *   are flushed in as few frames as possible. They arrive once and in order.
+ * - Nothing is dropped, so a producer must apply backpressure: stop taking input while `full` is
+ *   true, and `await ready()`. Otherwise it eventually gets an OVERRUN error. In a blocking thread,
+ *   `send` itself waits for room.
+ * - Never await a lane's `ready()` in the main thread's message handler of that lane. The main
+ *   thread must always read, or two full rings could deadlock.
+ * - `send` returns false once the thread has died. Do not retry: `onStart` sends the replacement a
+ *   full snapshot.
  *
  * Decoded messages are private to the receiver; typed arrays are copied once out of the frame.
  */
@@ -29,11 +29,11 @@ import { EndControl, ringTowards, type LaneEnd, type LaneMemory } from './lane-m
 import { Outbox, TAG_RESTARTED, type OutboxCounters } from './outbox.ts';
 import { RingReader } from './ring.ts';
 
-/** What most of an engine's code needs of a lane; easy to stand in for in a test. */
+/** The sending side of a lane, which is all that most code needs and is easy to fake in tests. */
 export type Sender<Out> = {
   /** @returns false when the lane is gone and the message was not taken */
   send(message: Out): boolean;
-  /** Whether the producer must hold back. */
+  /** Whether the producer must pause. */
   readonly full: boolean;
   /** Resolves when the lane is no longer full, or gone. */
   ready(): Promise<void>;
@@ -64,7 +64,7 @@ export type LaneStats = {
   readonly peerWakeUps: number;
 };
 
-/** What a producer may send between two looks at `full`, as a multiple of `waitingBytesMax`. */
+/** How much a producer may send between checks of `full`, as a multiple of `waitingBytesMax`. */
 const OVERRUN_FACTOR = 64;
 
 /** One `take` stops after this many messages or bytes, so that a turn stays short. */
@@ -126,7 +126,7 @@ export class Lane<Out, In> implements Sender<Out> {
     return this.#peer.ended && this.#ring.peekLength() < 0;
   }
 
-  /** Whether this end has said its end. */
+  /** Whether this end has signalled the end of its messages. */
   get ended(): boolean {
     return this.#mine.ended;
   }
@@ -162,7 +162,7 @@ export class Lane<Out, In> implements Sender<Out> {
     await new Promise<void>((resolve) => this.#readyWaiters.push(resolve));
   }
 
-  /** Says that nothing more will be sent; the peer learns of it after all that is queued. */
+  /** Closes the sending side. The peer sees the end after all queued messages. */
   end(): void {
     this.#ending = true;
     this.flush();
@@ -175,13 +175,13 @@ export class Lane<Out, In> implements Sender<Out> {
     await new Promise<void>((resolve) => this.#finishWaiters.push(resolve));
   }
 
-  /** For a peer whose thread is dead: what it had published is still delivered, then the lane ends. */
+  /** Called when the peer's thread has died. Its published messages are still delivered. */
   peerDied(): void {
     this.#peer.markEnded();
     this.#mine.bell.ringAlways();
   }
 
-  /** Lets go of the lane at once: for a dead thread. Nothing is sent or delivered after this. */
+  /** Abandons the lane of a dead thread. Nothing is sent or delivered after this. */
   drop(): void {
     this.#dropped = true;
     this.#outbox.clear();
@@ -196,7 +196,7 @@ export class Lane<Out, In> implements Sender<Out> {
     let empty = this.#outbox.flush();
     if (!empty) {
       this.#mine.bell.want(WANT.space);
-      // The room may have come between the flush and the wish.
+      // Room may have appeared between the flush and `want`.
       if (this.#outbox.canFlush()) empty = this.#outbox.flush();
     }
     if (this.#outbox.waitingBytes * 2 <= this.#waitingBytesMax) {
@@ -252,7 +252,7 @@ export class Lane<Out, In> implements Sender<Out> {
     return this.#ring.peekLength() >= 0 || this.#peer.ended || this.#dropped;
   }
 
-  /** For a listener: the count to wait on; read it before looking at the lane. */
+  /** For a listener: the count to wait on. Read it before checking the lane. */
   ticket(): number {
     return this.#mine.bell.ticket();
   }

@@ -1,16 +1,16 @@
 /**
- * The event-loop side of a lane: sleeps in `Atomics.waitAsync` (no polling, no timer), flushes when
- * the peer has made room, and hands messages to a handler one batch at a time.
+ * Reads a lane from an event loop. It waits in `Atomics.waitAsync` (no polling or timer), flushes
+ * when the peer has made room, and passes messages to a handler one batch at a time.
  *
- * A handler that returns a promise holds back further batches, and so the peer, until it settles;
- * sending goes on meanwhile. Between batches the event loop gets its turn.
+ * A handler that returns a promise delays further batches, and thus the peer, until it settles.
+ * Sending continues meanwhile. The event loop runs between batches.
  */
 import type { Lane } from './lane.ts';
 
 /** Takes a batch of messages, in order; the next batch comes when the returned promise settles. */
 export type Handle<In> = (messages: readonly In[]) => void | Promise<void>;
 
-/** Cuts what has arrived into batches, where one message may be more work than a turn should have. */
+/** Splits received messages into batches, for messages that are too much work for one turn. */
 export type Cut<In> = (messages: readonly In[]) => Iterable<readonly In[]>;
 
 export type Listening = {
@@ -74,11 +74,11 @@ export function listen<Out, In>(
 }
 
 /**
- * Handles until nothing is there.
+ * Handles messages until the lane is empty.
  *
- * @param idle called in the same turn in which the lane was found empty and was asked to wake us, so
- *   that no wake-up can fall between
- * @returns whether the lane is over: drained or dropped
+ * @param idle called synchronously after finding the lane empty and requesting a wake-up, so that
+ * none is lost
+ * @returns whether the lane is drained or dropped
  */
 async function handleAll<Out, In>(
   lane: Lane<Out, In>,

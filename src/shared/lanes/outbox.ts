@@ -1,16 +1,16 @@
 /**
- * The sending half of a lane: encodes messages, packs them into frames, and queues what the ring has
- * no room for.
+ * The sending half of a lane. It encodes messages, packs them into frames, and queues those that do
+ * not fit in the ring.
  *
- * A message is encoded when it is put in, so what its owner does to it afterwards changes nothing,
- * an unencodable one fails its sender at once, and the queue is bounded in bytes rather than guessed.
+ * A message is encoded immediately, so later mutation has no effect, an encoding error reaches the
+ * sender, and the queue is bounded in exact bytes.
  */
 import { Encoder } from './codec.ts';
 import { FrameWriter } from './frames.ts';
 import { LaneError } from './lane-error.ts';
 import { RingWriter, type RingLocation } from './ring.ts';
 
-/** A frame is closed at this size or count, so that the consumer starts while we go on. */
+/** A frame is closed at this size or count, so that the consumer can start early. */
 const FRAME_BYTES = 32_768;
 const FRAME_RECORDS_MAX = 256;
 
@@ -65,9 +65,9 @@ export class Outbox {
   }
 
   /**
-   * Takes a message.
+   * Queues a message.
    *
-   * @throws LaneError `NOT_ENCODABLE`, `MESSAGE_TOO_LONG`: the message was not taken, all others were
+   * @throws LaneError `NOT_ENCODABLE`, `MESSAGE_TOO_LONG`: only this message is dropped
    */
   put(message: unknown): void {
     const bytes = this.#encode(message);

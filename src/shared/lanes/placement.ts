@@ -1,20 +1,20 @@
 /**
- * What the main thread and a placement thread say to each other.
+ * Messages between the main thread and the placement thread.
  *
- * Nodes, services, profiles, shapes and tasks are small whole numbers that main hands out; ids and
- * specs stay on main. A *profile* is a set of filters and preferences, sent once however many
- * services share it. A *shape* is one service at one spec version, with its profile: the tasks of a
- * shape are interchangeable, and are placed together. Lists of tasks are columns, not objects.
+ * Nodes, services, profiles, shapes and tasks are small integers that the main thread assigns; IDs
+ * and specs stay there. A *profile* is a set of filters and preferences, sent once however many
+ * services share it. A *shape* is one service at one spec version, with its profile; its tasks are
+ * interchangeable and are placed together. Task lists are columns.
  *
- * Main may give a number a second meaning only after the thread has said, in `turned`, that it went
- * past the message that ended the first one; until then an answer may still be under way.
+ * A number is reused only after `turned` has acknowledged its removal, because until then a
+ * response may still refer to it.
  */
 import type { ConstraintSubject } from '../model/constraints.ts';
 import type { NetworkLimit, NetworkNode } from '../model/network-limits.ts';
 import type { Plugin } from '../model/plugins.ts';
 import type { HostNeeds } from '../model/host-needs.ts';
 
-/** A reservation of a generic resource: so many of a kind. */
+/** A reservation of a generic resource. */
 export type GenericRequest = { readonly kind: string; readonly count: number };
 
 /** What a node offers of one kind: a set of names, or, when `names` is empty, a number. */
@@ -24,7 +24,7 @@ export type GenericOffer = {
   readonly count: number;
 };
 
-/** What a task holds of one kind: these names, or, when `names` is empty, so many. */
+/** What a task holds of one kind: these names, or, when `names` is empty, a count. */
 export type GenericClaim = GenericOffer;
 
 export type Platform = { readonly os: string; readonly architecture: string };
@@ -36,12 +36,12 @@ export type NodeFacts = {
   readonly available: boolean;
   /** Present if only a drain keeps it from being available. */
   readonly isDrained?: true;
-  /** False when the node did not say its platform: then it fits no task that asks for one. */
+  /** False if the node reported no platform; it then fits no task that requires one. */
   readonly hasPlatform: boolean;
   readonly nanoCpus: number;
   readonly memoryBytes: number;
   readonly generic: readonly GenericOffer[];
-  /** Undefined when the node described no engine: then every plugin is taken to be there. */
+  /** Undefined if the node described no engine; it is then assumed to have every plugin. */
   readonly plugins: readonly Plugin[] | undefined;
   /** Absent for a node that runs no containers. */
   readonly network?: NetworkNode;
@@ -49,21 +49,21 @@ export type NodeFacts = {
 
 /** The filters and preferences of a task spec. */
 export type Profile = {
-  /** As the user wrote them; when one does not parse, none counts. */
+  /** As the user wrote them. If one does not parse, all are ignored. */
   readonly constraints: readonly string[];
   readonly platforms: readonly Platform[];
   readonly nanoCpus: number;
   readonly memoryBytes: number;
   readonly generic: readonly GenericRequest[];
-  /** What is preferred, outermost first, as in the spec. */
+  /** The placement preferences, outermost first. */
   readonly preferences: readonly string[];
-  /** Most active tasks of the service on one node; 0 for any number. */
+  /** Maximum active tasks of the service per node; 0 for no limit. */
   readonly replicasMax: number;
   /** Published host ports, each as `hostPort(protocol, port)`. */
   readonly hostPorts: readonly number[];
-  /** Plugins that must be there, of type `Volume`, `Network` or `Log`. */
+  /** Required plugins, of type `Volume`, `Network` or `Log`. */
   readonly plugins: readonly Plugin[];
-  /** The kind of executor that must be there; '' for any. */
+  /** The required executor; '' for any. */
   readonly runtime: string;
   /** Ids of the only nodes that have the task's data; absent for any node. */
   readonly homes?: readonly string[];
@@ -80,13 +80,13 @@ export function hostPort(protocol: number, port: number): number {
 }
 
 export type ToPlacement =
-  /** A node is there, or its facts changed. */
+  /** A node was added, or its facts changed. */
   | { readonly t: 'node'; readonly node: number; readonly facts: NodeFacts }
-  /** A node is no more. Its tasks are ended by messages of their own. */
+  /** A node was removed. Its tasks are removed by separate messages. */
   | { readonly t: 'nodeGone'; readonly node: number }
   | { readonly t: 'profile'; readonly profile: number; readonly facts: Profile }
   | { readonly t: 'profileGone'; readonly profile: number }
-  /** Shapes, as three columns of one length. A task without a service is one of its own. */
+  /** Shapes, as three parallel columns. A task without a service has its own shape. */
   | {
       readonly t: 'shapes';
       readonly shapes: Int32Array;
@@ -95,16 +95,16 @@ export type ToPlacement =
     }
   /** No task of these shapes is left, and none will come. */
   | { readonly t: 'shapesGone'; readonly shapes: Int32Array }
-  /** These tasks want a node. */
+  /** These tasks need a node. */
   | { readonly t: 'place'; readonly tasks: Int32Array; readonly shapes: Int32Array }
-  /** These tasks have a node, and wait for the word that it can take them. */
+  /** These tasks have a preassigned node, which must be confirmed. */
   | {
       readonly t: 'confirm';
       readonly tasks: Int32Array;
       readonly shapes: Int32Array;
       readonly nodes: Int32Array;
     }
-  /** These tasks are on their nodes already: after a start, or placed by somebody else. */
+  /** These tasks are already assigned: before the thread started, or not by it. */
   | {
       readonly t: 'held';
       readonly tasks: Int32Array;
@@ -118,9 +118,9 @@ export type ToPlacement =
   | { readonly t: 'inactive'; readonly tasks: Int32Array }
   /** These tasks failed or were rejected by their node, at this time; `gone` follows. */
   | { readonly t: 'failed'; readonly tasks: Int32Array; readonly atMs: number }
-  /** These tasks are over, or deleted: what they held is free, what waited waits no more. */
+  /** These tasks have ended or were deleted: release their resources and stop placing them. */
   | { readonly t: 'gone'; readonly tasks: Int32Array }
-  /** The store did not take these decisions: they are undone and the tasks wait again. */
+  /** The store refused these decisions: undo them and requeue the tasks. */
   | { readonly t: 'refused'; readonly tasks: Int32Array }
   /** End of a batch: decide now. `turn` counts up. */
   | { readonly t: 'turn'; readonly turn: number };
@@ -140,5 +140,5 @@ export type FromPlacement =
       readonly claims: readonly TaskClaims[];
     }
   | { readonly t: 'waiting'; readonly explanations: readonly Explanation[] }
-  /** All messages up to this turn are dealt with. */
+  /** All messages up to this turn have been processed. */
   | { readonly t: 'turned'; readonly turn: number };

@@ -1,16 +1,15 @@
 /**
- * A ring: a byte queue over a SharedArrayBuffer between exactly one producer thread and one consumer
- * thread.
+ * A single-producer, single-consumer byte queue in a SharedArrayBuffer.
  *
- * Frames are length-prefixed and padded to four bytes. `head` counts the bytes ever published and
- * `tail` the bytes ever taken, both modulo 2^32 and on cache lines of their own, so that the two
- * threads never write the same line. The producer copies a frame in and then publishes it by moving
- * `head`; the consumer copies it out and then gives the room back by moving `tail`: neither ever sees
- * half a frame, and nobody keeps a view of the shared memory. A ring does not wait: see bell.ts.
+ * Frames are length-prefixed and padded to four bytes. `head` counts the bytes published and `tail`
+ * the bytes consumed, both modulo 2^32 and on separate cache lines, so the threads never write the
+ * same line. The producer copies a frame in and then advances `head`; the consumer copies it out
+ * and then advances `tail`. Neither sees a partial frame or keeps a view of the shared memory. A
+ * ring never waits: see bell.ts.
  */
 import assert from 'node:assert/strict';
 
-/** Two lines: processors fetch cache lines of 64 bytes in pairs. */
+/** Two cache lines, because CPUs fetch 64-byte lines in pairs. */
 const LINE_WORDS = 32;
 const WORD_BYTES = 4;
 

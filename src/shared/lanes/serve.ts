@@ -1,22 +1,10 @@
 /**
- * The thread's side of an engine: what `src/workers/<engine>/entry.ts` is made of.
+ * The thread's side of a lane, used by `src/workers/<pool>/entry.ts`.
  *
- * An entry exports one function, `run`, which Piscina calls once with the thread's start; the thread
- * lives as long as that call. An engine that computes sleeps in `Atomics.wait`:
+ * An entry exports `run`, which Piscina calls once; the thread lives as long as that call. A thread
+ * that only computes sleeps in `Atomics.wait`:
  *
- * ```ts
- * export function run(start: ThreadStart): void {
- *   const placement = new Placement();
- *   serveBlocking<ToPlacement, FromPlacement>(start, {
- *     nowMs: () => Date.now(),
- *     handle: (messages, lane, nowMs) => placement.step(messages, lane, nowMs),
- *   });
- * }
- * ```
- *
- * An engine that does I/O keeps its event loop: `serveAsync`. Either returns when the main thread has
- * ended the lane and everything is answered; an error thrown by the engine ends its thread, and the
- * main side starts another.
+ * @@CODE
  */
 import { Lane } from './lane.ts';
 import type { LaneMemory } from './lane-memory.ts';
@@ -25,21 +13,20 @@ import { listen, type Handle } from './listen.ts';
 /** What a thread is started with. */
 export type ThreadStart<Data = undefined> = {
   readonly lane: LaneMemory;
-  /** Which of the engine's threads this is, from 0. */
+  /** The thread's index in its pool, from 0. */
   readonly index: number;
-  /** How many threads this place has seen before and with this one, from 1. */
+  /** From 1, incremented at each restart. */
   readonly generation: number;
-  /** What the engine's owner gives every thread; structured clone. */
+  /** The pool owner's data, as a structured clone. */
   readonly data: Data;
 };
 
 export type BlockingThread<In, Out> = {
   readonly nowMs: () => number;
   /**
-   * Takes what has arrived (at least one message, except when called for its deadline) and sends its
-   * answers on the lane.
+   * Handles received messages (possibly none, at its deadline) and sends responses on the lane.
    *
-   * @returns when to call again even if nothing arrives, as a time of `nowMs`; undefined for never
+   * @returns the `nowMs` time at which to call again even without messages; undefined for never
    */
   readonly handle: (
     messages: readonly In[],
@@ -80,8 +67,8 @@ export type AsyncThread<In> = {
 /**
  * Serves a lane from a thread that does I/O.
  *
- * @param open makes the engine, given the lane to send on
- * @returns resolves when the lane is over, after `stop`
+ * @param open creates the handler, given the lane to send on
+ * @returns resolves when the lane has ended, after `stop`
  */
 export async function serveAsync<In, Out>(
   start: Pick<ThreadStart, 'lane'>,

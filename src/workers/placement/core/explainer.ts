@@ -1,7 +1,7 @@
 /**
- * Tells waiting tasks why they wait: once, and again when the reason changed. The counts of a shape
- * need a look at every node, so they are made up anew at most once a second for each shape, and for
- * a bounded number of nodes a turn. Shapes for which the answer must be the same share it.
+ * Explains why tasks are waiting: once, and again when the reason changes. A shape's counts require
+ * a scan of all nodes, so they are recomputed at most once a second per shape, and for a bounded
+ * number of nodes per turn. Shapes that must have the same reason share it.
  */
 import type { Explanation } from '../../../shared/lanes/placement.ts';
 import { Int32List } from '../../../shared/kit/columns.ts';
@@ -18,24 +18,24 @@ const NODES_PER_TURN_MAX = 2_000_000;
 
 export type Explained = {
   readonly explanations: readonly Explanation[];
-  /** Whether the bound on the work of a turn left some for the next. */
+  /** Whether the turn's work limit was reached. */
   readonly hasMore: boolean;
   /** When a text that may have changed is due, or undefined. */
   readonly wakeAtMs: number | undefined;
 };
 
-/** Why no node can take a task; an object, since it is told apart by itself. */
+/** Why no node can take a task. An object, so that it can be compared by identity. */
 type Reason = { readonly text: string };
 
-/** What the user was told about a shape's waiting tasks. */
+/** The explanation reported for a shape's waiting tasks. */
 type Reported = {
   reason: Reason;
-  /** Counts the texts; a task that was told the current one carries this number. 0 before any. */
+  /** The text's version, which tasks that have it carry too. 0 before the first text. */
   id: number;
-  /** When the text was last made up, and the version of the nodes it was made from. */
+  /** When the text was last computed, and from which version of the nodes. */
   atMs: number;
   version: number;
-  /** Whether some waiting task was not told the current text. */
+  /** Whether some waiting task lacks the current text. */
   isDue: boolean;
 };
 
@@ -49,9 +49,9 @@ export class Explainer {
   readonly #tasks: TaskTable;
   readonly #shapes: Shapes;
   readonly #search: Search;
-  /** By shape, for those that were told something. */
+  /** By shape. */
   readonly #reported = new Map<number, Reported>();
-  /** Reasons that do not depend on the service, and the version of the nodes that they were made of. */
+  /** Cached reasons that do not depend on the service, and their version of the nodes. */
   #shared = new Map<CompiledProfile, Reason>();
   #sharedVersion = -1;
 
@@ -69,7 +69,7 @@ export class Explainer {
     this.#search = state.search;
   }
 
-  /** Tasks of the shapes begin to wait: they were told nothing. */
+  /** Called when tasks of these shapes start waiting, and so need an explanation. */
   waits(shapes: Int32Array): void {
     if (this.#reported.size === 0) return;
     for (const shape of shapes) {
@@ -104,7 +104,7 @@ export class Explainer {
     return { explanations, hasMore, wakeAtMs: wakeAtMs === Infinity ? undefined : wakeAtMs };
   }
 
-  /** Explains, unless it was said before, why the given node cannot take a task. */
+  /** Explains why a preassigned node cannot take a task, unless that was already reported. */
   reportPreset(task: number, failure: number, explanations: Explanation[]): void {
     if (this.#tasks.reported(task) === failure + 1) return;
     this.#tasks.setReported(task, failure + 1);
@@ -122,7 +122,7 @@ export class Explainer {
     return reported;
   }
 
-  /** @returns at how many nodes it had to look */
+  /** @returns how many nodes were examined */
   #renew(shape: number, reported: Reported, nowMs: number): number {
     const { reason, examined } = this.#reason(shape);
     reported.atMs = nowMs;
@@ -161,7 +161,7 @@ export class Explainer {
     return counts;
   }
 
-  /** Tells all waiting tasks of the shape that do not know the current text. */
+  /** Reports the current text for the shape's waiting tasks that lack it. */
   #report(shape: number, reported: Reported, batch: ExplanationBatch): void {
     const tasks = this.#tasks;
     for (let task = tasks.first(this.#shapes.queue(shape)); task >= 0; task = tasks.next(task)) {
@@ -173,7 +173,7 @@ export class Explainer {
   }
 }
 
-/** What is told in a turn: tasks with one reason together, as long as they come in a row. */
+/** One turn's explanations. Consecutive tasks with the same reason are grouped. */
 class ExplanationBatch {
   readonly #reported: Explanation[] = [];
   readonly #tasks = new Int32List();

@@ -4,7 +4,7 @@
  */
 
 const WINDOW_MS = 5 * 60_000;
-/** Failures from which on a node is tainted for a shape. */
+/** A node with this many failures is tainted for a shape. */
 const TAINT_FAILURES = 5;
 /** Failures remembered per shape and node: enough to compare tainted nodes. */
 const KEPT_MAX = 100;

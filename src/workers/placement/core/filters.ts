@@ -1,6 +1,6 @@
 /**
- * The filters: may one more task with this profile run on this node? One row each, in the order in which they
- * are asked; the first that refuses is the one that counts.
+ * The filters that decide whether a node can run another task of a profile. They are checked in
+ * order, and the first refusal counts.
  */
 import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
 import type { NodeFacts } from '../../../shared/lanes/placement.ts';
@@ -23,12 +23,12 @@ type Explained = Pick<CompiledProfile, 'runtime' | 'networkLimits' | 'host'>;
 type Row<Asks extends string, Asked> = {
   readonly name: string;
   /**
-   * What the answer is about, and with it what wakes a task that was refused: the *node* alone, so that it holds
-   * until the node changes; or the *rest* that other tasks leave, so that each that ends may change it.
+   * What the result depends on, and so when a refused task is retried: only the *node*, until it
+   * changes, or the *rest* that other tasks leave, whenever one ends.
    */
   readonly asks: Asks;
   readonly passes: (asked: Asked, profile: CompiledProfile) => boolean;
-  /** What a user reads; `nodes` is such as `2 nodes`. */
+  /** The text for users; `nodes` is, for example, `2 nodes`. */
   readonly describe: (nodes: string, profile: Explained) => string;
 };
 
@@ -118,10 +118,10 @@ export const FILTERS = [
   networkFilter('encryption'),
 ] as const satisfies readonly (Row<'node', NodeFacts> | Row<'rest', Rest>)[];
 
-/** What the position of a filter is where none refuses. */
+/** The filter index that means no filter refuses. */
 export const PASSES = 255;
 
-/** For a node that is not known: it is not ready. */
+/** The filter index for an unknown node: not ready. */
 export const UNKNOWN = 0;
 
 const OF_NODE = FILTERS.flatMap((row, at) => (row.asks === 'node' ? [{ at, ...row }] : []));
@@ -146,7 +146,7 @@ export function firstRefusal(profile: CompiledProfile, ofNode: number, rest: Res
   return ofNode;
 }
 
-/** Whether the node has left what the profile takes from it: resources and host ports. */
+/** Whether the node has the profile's resources and host ports free. */
 export function hasLeft(nodes: NodeTable, node: number, profile: CompiledProfile): boolean {
   if (!hasPlainly(nodes, node, profile)) return false;
   return (
@@ -155,7 +155,7 @@ export function hasLeft(nodes: NodeTable, node: number, profile: CompiledProfile
   );
 }
 
-/** Whether processor time and memory are free; what the profile does not reserve is not asked. */
+/** Whether enough CPU and memory are free; a resource without a reservation is not checked. */
 function hasPlainly(nodes: NodeTable, node: number, profile: CompiledProfile): boolean {
   const { nanoCpus, memoryBytes } = profile;
   if (nanoCpus > 0 && nanoCpus > nodes.freeNanoCpus(node)) return false;
@@ -179,7 +179,7 @@ export function isHome({ subject }: NodeFacts, { homes }: CompiledProfile): bool
 }
 
 /**
- * What all filters that refused a node say, most nodes first, those with equally many in their own order.
+ * Joins the refusing filters' texts, by descending node count and then in filter order.
  *
  * @param counts refused nodes by filter
  */

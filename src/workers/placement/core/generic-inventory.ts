@@ -13,7 +13,7 @@ import type {
 export class GenericInventory {
   readonly #names = new Map<string, readonly string[]>();
   readonly #counts = new Map<string, number>();
-  /** Holders of each name, by kind: more than one only when somebody else gave the name away. */
+  /** Holders of each name, by kind. More than one only if the name was assigned elsewhere. */
   readonly #heldNames = new Map<string, Map<string, number>>();
   readonly #heldCounts = new Map<string, number>();
 

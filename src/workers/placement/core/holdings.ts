@@ -1,4 +1,4 @@
-/** Tasks on nodes: everything that changes together when one comes, stops counting, or goes. */
+/** Updates all tables together when a task is placed, deactivated or released. */
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 import type { NodeTable } from './node-table.ts';
 import type { Shapes } from './shapes.ts';
@@ -28,7 +28,7 @@ export class Holdings {
     this.#tally = state.tally;
   }
 
-  /** A task that is on a node already. */
+  /** Records a task that is already on a node. */
   restore(task: number, node: number, isActive: boolean, claims: readonly GenericClaim[]): void {
     const shape = this.#tasks.shape(task);
     this.#nodes.hold(node, this.#shapes.profile(shape), claims);
@@ -38,7 +38,7 @@ export class Holdings {
     if (isActive) this.#nodes.activate(node);
   }
 
-  /** A task with a given node, which was just found fit. @returns the generic resources it gets */
+  /** Records a task on its confirmed, preassigned node. @returns its generic resources */
   confirm(task: number, node: number): readonly GenericClaim[] {
     const shape = this.#tasks.shape(task);
     const claims = this.#nodes.place(node, this.#shapes.profile(shape));
@@ -47,7 +47,7 @@ export class Holdings {
     return claims;
   }
 
-  /** The task has these generic resources. */
+  /** Records a task's generic resources. */
   claim(task: number, claims: readonly GenericClaim[]): void {
     if (claims.length > 0) this.#claims.set(task, claims);
   }
@@ -60,7 +60,7 @@ export class Holdings {
     this.#tally.add(this.#tasks.entry(task), -1);
   }
 
-  /** The task holds nothing any more. */
+  /** Releases everything that the task holds. */
   release(task: number): void {
     this.deactivate(task);
     const profile = this.#shapes.profile(this.#tasks.shape(task));

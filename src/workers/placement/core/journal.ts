@@ -1,14 +1,13 @@
 /**
- * Which nodes changed for the better, or changed at all, and in which order: what a reader that
- * keeps something about nodes has to look at again. Nodes that merely got fuller are not in it;
- * readers find that out when they come to the node.
+ * An ordered log of nodes that gained room or whose facts changed, for invalidating caches. Nodes
+ * that only got fuller are not logged; readers notice that when they visit them.
  *
- * A position is a count of entries since the start. A reader remembers the position up to which it
- * has read; when that is older than what is kept, it has to look at every node.
+ * A position counts entries since the start. A reader remembers its position, and must rescan all
+ * nodes if that has been trimmed.
  */
 import { grownFloat64, grownInt32 } from '../../../shared/kit/columns.ts';
 
-/** Entries kept at least, and per node; above that the older half goes. */
+/** Retention: a minimum, and entries per node. Beyond that, the older half is dropped. */
 const KEPT_MIN = 1_024;
 const KEPT_PER_NODE = 2;
 
@@ -19,7 +18,7 @@ export class Journal {
   #base = 0;
   /** Position after each node's latest entry; 0 when it has none. */
   #latest = new Float64Array(64);
-  /** The position up to which somebody has read. */
+  /** The furthest position that any reader has read. */
   #readTo = 0;
 
   /** The position after the newest entry. */
@@ -27,15 +26,15 @@ export class Journal {
     return this.#base + this.#length;
   }
 
-  /** The head, for a reader who has seen all up to there and comes back for the rest. */
+  /** Returns the head, and records that a reader has read up to it. */
   read(): number {
     this.#readTo = this.head;
     return this.#readTo;
   }
 
-  /** Notes that the node is to be looked at again. */
+  /** Logs a change of the node. */
   touch(node: number): void {
-    // An entry that nobody has read yet says it already.
+    // The node already has an unread entry.
     if ((this.#latest[node] ?? 0) > this.#readTo) return;
     this.#latest = grownFloat64(this.#latest, node);
     if (this.#length > Math.max(KEPT_MIN, KEPT_PER_NODE * this.#latest.length)) this.#trim();
@@ -49,7 +48,7 @@ export class Journal {
     return (this.#latest[node] ?? 0) > position;
   }
 
-  /** Whether `nextNode` still knows everything since the position. */
+  /** Whether all entries since the position are still kept. */
   reachesBack(position: number): boolean {
     return position >= this.#base;
   }

@@ -1,7 +1,7 @@
 /**
- * The nodes as columns: facts, what is free, how many active tasks. A node may be unknown (no facts,
- * or no more) and still carry tasks. Whatever may let a task in that was refused before is noted in
- * the journal.
+ * The nodes as columns: facts, free resources and active tasks. A node without facts (not yet
+ * known, or removed) may still have tasks. Changes that may admit a refused task are logged in the
+ * journal.
  */
 import assert from 'node:assert/strict';
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
@@ -18,7 +18,7 @@ export const NODES_MAX = 1 << 22;
 export class NodeTable {
   readonly journal = new Journal();
   #size = 0;
-  /** Counts every change, for whoever wants to know whether there was any. */
+  /** Incremented on every change. */
   #version = 0;
   readonly #facts: (NodeFacts | undefined)[] = [];
   /** When each node's facts were last set, as a count of such changes. */
@@ -33,7 +33,7 @@ export class NodeTable {
   readonly #hosts = new Map<string, Set<number>>();
   readonly #generic = new Map<number, GenericInventory>();
 
-  /** Above every node number seen. */
+  /** An exclusive upper bound on node numbers. */
   get size(): number {
     return this.#size;
   }
@@ -42,7 +42,7 @@ export class NodeTable {
     return this.#version;
   }
 
-  /** Takes in what is new about a node. */
+  /** Adds or updates a node. */
   setFacts(node: number, facts: NodeFacts): void {
     this.ensure(node);
     this.#setCapacity(node, facts);
@@ -50,7 +50,7 @@ export class NodeTable {
     this.#touchHostOf(node);
   }
 
-  /** The node is no more; tasks still on it stay counted until they are released. */
+  /** Removes a node. Its tasks stay counted until they are released. */
   forget(node: number): void {
     this.ensure(node);
     this.#setCapacity(node, undefined);
@@ -95,7 +95,7 @@ export class NodeTable {
   portsFree(node: number, hostPorts: readonly number[]): boolean {
     if (hostPorts.length === 0) return true;
     for (const neighbour of this.#onHostOf(node)) {
-      // It may be the same machine of before, which nobody has taken off the list.
+      // An unavailable node may be a stale record of this same host.
       if (neighbour !== node && this.#facts[neighbour]?.available !== true) continue;
       const used = this.#ports.get(neighbour);
       if (used !== undefined && hostPorts.some((port) => used.has(port))) return false;
@@ -126,7 +126,7 @@ export class NodeTable {
     return profile.generic.length === 0 ? NO_CLAIMS : this.#inventory(node).claim(profile.generic);
   }
 
-  /** Takes from the node what a task held. Its being active is ended by `deactivate`. */
+  /** Releases a task's resources. `deactivate` updates the active count. */
   release(node: number, profile: CompiledProfile, claims: readonly GenericClaim[]): void {
     this.#version++;
     if (profile.nanoCpus > 0 || profile.memoryBytes > 0) {
@@ -180,7 +180,7 @@ export class NodeTable {
       const nodes = this.#hosts.get(before);
       nodes?.delete(node);
       if (nodes?.size === 0) this.#hosts.delete(before);
-      // What the node held there is another host's affair from now on.
+      // The node's ports no longer count on its old host.
       for (const neighbour of nodes ?? []) this.journal.touch(neighbour);
     }
     if (host !== undefined) this.#hosts.set(host, (this.#hosts.get(host) ?? new Set()).add(node));
@@ -191,7 +191,7 @@ export class NodeTable {
     this.#setHost(node, hostOf(before), hostOf(facts));
     const nanoCpus = (facts?.nanoCpus ?? 0) - (before?.nanoCpus ?? 0);
     const memoryBytes = (facts?.memoryBytes ?? 0) - (before?.memoryBytes ?? 0);
-    // Most often a node only comes or goes.
+    // Usually only the node's availability changes.
     if (nanoCpus !== 0 || memoryBytes !== 0) {
       this.#freeNanoCpus[node] = this.freeNanoCpus(node) + nanoCpus;
       this.#freeMemoryBytes[node] = this.freeMemoryBytes(node) + memoryBytes;

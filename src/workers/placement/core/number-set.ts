@@ -1,14 +1,14 @@
 /**
- * A set of small whole numbers that is walked in order: a bitmap in pages of 1,024, of which only
- * those that hold something exist. Adding, deleting and finding the next member cost a few machine
- * words, however large the numbers are; an empty stretch costs a bit per page.
+ * An ordered set of small integers: a sparse bitmap in pages of 1,024. Adding, deleting and finding
+ * the next member touch a few words, however large the numbers are. An empty range costs one bit
+ * per page.
  */
 
 const PAGE_BITS = 10;
 /** Words of a page; one more word after them has a bit for each word that is not zero. */
 const PAGE_WORDS = 32;
 
-/** Empty pages for the next set that needs one: sets that fill as others drain share them. */
+/** A pool of empty pages, shared between sets. */
 export type SparePages = Int32Array[];
 
 /** Spare pages kept at most. */
@@ -34,7 +34,7 @@ export class NumberSet {
     return page !== undefined && ((page[(value >>> 5) & 31] ?? 0) & (1 << (value & 31))) !== 0;
   }
 
-  /** Adds a number that may be there already. */
+  /** Does nothing if the number is present. */
   add(value: number): void {
     const pageIndex = value >>> PAGE_BITS;
     const page = this.#pages[pageIndex] ?? this.#newPage(pageIndex);
@@ -47,7 +47,7 @@ export class NumberSet {
     this.#size++;
   }
 
-  /** Deletes a number that may not be there. */
+  /** Does nothing if the number is absent. */
   delete(value: number): void {
     const pageIndex = value >>> PAGE_BITS;
     const page = this.#pages[pageIndex];
@@ -92,7 +92,7 @@ export class NumberSet {
     return page;
   }
 
-  /** Gives up a page, which holds nothing. */
+  /** Releases an empty page. */
   #dropPage(pageIndex: number): void {
     const page = this.#pages[pageIndex];
     if (page !== undefined && this.#spare.length < SPARE_MAX) this.#spare.push(page);
