@@ -4,7 +4,19 @@
  * An entry exports `run`, which Piscina calls once; the thread lives as long as that call. A thread
  * that only computes sleeps in `Atomics.wait`:
  *
- * @@CODE
+ * ```ts
+ * export function run(start: ThreadStart): void {
+ *   const placement = new Placement();
+ *   serveBlocking<ToPlacement, FromPlacement>(start, {
+ *     nowMs: () => Date.now(),
+ *     handle: (messages, lane, nowMs) => placement.step(messages, lane, nowMs),
+ *   });
+ * }
+ * ```
+ *
+ * A thread that does I/O uses `serveAsync` and keeps its event loop. Both return when the main
+ * thread has ended the lane and all responses are sent. An exception ends the thread, and the main
+ * thread starts another.
  */
 import { Lane } from './lane.ts';
 import type { LaneMemory } from './lane-memory.ts';
