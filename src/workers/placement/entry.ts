@@ -1,12 +1,12 @@
-/** The placement thread: lane in, engine, lane out, and nothing else. */
+/** The placement thread's entry point. */
 import { flushCompileCache } from 'node:module';
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
 import { serveBlocking, type ThreadStart } from '../../shared/lanes/serve.ts';
 import { Turns } from './turns.ts';
 
-/** Serves one lane until main ends it; everything the thread knows comes over the lane. */
+/** Serves one lane until the main thread ends it. All state arrives over the lane. */
 export function run(start: ThreadStart): void {
-  flushCompileCache(); // a thread that is killed would leave nothing for the next start
+  flushCompileCache(); // a killed thread would not write its cache
   const turns = new Turns();
   serveBlocking<ToPlacement, FromPlacement>(start, {
     nowMs: () => Date.now(),

@@ -1,8 +1,7 @@
-/** Turns of the engine in its thread: what came over the lane goes in, what was decided goes out. */
+/** Feeds the lane's messages to the placement core, and sends its decisions back. */
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
 import { Placer, type Outcome } from './core/placer.ts';
 
-/** Where answers go. */
 export type Answers = { send(message: FromPlacement): boolean };
 
 export class Turns {
@@ -10,9 +9,9 @@ export class Turns {
   #wakeAtMs: number | undefined;
 
   /**
-   * Takes what arrived, and decides if a batch is complete or the engine asked to be called by now.
+   * Applies the messages, and decides if a batch is complete or a wake-up is due.
    *
-   * @returns when to be called again even if nothing arrives; undefined for never
+   * @returns when to be called again even without messages; undefined for never
    */
   handle(messages: readonly ToPlacement[], answers: Answers, nowMs: number): number | undefined {
     let turn: number | undefined;

@@ -1,10 +1,10 @@
 /**
- * The addresses of one subnet: which are taken, and which comes next.
+ * Allocates the addresses of one subnet.
  *
- * The network's own address and, in family 4, its broadcast address are never given (a /31 or /32
- * has neither). Only a window of the subnet is given out by itself: the range the user named, or
- * the whole; at most 2^24 addresses of it, which is what an IPv6 subnet comes to. Any other address
- * of the subnet can still be asked for by name.
+ * The network address and the IPv4 broadcast address are never allocated (a /31 or /32 has
+ * neither). Dynamic allocation uses only a window: the user's range or the whole subnet, limited to
+ * 2^24 addresses, which matters for IPv6. Other addresses of the subnet can still be requested
+ * explicitly.
  */
 import type { Address, AddressFamily, Subnet } from '../../../shared/model/addresses.ts';
 import {
@@ -50,7 +50,7 @@ export class AddressPool {
     return this.subnet.family;
   }
 
-  /** How many addresses this pool gives by itself. */
+  /** The number of addresses for dynamic allocation. */
   get total(): number {
     return this.#window.total;
   }
@@ -64,13 +64,13 @@ export class AddressPool {
     return contains(this.subnet, address);
   }
 
-  /** Whether somebody holds the address, which must lie in the subnet. */
+  /** Whether the address, which must lie in the subnet, is allocated. */
   has(value: bigint): boolean {
     const offset = this.#offset(value);
     return offset === undefined ? this.#outside.has(value) : this.#window.has(offset);
   }
 
-  /** Whether the address could be somebody's: not the network's own, nor its broadcast address. */
+  /** False for the network address and the broadcast address. */
   isUsable(value: bigint): boolean {
     return value >= this.#firstUsable && value <= this.#lastUsable;
   }
@@ -90,7 +90,7 @@ export class AddressPool {
     return true;
   }
 
-  /** Takes an address for one who has it already; false when another has it too. */
+  /** Restores an existing allocation; false if the address has another holder too. */
   hold(value: bigint): boolean {
     const offset = this.#offset(value);
     if (offset !== undefined) {
@@ -102,7 +102,7 @@ export class AddressPool {
     return holders === 0;
   }
 
-  /** Gives the address back; true when nobody holds it any more. */
+  /** Releases the address; true if it has no holders left. */
   release(value: bigint): boolean {
     const offset = this.#offset(value);
     if (offset !== undefined) return this.#window.release(offset);
@@ -120,7 +120,7 @@ export class AddressPool {
     return undefined;
   }
 
-  /** The address in CIDR form, as it stands in tasks, nodes and endpoints. */
+  /** The address in CIDR form, as stored in tasks, nodes and endpoints. */
   format(value: bigint): string {
     return `${formatAddress({ family: this.family, value })}/${this.subnet.prefix}`;
   }

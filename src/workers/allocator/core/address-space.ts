@@ -1,13 +1,11 @@
-/**
- * The addresses of one network in one family: its subnets in order, and those that wait for one.
- */
+/** A network's addresses of one family: its subnets in order, and the waiters for an address. */
 import assert from 'node:assert/strict';
 import type { Address, AddressFamily } from '../../../shared/model/addresses.ts';
 import type { AddressPool } from './address-pool.ts';
 import type { Agenda } from './agenda.ts';
 import { type Waiter, WaitList, WaitQueue } from './wait-list.ts';
 
-/** An address that somebody holds. */
+/** An allocated address. */
 export type Held = {
   readonly space: AddressSpace;
   readonly pool: AddressPool;
@@ -18,9 +16,9 @@ export class AddressSpace {
   readonly family: AddressFamily;
   readonly networkName: string;
   readonly pools: readonly AddressPool[];
-  /** Those who wait for any address. */
+  /** Waiters for any address. */
   readonly queue = new WaitQueue();
-  /** Those who wait for one address in particular. */
+  /** Waiters for a specific address. */
   readonly #wanted = new Map<bigint, WaitList>();
   readonly #agenda: Agenda;
 
@@ -45,7 +43,7 @@ export class AddressSpace {
     return this.pools.some((pool) => pool.used < pool.total);
   }
 
-  /** Why there is none to be had. */
+  /** The error text for an exhausted space. */
   describeFull(): string {
     return `no free address in network ${this.networkName} (${this.used} of ${this.total} in use)`;
   }
@@ -74,7 +72,7 @@ export class AddressSpace {
     if (list !== undefined) this.#agenda.singles.push({ isFree: () => !pool.has(value), list });
   }
 
-  /** The list of those who wait for this address. */
+  /** The waiters for this address. */
   wantedList(value: bigint): WaitList {
     let list = this.#wanted.get(value);
     if (list === undefined) {
@@ -84,12 +82,12 @@ export class AddressSpace {
     return list;
   }
 
-  /** Lets go of the list of an address that nobody waits for any more. */
+  /** Deletes an address's wait list if it is empty. */
   forgetWanted(value: bigint): void {
     if (this.#wanted.get(value)?.first === undefined) this.#wanted.delete(value);
   }
 
-  /** Takes all waiters out, for a network that goes away. */
+  /** Removes and yields all waiters, when the network is removed. */
   *drain(): Generator<Waiter> {
     yield* this.queue.drain();
     for (const list of this.#wanted.values()) yield* list.drain();
@@ -97,7 +95,7 @@ export class AddressSpace {
   }
 }
 
-/** An address as it stands in the store; `held` is undefined when it lies in none of our subnets. */
+/** A stored address; `held` is undefined if it lies in none of the network's subnets. */
 export type Holding = { readonly text: string; readonly held: Held | undefined };
 
 /** The address in CIDR form. */

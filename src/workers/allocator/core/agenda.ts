@@ -1,30 +1,29 @@
 /**
- * What a turn still has to look at: what was freed, and who may be served now.
+ * A turn's pending work: freed resources, and waiters to retry.
  *
- * Whoever frees something only notes it here; the turn serves those who waited for it before those
- * who ask anew.
+ * A release is only recorded here. The turn serves existing waiters before new requests.
  */
 import { type Waiter, WaitList, WaitQueue } from './wait-list.ts';
 
-/** Something with room for some of those who wait in its queue. */
+/** A pool with a queue of waiters. */
 export type Roomy = { readonly hasFree: boolean; readonly queue: WaitQueue };
 
-/** One thing, free or not, and those who wait for it and nothing else. */
+/** A single resource and its waiters. */
 export type Single = { readonly isFree: () => boolean; readonly list: WaitList };
 
 export class Agenda {
-  /** Those to be tried now. */
+  /** Waiters to try now. */
   readonly ready = new WaitQueue();
   /** Where an address was freed. */
   readonly roomy = new Set<Roomy>();
-  /** Addresses and ports that were freed and that somebody waits for by name. */
+  /** Freed addresses and ports that have explicit waiters. */
   readonly singles: Single[] = [];
   /** Networks that could not have a subnet or VXLAN id. */
   readonly networks = new WaitList();
   /** Notes for the manager's log. */
   readonly notices: string[] = [];
 
-  /** Has the waiter tried in this turn, wherever it waited. */
+  /** Moves the waiter from any list to this turn's. */
   wake(waiter: Waiter): void {
     waiter.leave();
     this.ready.join(waiter);

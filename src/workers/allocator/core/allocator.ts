@@ -1,9 +1,8 @@
 /**
- * The allocator: takes what happens in the store, and says who gets which addresses and ports.
+ * The allocator core. It tracks the store's objects and allocates their addresses and ports.
  *
- * Messages only note what is there and what is wanted; a `turn` decides. What was freed goes first to
- * those who waited for it, in the order they came, then to those who ask anew. The same messages give
- * the same answers.
+ * Messages only record state and requests; a `turn` decides. Freed resources go first to existing
+ * waiters, in arrival order, then to new requests. It is deterministic.
  */
 import assert from 'node:assert/strict';
 import type { FromAllocator, ToAllocator } from '../../../shared/lanes/allocation.ts';
@@ -30,7 +29,7 @@ export class Allocator {
   readonly #answers = new Answers();
   #measuring = false;
 
-  /** Takes messages in order, and gives the answers to the turns among them. */
+  /** Applies messages in order, and returns the results of the turns among them. */
   step(messages: readonly ToAllocator[]): FromAllocator[] {
     for (const message of messages) this.#take(message);
     return this.#answers.take();
@@ -119,7 +118,7 @@ export class Allocator {
   }
 
   #turn(turn: number): void {
-    // What nodes give up is said before it is given to others, so that the store never has it twice.
+    // Report nodes' released addresses before reusing them, so the store never has duplicates.
     this.#nodes.dropIdle();
     this.#sendNodes();
     while (this.#serveOne());
@@ -130,7 +129,7 @@ export class Allocator {
     this.#answers.push({ t: 'turned', turn });
   }
 
-  /** Serves those who wait for something that was freed, else the next of those who are ready. */
+  /** Serves the waiters for a freed resource, or else the next ready waiter. */
   #serveOne(): boolean {
     const single = this.#agenda.singles.shift();
     if (single !== undefined) {
@@ -149,12 +148,12 @@ export class Allocator {
     return true;
   }
 
-  /** Tries each of those who wait for the one thing, until one of them has taken it. */
+  /** Tries the waiters for a single resource until one takes it. */
   #serveSingle({ isFree, list }: Single): void {
     const { last } = list;
     for (let next = list.first; next !== undefined && isFree(); next = list.first) {
       this.#try(next);
-      // Whoever needs more than this one thing may stand at the end again.
+      // A waiter that needs more than this resource may have rejoined at the end.
       if (next === last) return;
     }
   }
@@ -182,7 +181,7 @@ export class Allocator {
     const text = this.#networks.grant(network) ?? '';
     if (this.#networks.ingress !== ingress) this.#nodes.attachIngress(network);
     if (text !== '') network.join(this.#agenda.networks);
-    // Those who wait for it can go on, or have another reason to give.
+    // Its waiters can now proceed, or need a new reason.
     if (text !== network.text || text === '') this.#agenda.wakeAll(network.queue.drain());
     this.#emit(network, text);
     if (network.grant === undefined) return;
@@ -196,7 +195,7 @@ export class Allocator {
     if (text !== service.text) this.#agenda.wakeAll(service.tasks.drain());
     this.#emit(service, text);
     if (typeof outcome === 'string') return;
-    // Its tasks that wait there for an address need none any more.
+    // Its tasks no longer need the ingress address that they wait for.
     if (left !== undefined) this.#agenda.wakeAll(this.#tasks.waitingIn(left, service));
     const { revision } = service.wants;
     this.#answers.push({ t: 'service', service: service.handle, revision, ...outcome });

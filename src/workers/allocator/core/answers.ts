@@ -1,6 +1,6 @@
 /**
- * What a turn has to say, in order: tasks that are attached alike share a message, and those that
- * wait for the same reason share its words.
+ * Collects a turn's results in order. Tasks with the same networks share a message, and so do
+ * waiters with the same reason.
  */
 import type { FromAllocator } from '../../../shared/lanes/allocation.ts';
 import { NetworkEntry } from './network-table.ts';
@@ -9,7 +9,7 @@ import { ServiceEntry } from './service-table.ts';
 import { TaskEntry, type TaskGrant } from './task-table.ts';
 import type { Waiter } from './wait-list.ts';
 
-/** Most tasks in one message. */
+/** Maximum tasks per message. */
 const TASKS_PER_ANSWER = 1000;
 
 type TaskAnswer = {
@@ -43,7 +43,7 @@ export class Answers {
     answer.addresses.push(...grant.addresses);
   }
 
-  /** The waiter's text has been set; main is told at the end of the turn if it still stands. */
+  /** Records that the waiter's text was set. It is sent at the end of the turn, if it changed. */
   waits(waiter: Waiter): void {
     this.#waiting.add(waiter);
   }
@@ -63,7 +63,7 @@ export class Answers {
     this.#messages.push({ t: 'tasks', ...answer, tasks: Int32Array.from(answer.tasks) });
   }
 
-  /** Says who waits, and why, where that is news. */
+  /** Sends the waiters whose reason has changed. */
   flushWaiting(): void {
     this.#flushTasks();
     const byText = new Map<string, Waiter[]>();

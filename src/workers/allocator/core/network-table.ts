@@ -21,10 +21,10 @@ import { SerialPool } from './serial-pool.ts';
 import { SubnetTable } from './subnet-table.ts';
 import { RANK, Waiter, WaitQueue } from './wait-list.ts';
 
-/** VXLAN ids have 24 bits; those below are left to engines that choose their own. */
+/** VXLAN IDs have 24 bits. Those below `first` are left to engines that choose their own. */
 const VXLAN_IDS = { first: 4096, end: 2 ** 24 } as const;
 
-/** What a cluster has that was never told otherwise. */
+/** The cluster's defaults. */
 const DEFAULT_POOLS = { pools: ['10.0.0.0/8'], subnetSize: 24 } as const;
 
 export type NetworkFacts = {
@@ -39,7 +39,7 @@ export class NetworkEntry extends Waiter {
   readonly name: string;
   readonly ingress: boolean;
   readonly asked: NetworkGrant;
-  /** What it has been given; undefined while it waits. */
+  /** Its allocation; undefined while it waits. */
   grant: NetworkGrant | undefined;
   /** Its addresses, family 4 first. */
   spaces: readonly AddressSpace[] = [];
@@ -47,7 +47,7 @@ export class NetworkEntry extends Waiter {
   vxlans: readonly number[] = [];
   /** Whether it has been removed; tasks on it may still be there for a while. */
   gone = false;
-  /** Those who wait until it is given what it needs. */
+  /** Waiters for this network's allocation. */
   readonly queue = new WaitQueue();
 
   constructor(facts: NetworkFacts) {
@@ -58,14 +58,14 @@ export class NetworkEntry extends Waiter {
     this.asked = facts.asked;
   }
 
-  /** Why nobody can be attached to it yet. */
+  /** The error text for attaching to it before it is allocated. */
   describePending(): string {
     const why = this.text === '' ? '' : `: ${this.text}`;
     return `network ${this.name} is not allocated yet${why}`;
   }
 }
 
-/** A subnet that was asked for, as far as the text says. */
+/** A parsed subnet request. */
 type Asked = {
   readonly subnet: Subnet | undefined;
   readonly range: Subnet | undefined;
@@ -76,7 +76,7 @@ type Asked = {
 
 const ANY_SUBNET: SubnetConfig = { subnet: '', range: '', gateway: '', reserved: [] };
 
-/** Thrown inside this module only: what the user asked for cannot be had. */
+/** A request that cannot be satisfied. Thrown and caught only in this module. */
 class Refusal extends Error {}
 
 export class NetworkTable {
@@ -124,7 +124,9 @@ export class NetworkTable {
     this.#hostSubnets = subnets.flatMap((text) => parseSubnet(text) ?? []);
   }
 
-  /** Adds a network; with a grant it keeps exactly that, without it is tried in this turn. */
+  /**
+   * Adds a network. An existing grant is kept unchanged; otherwise it is allocated in this turn.
+   */
   add(facts: NetworkFacts, granted: NetworkGrant | undefined): NetworkEntry {
     assert.ok(!this.#networks.has(facts.handle), `network ${facts.handle} already exists`);
     const entry = new NetworkEntry(facts);
@@ -135,7 +137,7 @@ export class NetworkTable {
     return entry;
   }
 
-  /** Frees what the network had. Those who waited for it are tried without it. */
+  /** Frees the network's allocation, and retries its waiters without it. */
   remove(entry: NetworkEntry): void {
     entry.leave();
     entry.gone = true;
@@ -148,7 +150,7 @@ export class NetworkTable {
     this.#agenda.wakeAll(this.#agenda.networks.drain());
   }
 
-  /** Gives the network what it asks for; undefined when it has it, else why not. */
+  /** Allocates the network. Returns undefined on success, or else the reason. */
   grant(entry: NetworkEntry): string | undefined {
     if (entry.ingress && this.#ingress === undefined) this.#setIngress(entry);
     if (entry.ingress && this.#ingress !== undefined && this.#ingress !== entry) {
@@ -164,7 +166,7 @@ export class NetworkTable {
     }
   }
 
-  /** Takes an address that the store says is held on the network. */
+  /** Restores a stored address on the network. */
   hold(entry: NetworkEntry, text: string): Holding {
     const address = parseCidr(text)?.address;
     const space = entry.spaces.find(({ family }) => family === address?.family);
@@ -210,10 +212,10 @@ export class NetworkTable {
     entry.grant = { configs: opened.map(({ config }) => config), vxlans: vxlans.join(',') };
   }
 
-  /** Takes a block for each subnet asked for, or none of them. */
+  /** Allocates all requested subnets, or none. */
   #takeSubnets(entry: NetworkEntry, asked: readonly Asked[]): readonly Subnet[] {
     const taken = new Map<Asked, Subnet>();
-    // Those it names come first, so that no block given for the others lies in their way.
+    // Explicit subnets go first, so that automatic ones cannot collide with them.
     const named = asked.filter(({ subnet }) => subnet !== undefined);
     try {
       for (const one of new Set([...named, ...asked])) {
@@ -251,7 +253,7 @@ export class NetworkTable {
     });
   }
 
-  /** Takes over what the store says the network has, right or not. */
+  /** Restores the network's stored allocation, even if it is invalid. */
   #keep(entry: NetworkEntry, granted: NetworkGrant): void {
     const pools: AddressPool[] = [];
     const subnets: Subnet[] = [];
@@ -305,7 +307,7 @@ export class NetworkTable {
 
 function makeSubnetTable(pools: readonly string[], subnetSize: number): SubnetTable {
   const subnets = pools.map(parseSubnet).filter((subnet) => subnet !== undefined);
-  // A pool that the user chose is never left.
+  // The spare pool is not used if the user chose the pools.
   const isDefault = pools.join() === DEFAULT_POOLS.pools.join();
   return new SubnetTable(subnets, subnetSize, isDefault ? parseSubnet(SPARE_POOL) : undefined);
 }
@@ -346,7 +348,7 @@ function parseConfig(config: SubnetConfig): Asked {
   return asked;
 }
 
-/** What is named inside a subnet must lie in it, so the subnet must be named too. */
+/** A range, gateway or reserved address requires an explicit subnet that contains it. */
 function checkInside(asked: Asked): void {
   const { subnet, range, gateway, reserved, config } = asked;
   const name = config.subnet === '' ? '(none)' : config.subnet;
@@ -362,7 +364,7 @@ function checkInside(asked: Asked): void {
   }
 }
 
-/** Opens a subnet that the network has been given, with its gateway taken. */
+/** Creates the address pool of an allocated subnet, and reserves its gateway. */
 function openSubnet(
   asked: Asked,
   subnet: Subnet | undefined,

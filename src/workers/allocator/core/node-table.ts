@@ -1,8 +1,8 @@
 /**
- * The nodes and their attachments: one address on each network that the node takes part in, from
- * which its own load balancer speaks.
+ * The nodes and their attachments. A node has one address on each of its networks, which its load
+ * balancer uses.
  *
- * A node takes part in the ingress network always, and in any other while a task on it does.
+ * A node is always on the ingress network, and on any other while one of its tasks is.
  */
 import assert from 'node:assert/strict';
 import type { AddressOn } from '../../../shared/lanes/allocation.ts';
@@ -35,7 +35,7 @@ export class NodeEntry {
     this.handle = handle;
   }
 
-  /** The attachments that have an address, as they stand in the store. */
+  /** The attachments that have an address, in their stored form. */
   describe(): AddressOn[] {
     const list: AddressOn[] = [];
     for (const { network, holding } of this.attachments.values()) {
@@ -49,9 +49,9 @@ export class NodeTable {
   readonly #agenda: Agenda;
   readonly #networks: NetworkTable;
   readonly #nodes = new Map<number, NodeEntry>();
-  /** Attachments that no task uses; they are given up at the next turn if that is still so. */
+  /** Unused attachments, which are released at the next turn if still unused. */
   readonly #idle = new Set<Attachment>();
-  /** Nodes whose attachments are not as main knows them. */
+  /** Nodes whose attachments have changed since they were last sent. */
   readonly #changed = new Set<NodeEntry>();
 
   constructor(agenda: Agenda, networks: NetworkTable) {
@@ -112,7 +112,7 @@ export class NodeTable {
     for (const node of this.#nodes.values()) this.#attach(node, ingress);
   }
 
-  /** Detaches every node from a network that is no more. */
+  /** Detaches every node from a removed network. */
   networkGone(network: NetworkEntry): void {
     for (const node of this.#nodes.values()) {
       const attachment = node.attachments.get(network);
@@ -122,7 +122,7 @@ export class NodeTable {
     }
   }
 
-  /** Gives up the attachments that no task uses. */
+  /** Releases the attachments that no task uses. */
   dropIdle(): void {
     for (const attachment of this.#idle) {
       if (attachment.users > 0 || attachment.network === this.#networks.ingress) continue;
@@ -133,7 +133,7 @@ export class NodeTable {
     this.#idle.clear();
   }
 
-  /** Tries to give an attachment its address; on failure it waits, and the text says for what. */
+  /** Tries to allocate an attachment's address. On failure it waits, and the reason is returned. */
   tryAttach(attachment: Attachment): string {
     const { network } = attachment;
     if (attachment.holding !== undefined) return '';

@@ -1,14 +1,14 @@
 /**
- * The ports that services publish in ingress mode, one space for each protocol.
+ * The ports that services publish in ingress mode, with one space per protocol.
  *
- * A port between 1 and 65535 belongs to one service. A service that names none gets the next one of
- * the dynamic range, and keeps it for as long as it publishes the same port under the same name.
+ * Each port from 1 to 65535 belongs to at most one service. A service that names none gets the next
+ * dynamic port, and keeps it while it publishes the same target under the same name.
  */
 import assert from 'node:assert/strict';
 import type { PublishedPort } from '../../../shared/lanes/allocation.ts';
 import { SerialPool } from './serial-pool.ts';
 
-/** The ports given to those who name none. */
+/** The range for dynamic allocation. */
 export const DYNAMIC_PORTS = { first: 30_000, last: 32_767 } as const;
 
 const PORTS = 65_536;
@@ -38,30 +38,30 @@ export class PortTable {
   );
   readonly #owners = new Map<PortKey, string>();
 
-  /** Whether the port, or any dynamic one for port 0, is to be had. */
+  /** Whether the port, or for port 0 any dynamic one, is free. */
   isFree(key: PortKey): boolean {
     const space = this.#space(key);
     return key % PORTS === 0 ? space.free > 0 : !space.has(key % PORTS);
   }
 
-  /** Takes a port for a service that has it already; false when another has it too. */
+  /** Restores an existing allocation; false if another service holds the port too. */
   hold(key: PortKey, owner: string): boolean {
     const alone = this.#space(key).hold(key % PORTS);
     if (alone) this.#owners.set(key, owner);
     return alone;
   }
 
-  /** Gives a port back; true when no service holds it any more. */
+  /** Releases a port; true if no service holds it any more. */
   release(key: PortKey): boolean {
     const free = this.#space(key).release(key % PORTS);
     if (free) this.#owners.delete(key);
     return free;
   }
 
-  /** What the service would publish, given what it holds; `published` is 0 where a port is due. */
+  /** Plans the service's ports, given those it holds. `published` is 0 for a new dynamic port. */
   plan(ports: readonly PublishedPort[], held: readonly PublishedPort[]): PortPlan {
     const wrong = ports.find((port) => !port.host && !isPossible(port));
-    // It waits among those who wait for any port: only a change of its spec helps it.
+    // It waits in the list for any port, but only a change of its spec can help.
     if (wrong !== undefined) return { ok: false, key: portKey(0, 0), text: describeWrong(wrong) };
     const mine = new Set(held.map((port) => portKey(port.protocol, port.published)));
     const named = new Set<PortKey>();
@@ -75,7 +75,7 @@ export class PortTable {
     return this.#dynamicShortage(ports, published, named) ?? { ok: true, published };
   }
 
-  /** Takes what a plan asks for; gives the number of each port. What was held is not given back. */
+  /** Allocates a plan's ports and returns their numbers. Previously held ports are not released. */
   commit(
     ports: readonly PublishedPort[],
     plan: readonly number[],
@@ -136,12 +136,12 @@ export class PortTable {
   }
 }
 
-/** The key under which a service waits that would also be served by this port being freed. */
+/** The wait key for any dynamic port, if this port is in the dynamic range. */
 export function dynamicKeyOf(key: PortKey): PortKey | undefined {
   return isDynamic(key) ? key - (key % PORTS) : undefined;
 }
 
-/** Whether there is such a protocol, and such a port of it. */
+/** Whether the protocol and port number are valid. */
 export function isPossible(port: PublishedPort): boolean {
   return PROTOCOL_NAMES[port.protocol] !== undefined && port.published < PORTS;
 }

@@ -1,10 +1,9 @@
 /**
- * A set of whole numbers that are taken, and a cursor that hands out free ones in rising order.
+ * Allocates integers in ascending order from a bitmap.
  *
- * The cursor goes on after the number it gave last and starts over only at the end, so that a
- * number just freed rests until all others have been used: a peer that still remembers its last
- * owner has time to forget. Taken numbers are bits in pages; pages that are full or empty cost
- * nothing to pass, so that taking does not slow down as the pool fills.
+ * The cursor continues after the last allocation and wraps only at the end. A freed number is
+ * therefore reused as late as possible, which gives peers time to forget its last owner. Full and
+ * empty pages are skipped in constant time, so allocation does not slow down as the pool fills.
  */
 import assert from 'node:assert/strict';
 
@@ -69,7 +68,7 @@ export class SerialPool {
     return page !== undefined && ((page[(n % PAGE_BITS) >>> 5] ?? 0) & (1 << (n & 31))) !== 0;
   }
 
-  /** Takes the next free number, or gives undefined when none is left. */
+  /** Takes the next free number; undefined if none is left. */
   take(): number | undefined {
     if (this.free === 0) return undefined;
     const found =
@@ -88,8 +87,7 @@ export class SerialPool {
   }
 
   /**
-   * Takes a number for one more holder, even if another has it (then false): it is free again when
-   * all have given it back.
+   * Adds a holder to a number; false if it already has one. It is free once all have released it.
    */
   hold(n: number): boolean {
     if (this.claim(n)) return true;
@@ -98,14 +96,14 @@ export class SerialPool {
   }
 
   /**
-   * Has the cursor go on after this number at the earliest: called for each number known to have been
-   * given in an earlier life of the pool, so that those freed last are again the ones that rest.
+   * Moves the cursor past this number. Called for each restored allocation, so that recently freed
+   * numbers are still reused last.
    */
   resumeAfter(n: number): void {
     if (n >= this.#low && n < this.#high) this.#cursor = Math.max(this.#cursor, n + 1);
   }
 
-  /** Gives the number back; true when nobody holds it any more. */
+  /** Releases the number; true if it has no holders left. */
   release(n: number): boolean {
     assert.ok(this.has(n), `cannot free ${n}: it is not allocated`);
     const more = this.#more.get(n) ?? 0;

@@ -1,8 +1,9 @@
 /**
- * The services: their virtual addresses and published ports.
+ * The services' virtual IPs and published ports.
  *
- * A service gets all it wants or nothing new: until then it keeps what it has, since that is what the
- * store says of it, and its new tasks wait. What it no longer wants is freed only with the answer.
+ * Allocation is all or nothing. Until it succeeds, a service keeps what it has, because that is
+ * still in the store, and its new tasks wait. What it no longer needs is freed only with the
+ * result.
  */
 import assert from 'node:assert/strict';
 import type { AddressOn, PublishedPort } from '../../../shared/lanes/allocation.ts';
@@ -12,7 +13,7 @@ import type { NetworkEntry, NetworkTable } from './network-table.ts';
 import { dynamicKeyOf, isPossible, PortTable, portKey, type PortKey } from './port-table.ts';
 import { RANK, Waiter, WaitList } from './wait-list.ts';
 
-/** What a service wants, as the latest revision of its spec says. */
+/** A service's requirements, from the latest revision of its spec. */
 export type ServiceWants = {
   readonly revision: number;
   readonly name: string;
@@ -27,9 +28,9 @@ export class ServiceEntry extends Waiter {
   readonly vips = new Map<NetworkEntry, Holding>();
   /** Its ports in ingress mode, with their numbers. */
   heldPorts: readonly PublishedPort[] = [];
-  /** Whether it has all it wants. */
+  /** Whether it is fully allocated. */
   allocated = false;
-  /** Its tasks that wait until it has. */
+  /** Its tasks that wait for that. */
   readonly tasks = new WaitList();
 
   constructor(handle: number, wants: ServiceWants) {
@@ -44,7 +45,7 @@ export class ServiceEntry extends Waiter {
   }
 }
 
-/** What a service has been given. */
+/** A service's allocation. */
 export type ServiceGrant = {
   readonly vips: readonly AddressOn[];
   readonly published: readonly number[];
@@ -89,14 +90,14 @@ export class ServiceTable {
     this.#agenda.wake(service);
   }
 
-  /** The service wants something else from now on. */
+  /** Replaces the service's requirements. */
   change(service: ServiceEntry, wants: ServiceWants): void {
     service.wants = wants;
     service.allocated = false;
     this.#agenda.wake(service);
   }
 
-  /** Frees all that the service had. */
+  /** Frees the service's allocation. */
   remove(service: ServiceEntry): void {
     service.leave();
     this.#services.delete(service.handle);
@@ -105,21 +106,21 @@ export class ServiceTable {
     this.#agenda.wakeAll(service.tasks.drain());
   }
 
-  /** Lets go of addresses on a network that is no more. */
+  /** Drops the virtual IPs on a removed network. */
   networkGone(network: NetworkEntry): void {
     for (const service of this.#services.values()) {
       if (service.vips.delete(network)) this.change(service, service.wants);
     }
   }
 
-  /** The ingress network, if the service is on it and wants to be there no more. */
+  /** The ingress network, if the service is on it but no longer needs it. */
   ingressLeftBy(service: ServiceEntry): NetworkEntry | undefined {
     const { ingress } = this.#networks;
     const isOn = ingress !== undefined && service.vips.has(ingress);
     return isOn && !service.usesIngress ? ingress : undefined;
   }
 
-  /** Tries to give the service all it wants; on failure it waits, and the text says for what. */
+  /** Tries to allocate the service. On failure it waits, and the reason is returned. */
   tryAllocate(service: ServiceEntry): ServiceGrant | string {
     const { wants } = service;
     const networks = this.#vipNetworks(service);
@@ -144,7 +145,7 @@ export class ServiceTable {
     return { vips, published };
   }
 
-  /** The networks on which the service wants an address, or what it waits for to know. */
+  /** The networks on which the service needs an address, or the reason why it must wait. */
   #vipNetworks(service: ServiceEntry): readonly NetworkEntry[] | string {
     const networks = new Set<NetworkEntry>();
     if (service.usesIngress) {
@@ -207,7 +208,7 @@ export class ServiceTable {
     for (const wanted of [key, dynamicKeyOf(key)]) {
       const list = wanted === undefined ? undefined : this.#portLists.get(wanted);
       if (list === undefined || wanted === undefined) continue;
-      // Those who still cannot have it learn who has it now.
+      // Retry all waiters, so that those that still fail report the new owner.
       this.#agenda.singles.push({ isFree: () => true, list });
     }
   }

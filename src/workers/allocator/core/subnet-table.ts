@@ -1,8 +1,8 @@
 /**
- * Which blocks of addresses belong to which network, and which block a new network gets.
+ * Allocates subnets to networks.
  *
- * The default pools are cut into equal blocks, handed out serially; a later pool is used when the
- * earlier ones are full. Blocks that users name may lie anywhere but on one another.
+ * The default pools are cut into equal blocks and allocated serially; a later pool is used when the
+ * earlier ones are full. Explicit subnets may lie anywhere, but must not overlap.
  */
 import type { Subnet } from '../../../shared/model/addresses.ts';
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../../shared/model/addresses.ts';
 import { SerialPool } from './serial-pool.ts';
 
-/** A pool may be cut into at most this many blocks; what is behind them is left alone. */
+/** Maximum blocks per pool; the rest of a larger pool is unused. */
 const BLOCKS_MAX = 2 ** 20;
 
 type Block = { readonly subnet: Subnet; readonly owner: string };
@@ -48,7 +48,7 @@ export class SubnetTable {
     this.#allPools = [...this.#pools, ...cut(spare === undefined ? [] : [spare])];
   }
 
-  /** Why there is no block to be had. */
+  /** The error text for exhausted pools. */
   describeFull(): string {
     const pools = this.#pools.map((pool) => formatSubnet(pool.subnet)).join(', ');
     return `no free /${this.#prefix} subnet in the default address pools (${pools})`;
@@ -74,7 +74,7 @@ export class SubnetTable {
     this.#eachPoolBlock(subnet, (pool, n) => pool.hold(n));
   }
 
-  /** Takes a block for a network that has had it since an earlier life of the book. */
+  /** Restores a network's stored block. */
   restore(subnet: Subnet, owner: string): void {
     this.hold(subnet, owner);
     if (subnet.prefix === this.#prefix) {
@@ -105,7 +105,7 @@ export class SubnetTable {
     return undefined;
   }
 
-  /** Gives a network's block back. */
+  /** Releases a network's block. */
   release(subnet: Subnet, owner: string): void {
     const same = (block: Block): boolean =>
       block.owner === owner && formatSubnet(block.subnet) === formatSubnet(subnet);

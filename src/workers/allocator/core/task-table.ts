@@ -1,7 +1,7 @@
 /**
- * The tasks that are on networks of the cluster: what they hold, and what new ones wait for.
+ * The tasks on cluster networks: their addresses, and what new ones wait for.
  *
- * A task gets an address in each family of each of its networks, all at once or none.
+ * A task gets an address in each family of each of its networks, all or nothing.
  */
 import assert from 'node:assert/strict';
 import type { Address } from '../../../shared/model/addresses.ts';
@@ -12,12 +12,12 @@ import type { NodeEntry, NodeTable } from './node-table.ts';
 import type { ServiceEntry, ServiceTable } from './service-table.ts';
 import { RANK, Waiter, WaitList } from './wait-list.ts';
 
-/** What tasks ask for that were requested together. */
+/** The request shared by the tasks of one message. */
 export type Shape = {
   /** 0 for tasks of no service. */
   readonly service: number;
   readonly networks: readonly number[];
-  /** For each network the addresses asked for by name; a text is one that is no address. */
+  /** For each network the explicitly requested addresses; a string is one that did not parse. */
   readonly wanted: readonly (readonly (Address | string)[])[];
 };
 
@@ -39,13 +39,13 @@ export function makeShape(
 
 export class TaskEntry extends Waiter {
   readonly handle: number;
-  /** What it asks for; undefined once it has it. */
+  /** Its request; undefined once it is allocated. */
   shape: Shape | undefined;
   node: NodeEntry | undefined;
   /** The networks it is on. */
   networks: readonly NetworkEntry[] = [];
   held: readonly Held[] = [];
-  /** An address it wants by name and waits for. */
+  /** An explicitly requested address that it waits for. */
   wantedIn: { readonly space: AddressSpace; readonly value: bigint } | undefined;
 
   constructor(handle: number, shape: Shape | undefined, node: NodeEntry | undefined) {
@@ -56,13 +56,13 @@ export class TaskEntry extends Waiter {
   }
 }
 
-/** What a task has been given: for each network its addresses, joined with commas. */
+/** A task's allocation: for each network its addresses, joined with commas. */
 export type TaskGrant = {
   readonly networks: readonly number[];
   readonly addresses: readonly string[];
 };
 
-/** One network of a task, and the addresses on it that it asks for by name. */
+/** One network of a task, and the addresses that it requests explicitly. */
 type AddressRequest = { readonly network: NetworkEntry; readonly wanted: Shape['wanted'][number] };
 
 export type TaskTableOptions = {
@@ -76,7 +76,7 @@ export class TaskTable {
   readonly #services: ServiceTable;
   readonly #nodes: NodeTable;
   readonly #tasks = new Map<number, TaskEntry>();
-  /** Tasks whose service is gone: they wait for their end. */
+  /** Tasks whose service was removed; they wait until they are removed too. */
   readonly #orphans = new WaitList();
 
   constructor(options: TaskTableOptions) {
@@ -124,7 +124,7 @@ export class TaskTable {
     }
   }
 
-  /** Frees all that the task had, or lets it wait no more. */
+  /** Frees the task's addresses, or ends its wait. */
   remove(handle: number): void {
     const task = this.#tasks.get(handle);
     assert.ok(task !== undefined, `unknown task ${handle}`);
@@ -148,7 +148,7 @@ export class TaskTable {
       );
   }
 
-  /** Tries to give the task all it asks for; on failure it waits, and the text says for what. */
+  /** Tries to allocate the task. On failure it waits, and the reason is returned. */
   tryAllocate(task: TaskEntry): TaskGrant | string {
     const { shape } = task;
     assert.ok(shape !== undefined, 'cannot allocate a task that has no pending request');
@@ -205,7 +205,7 @@ export class TaskTable {
     return requests;
   }
 
-  /** Whether the network has what the task wishes; if not, the task waits and the text says why. */
+  /** Returns '' if the network can satisfy the request; otherwise queues the task and says why. */
   #waitForNetwork(task: TaskEntry, request: AddressRequest): string {
     const { network, wanted } = request;
     if (network.grant === undefined) {
@@ -225,7 +225,7 @@ export class TaskTable {
   }
 
   #waitForWanted(task: TaskEntry, network: NetworkEntry, address: Address | string): string {
-    // What can never be had is waited for where the end of the network is heard of.
+    // An impossible request waits in the network's queue, so that its removal wakes the task.
     if (typeof address === 'string') {
       network.queue.join(task);
       return `"${address}" is not an IP address`;
@@ -244,12 +244,12 @@ export class TaskTable {
   }
 }
 
-/** Whether an address of the family is asked for by name, so that no other one is due. */
+/** Whether an address of the family is requested explicitly, so no dynamic one is needed. */
 function isNamed(space: AddressSpace, wanted: AddressRequest['wanted']): boolean {
   return wanted.some((address) => typeof address !== 'string' && address.family === space.family);
 }
 
-/** Takes what a wish asks for; that it is to be had has been seen. */
+/** Allocates a request, whose availability has been checked. */
 function takeAddresses({ network, wanted }: AddressRequest): Held[] {
   const held: Held[] = [];
   for (const space of network.spaces) {

@@ -1,21 +1,21 @@
 /**
- * Queues of those that cannot have what they need yet.
+ * Wait lists for objects that cannot be allocated yet.
  *
- * A waiter stands in one list at a time and leaves it at no cost wherever it stands, so that a
- * service of thousands of waiting tasks can be removed, and woken one by one, without a scan.
+ * A waiter is in one intrusive list at a time and leaves it in constant time, so thousands of
+ * waiting tasks can be removed or woken without a scan.
  */
 import assert from 'node:assert/strict';
 
-/** Who is served first: what others wait for, and what runs already. */
+/** The serving order: dependencies and already running objects come first. */
 export const RANK = { network: 0, node: 1, service: 2, task: 3 } as const;
 export type Rank = (typeof RANK)[keyof typeof RANK];
 
 /** Something that may have to wait. */
 export class Waiter {
   readonly rank: Rank;
-  /** Why it waits, in words; empty when it does not. */
+  /** Why it waits; empty if it does not. */
   text = '';
-  /** The words main has been told last. */
+  /** The last text sent to the main thread. */
   reportedText = '';
   #list: WaitList | undefined;
   #previous: Waiter | undefined;
@@ -25,17 +25,17 @@ export class Waiter {
     this.rank = rank;
   }
 
-  /** The one behind it in its list. */
+  /** The next waiter in its list. */
   get next(): Waiter | undefined {
     return this.#next;
   }
 
-  /** Whether it stands in a list. */
+  /** Whether it is in a list. */
   get stands(): boolean {
     return this.#list !== undefined;
   }
 
-  /** Stands last in the list. */
+  /** Appends it to the list. */
   join(list: WaitList): void {
     assert.ok(this.#list === undefined, 'a waiter can be in only one list');
     this.#list = list;
@@ -45,7 +45,7 @@ export class Waiter {
     list.last = this;
   }
 
-  /** Leaves the list it stands in, if any. */
+  /** Removes it from its list, if any. */
   leave(): void {
     const list = this.#list;
     if (list === undefined) return;
@@ -64,7 +64,7 @@ export class WaitList {
   first: Waiter | undefined;
   last: Waiter | undefined;
 
-  /** Empties the list, giving those that stood in it, in order. */
+  /** Removes and yields all waiters in order. */
   *drain(): Generator<Waiter> {
     for (let waiter = this.first; waiter !== undefined; waiter = this.first) {
       waiter.leave();
@@ -86,14 +86,14 @@ export class WaitQueue {
     return a.first ?? b.first ?? c.first ?? d.first;
   }
 
-  /** Those of the rank, in order; none may join or leave meanwhile. */
+  /** The waiters of a rank, in order. The list must not change during iteration. */
   *waiters(rank: Rank): Generator<Waiter> {
     for (let waiter = this.#lists[rank].first; waiter !== undefined; waiter = waiter.next) {
       yield waiter;
     }
   }
 
-  /** Empties the queue, giving those that stood in it, in the order they are served. */
+  /** Removes and yields all waiters in serving order. */
   *drain(): Generator<Waiter> {
     for (const list of this.#lists) yield* list.drain();
   }

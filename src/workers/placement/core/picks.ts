@@ -1,10 +1,10 @@
-/** What a search found: nodes in the order of finding, for as many tasks of one shape. */
+/** A search's result: one node per task of a shape, in the order found. */
 import { Int32List } from '../../../shared/kit/columns.ts';
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 
 export class Picks {
   readonly nodes = new Int32List();
-  /** The tally's entry in which each task counts already. */
+  /** The tally entry that already counts each task. */
   readonly entries = new Int32List();
   /** The generic resources that each task gets; empty where the profile asks for none. */
   readonly claims: (readonly GenericClaim[])[] = [];

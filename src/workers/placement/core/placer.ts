@@ -1,7 +1,7 @@
 /**
- * The placement engine: takes what main says about nodes and tasks, and at each turn decides which
- * waiting task goes to which node, and why the others go nowhere. It keeps no time and asks nobody;
- * the same messages give the same answers. SPEC.md has the rules.
+ * The placement core. It applies the main thread's messages, and at each turn assigns waiting tasks
+ * to nodes and explains why the rest cannot be placed. It is deterministic and has no clock or I/O.
+ * SPEC.md has the rules.
  */
 import assert from 'node:assert/strict';
 import type {
@@ -23,10 +23,10 @@ import { Tally } from './tally.ts';
 import { TASK, TaskTable } from './task-table.ts';
 import { WaitingList } from './waiting-list.ts';
 
-/** The queue of the tasks with a given node; those of the shapes come after it. */
+/** The queue of tasks with a preassigned node; the shapes' queues follow it. */
 const CONFIRMING = 0;
 
-/** Most decisions of one turn; the rest follows in the next. */
+/** Maximum decisions per turn. */
 const DECISIONS_MAX = 65_536;
 
 /** What a turn decided. */
@@ -36,9 +36,9 @@ export type Outcome = {
   readonly nodes: Int32Array;
   readonly claims: readonly TaskClaims[];
   readonly explanations: readonly Explanation[];
-  /** Whether there is work left that another turn would do at once. */
+  /** Whether another turn is needed immediately. */
   readonly hasMore: boolean;
-  /** When another turn has something to say even if nothing happens, or undefined. */
+  /** When another turn is due even without messages, or undefined. */
   readonly wakeAtMs: number | undefined;
 };
 
@@ -54,12 +54,14 @@ export class Placer {
   readonly #holdings: Holdings;
   readonly #search: Search;
   readonly #explainer: Explainer;
-  /** Journal position up to which all confirming tasks were asked about; -1 if one was not. */
+  /** The journal position up to which all confirming tasks were checked; -1 if one is new. */
   #confirmedTo = -1;
   readonly #waiting = new WaitingList();
-  /** Shapes whose last waiting task went since the last turn: they have their place until the next. */
+  /**
+   * Shapes whose last waiting task left since the last turn. They keep their place until the next.
+   */
   readonly #emptied = new Int32List();
-  /** Of the shapes that a turn came to, those whose tasks no node can take. */
+  /** The shapes visited in this turn whose tasks fit no node. */
   readonly #stuck = new Int32List();
   readonly #placedTasks = new Int32List();
   readonly #placedNodes = new Int32List();
@@ -79,7 +81,7 @@ export class Placer {
     this.#explainer = new Explainer({ ...state, search: this.#search });
   }
 
-  /** Takes in one message. Decides nothing. */
+  /** Applies one message, without deciding anything. */
   apply(message: Change): void {
     switch (message.t) {
       case 'node':
@@ -117,7 +119,7 @@ export class Placer {
     }
   }
 
-  /** Decides: tasks with a given node first, then the others in the order in which they came. */
+  /** Places tasks: those with a preassigned node first, then the others in arrival order. */
   turn(nowMs: number, decisionsMax = DECISIONS_MAX): Outcome {
     this.#placedTasks.clear();
     this.#placedNodes.clear();
@@ -135,7 +137,7 @@ export class Placer {
     };
   }
 
-  /** Looks into the engine, for tests and counters. */
+  /** For tests and counters. */
   activeTasks(node: number): number {
     return this.#nodes.activeTasks(node);
   }
@@ -155,7 +157,7 @@ export class Placer {
     this.#wait(shapes);
   }
 
-  /** Tasks of these shapes were put in their queues. */
+  /** Called after tasks of these shapes were queued. */
   #wait(shapes: Int32Array): void {
     this.#explainer.waits(shapes);
     this.#waiting.add(shapes);
@@ -184,7 +186,7 @@ export class Placer {
     for (const [index, task] of message.tasks.entries()) {
       const node = message.nodes[index] ?? -1;
       this.#nodes.ensure(node);
-      // Entered as if its node were given: who chose it, and whether well, is not known here.
+      // Treated as preassigned, because it is unknown how its node was chosen.
       this.#tasks.enter(task, message.shapes[index] ?? -1, node);
       const isActive = message.active[index] === 1;
       this.#holdings.restore(task, node, isActive, claims.get(task) ?? []);
@@ -241,7 +243,7 @@ export class Placer {
     this.#wait(shapes.copy());
   }
 
-  /** Asks, for each task with a given node, whether the node can take it by now. */
+  /** Checks whether each preassigned node can now take its task. */
   #confirmAll(): Explanation[] {
     const { journal } = this.#nodes;
     const explanations: Explanation[] = [];
@@ -261,7 +263,7 @@ export class Placer {
     return explanations;
   }
 
-  /** @returns the filter that the node fails, or `PASSES`: also when the node is not known yet */
+  /** @returns the filter that the node fails; `PASSES` also if the node is not known yet */
   #confirmOne(task: number, node: number): number {
     const shape = this.#tasks.shape(task);
     const facts = this.#nodes.facts(node);
@@ -279,7 +281,7 @@ export class Placer {
     return PASSES;
   }
 
-  /** @returns whether tasks that may find a node are left because of the limit */
+  /** @returns whether the limit left tasks that may still fit a node */
   #placeAll(nowMs: number, decisionsMax: number): boolean {
     const waiting = this.#waiting;
     const stuck = this.#stuck;
@@ -316,7 +318,7 @@ export class Placer {
     this.#emptied.clear();
   }
 
-  /** Whether no node that could not take a task of the shape before can take one now. */
+  /** Whether the shape fitted no node before, and still fits none. */
   #isHopeless(shape: number): boolean {
     const { head } = this.#nodes.journal;
     const exhaustedAt = this.#shapes.exhaustedAt(shape);
@@ -329,11 +331,11 @@ export class Placer {
     return isHopeless;
   }
 
-  /** Notes that by now no node can take a task of the shape. */
+  /** Records that no node can currently take a task of the shape. */
   #exhaust(shape: number): void {
     const head = this.#nodes.journal.read();
     this.#shapes.setExhaustedAt(shape, head);
-    // Where replicas do not count, what holds for one service holds for all.
+    // Without a replica limit, this holds for every service with the profile.
     const profile = this.#shapes.profile(shape);
     if (profile.replicasMax === Infinity) profile.exhaustedAt = head;
   }

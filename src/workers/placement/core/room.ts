@@ -1,14 +1,14 @@
 /**
- * How much room a node has, in one of 64 steps: 8 of processor time by 8 of memory, each step twice
- * the one below. A node with less than the step of a request cannot take it; so whole groups of full
- * nodes are passed over without a look at any of them. The step is also the last but one rule of the
- * node order: among equals, the roomier node first.
+ * A node's free resources as one of 64 buckets: 8 steps of CPU by 8 of memory, each step twice the
+ * previous. A node below a request's step cannot take it, so whole groups of full nodes are skipped
+ * unexamined. Room is also the second-last rule of the node order: among equals, the roomier node
+ * wins.
  */
 
 const CPU_UNIT_NANOS = 250_000_000;
 const MEMORY_UNIT_BYTES = 268_435_456;
 const STEP_MAX = 7;
-/** From so many units on it is the last step. */
+/** The last step begins at this many units. */
 const UNITS_MAX = 2 ** (STEP_MAX - 1);
 
 export const ROOMS = 64;
@@ -19,7 +19,7 @@ function step(amount: number, unit: number): number {
   return amount < unit ? 0 : 32 - Math.clz32(amount / unit);
 }
 
-/** The room of a node with this much free: 0 to 63, processor time before memory. */
+/** The room of a node with this much free: 0 to 63, with CPU more significant than memory. */
 export function roomOf(freeNanoCpus: number, freeMemoryBytes: number): number {
   return step(freeNanoCpus, CPU_UNIT_NANOS) * 8 + step(freeMemoryBytes, MEMORY_UNIT_BYTES);
 }

@@ -1,4 +1,4 @@
-/** Finds nodes for the waiting tasks of a shape, one task at a time, each on the best node there is. */
+/** Finds the best node for each waiting task of a shape, one task at a time. */
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import { Choice } from './choice.ts';
@@ -21,10 +21,10 @@ export class Search {
   readonly #failures: FailureLog;
   readonly #choice: Choice;
   readonly #picks = new Picks();
-  /** Where the last search looked, while it may go on; and the version of the nodes after it. */
+  /** The last search's pool while it can continue, and the nodes' version after it. */
   #pool: Pool | undefined;
   #version = -1;
-  /** Where the last lone task was looked for, and the version of the nodes after it. */
+  /** The last lone search's profile and pool, and the nodes' version after it. */
   #loneProfile: CompiledProfile | undefined;
   #loneIn: Pool | undefined;
   #loneVersion = -1;
@@ -58,7 +58,7 @@ export class Search {
     while (picks.length < limit) {
       const node = root.peek();
       if (node < 0) break;
-      // Another branch has given the ports away on a node of the same host.
+      // Another branch has taken the ports, on a node of the same host.
       if (!nodes.portsFree(node, profile.hostPorts)) {
         ({ root } = this.#begin(shape, { nowMs, tasks: limit - picks.length }));
         continue;
@@ -72,19 +72,18 @@ export class Search {
     return picks;
   }
 
-  /** Whether a task of the shape has no others to keep apart from, or together with: its service is nowhere. */
+  /** Whether the fast path applies: the service has no placed task to spread from or pack with. */
   isLone(shape: number): boolean {
     const isAlone = this.#tally.first(this.#shapes.service(shape)) < 0;
     return isAlone && !this.#failures.knows(shape) && this.#shapes.profile(shape).isEven;
   }
 
   /**
-   * Picks a node for one task of a shape for which `isLone` holds: the first in the order of all
-   * eligible ones, since where nothing is of the service all branches of its spread are equal. After
-   * that the walk goes on behind the node for the next task with the same profile: a node that got a
-   * task comes later in the order, and one that did not fit still does not.
+   * Picks a node for one task of a shape for which `isLone` holds. All spread branches are then
+   * equal, so it is the first eligible node. The next task with the same profile continues the
+   * walk: a node that got a task now ranks later, and one that did not fit still does not.
    *
-   * @returns the node, of which `loneEntry` and `loneClaims` tell more, or -1 when none can take a task
+   * @returns the node (see also `loneEntry` and `loneClaims`), or -1 if none fits
    */
   runLone(shape: number): number {
     const nodes = this.#nodes;
@@ -146,7 +145,7 @@ export class Search {
     this.#end();
     const choice = this.#choice;
     const profile = this.#shapes.profile(shape);
-    // The same pool to the end, even if it turns out meanwhile that another would do better.
+    // Keep this pool for the whole search, even if a narrow one becomes preferable.
     const pool = this.#pools.get(profile);
     choice.begin(this.#shapes.service(shape), profile, { eligible: pool.eligible, tasks });
     pool.root.begin(choice);
@@ -160,9 +159,9 @@ export class Search {
   }
 
   /**
-   * The pool of the last search, if that was for tasks of the same service and profile and nothing
-   * happened since: then it goes on where it stands, as if it had been asked for all tasks at once. Taint
-   * is a shape's and goes by time, so a search with tainted nodes begins anew.
+   * Continues the last search and returns its pool, if it was for the same service and profile and
+   * nothing has changed. Taints depend on the shape and the time, so a search with tainted nodes
+   * restarts.
    */
   #goOn(shape: number, tasks: number): Pool | undefined {
     if (this.#pool === undefined || this.#version !== this.#nodes.version) return undefined;
@@ -175,13 +174,13 @@ export class Search {
     return this.#pool;
   }
 
-  /** The last search cannot go on. */
+  /** Ends the last search. */
   #end(): void {
     if (this.#pool !== undefined) this.#choice.end();
     this.#pool = undefined;
   }
 
-  /** The pool for a lone task; the walk begins anew unless nothing happened since it was there. */
+  /** The pool for a lone task. The walk restarts unless nothing has changed since the last one. */
   #lonePool(profile: CompiledProfile): Pool {
     const before = this.#loneIn;
     if (
@@ -212,7 +211,7 @@ export class Search {
   }
 }
 
-/** Counts tasks in a branch and in all that it is part of. */
+/** Adds tasks to the counts of a branch and its ancestors. */
 function addToBranches(branch: Branch, tasks: number): void {
   let counted: Branch['parent'] | Branch = branch;
   while (counted !== undefined) {

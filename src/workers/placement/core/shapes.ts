@@ -1,4 +1,4 @@
-/** The profiles and shapes that main made known, as columns, and what each shape waits for. */
+/** The profiles and shapes received from the main thread, as columns. */
 import assert from 'node:assert/strict';
 import { grownFloat64, grownInt32, largest } from '../../../shared/kit/columns.ts';
 import type { Profile } from '../../../shared/lanes/placement.ts';
@@ -7,15 +7,15 @@ import { compileProfile, type CompiledProfile } from './compiled-profile.ts';
 const NONE = -1;
 
 export class Shapes {
-  /** The profiles that main knows or that shapes have, each at a place of its own. */
+  /** The profiles that are registered or used by a shape, each at its own place. */
   readonly #profiles: (CompiledProfile | undefined)[] = [];
-  /** For each place, how many shapes have the profile, and one more while main knows it. */
+  /** By place: the shapes that use the profile, plus one while it is registered. */
   readonly #users: number[] = [];
   readonly #freePlaces: number[] = [];
-  /** Place of each profile that main knows, by its number there, one too high; 0 for none. */
+  /** By profile number: its place plus one; 0 for none. */
   #placeOf = new Int32Array(64);
   #service = new Int32Array(64);
-  /** Place of the shape's profile, one too high; 0 for a shape that is not known. */
+  /** By shape: its profile's place plus one; 0 for an unknown shape. */
   #profile = new Int32Array(64);
   #exhaustedAt = new Float64Array(64);
 
@@ -38,7 +38,7 @@ export class Shapes {
     this.#leave(place);
   }
 
-  /** Makes shapes known, given as columns. */
+  /** Adds shapes, given as columns. */
   add(shapes: Int32Array, services: Int32Array, profiles: Int32Array): void {
     this.#reserve(largest(shapes));
     const placeOf = this.#placeOf;
@@ -94,7 +94,7 @@ export class Shapes {
     this.#leave(place);
   }
 
-  /** One user of a profile less. */
+  /** Releases one reference to a profile. */
   #leave(place: number): void {
     const users = (this.#users[place] ?? 0) - 1;
     this.#users[place] = users;

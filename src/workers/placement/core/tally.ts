@@ -1,21 +1,20 @@
 /**
- * How many active tasks of a service are on a node, for the pairs where it is not none: entries of
- * whole numbers, chained by service, so that a service's nodes can be listed. Who counts a task keeps
- * the entry. A pair is looked up along the chain while that is short; a service with a longer one
- * gets its entries into a hash table when it is first asked for a pair.
+ * A sparse count of active tasks per service and node. Entries are linked per service, so its nodes
+ * can be listed, and each counted task remembers its entry. A lookup walks a short chain; a service
+ * with a long one is added to a hash table on its first lookup.
  */
 import { grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
 
 const NONE = -1;
 
-/** An entry: the node, then these. Four words, of which none lies in two lines of the processor's cache. */
+/** An entry: the node, then these fields. Four words, so that it never spans two cache lines. */
 const ENTRY = 4;
 const COUNT = 1;
 /** Next entry of the service, or of the free list. */
 const NEXT = 2;
 const PREVIOUS = 3;
 
-/** What a walk along a service does not need: the service, and the next entry of the hash bucket. */
+/** Fields that a walk does not need, stored apart: the service, and the hash bucket link. */
 const OWNER = 2;
 const NEXT_IN_BUCKET = 1;
 
@@ -25,12 +24,12 @@ const WALKED_MAX = 8;
 export class Tally {
   #entries = new Int32Array(64 * ENTRY);
   #owners = new Int32Array(64 * OWNER);
-  /** First entry of each service, one too high; 0 for none. */
+  /** The first entry of each service, plus one; 0 for none. */
   #first = new Int32Array(64);
   /** Entries of each service. */
   #length = new Int32Array(64);
   #isHashed = new Uint8Array(64);
-  /** First entry of each hash bucket, one too high; the length is a power of two. */
+  /** The first entry of each hash bucket, plus one. The length is a power of two. */
   #buckets = new Int32Array(256);
   #hashed = 0;
   #used = 0;
@@ -45,9 +44,9 @@ export class Tally {
     this.#isHashed = grownUint8(this.#isHashed, service);
   }
 
-  /** Makes room at once for so many pairs more. */
+  /** Reserves room for `count` more pairs. */
   reservePairs(count: number): void {
-    // Entries that are free again are taken first.
+    // Freed entries are reused first.
     this.#entries = grownInt32(this.#entries, (this.#live + count) * ENTRY - 1);
     this.#owners = grownInt32(this.#owners, (this.#live + count) * OWNER - 1);
   }
@@ -90,7 +89,7 @@ export class Tally {
     return entry;
   }
 
-  /** Changes the count of an entry; one that comes to 0 is no more. */
+  /** Changes an entry's count, and removes the entry at 0. */
   add(entry: number, change: number): void {
     const at = entry * ENTRY + COUNT;
     const count = (this.#entries[at] ?? 0) + change;
@@ -98,7 +97,7 @@ export class Tally {
     if (count === 0) this.#remove(entry);
   }
 
-  /** Walks the nodes of a service: an entry to begin with, or -1. */
+  /** A service's first entry, or -1. */
   first(service: number): number {
     return (this.#first[service] ?? 0) - 1;
   }

@@ -1,7 +1,6 @@
 /**
- * The tasks as rows of few whole numbers: where each is in its way through here,
- * its shape, its node, and its place in the queue it waits in. A queue is a chain through the rows,
- * so a task leaves it from anywhere; queues have numbers too.
+ * The tasks as rows of a few integers: state, shape, node and queue position. Queues are numbered,
+ * doubly linked lists, so a task can leave from any position.
  */
 import assert from 'node:assert/strict';
 import { grownFloat64, grownInt32, largest, type Int32List } from '../../../shared/kit/columns.ts';
@@ -12,7 +11,7 @@ export const TASK = {
   none: 0,
   /** Waits for a node. */
   waiting: 1,
-  /** Has a node, and waits until it can take the task. */
+  /** Has a preassigned node, and waits for it to fit. */
   confirming: 2,
   /** Is on its node. */
   held: 3,
@@ -20,41 +19,41 @@ export const TASK = {
 
 const NONE = -1;
 
-/** A row: state and flags, then these. Four words, so that it lies in one line of the processor's cache. */
+/** A row: state and flags, then these fields. Four words, so that it fits in one cache line. */
 const ROW = 4;
 const SHAPE = 1;
 const NODE = 2;
-/** What the user was last told about a task that waits, in the explainer's terms; 0 nothing. */
+/** The explainer's ID of a waiting task's last explanation; 0 for none. */
 const REPORTED = 3;
-/** The tally's entry in which an active task counts. None waits and is active. */
+/** An active task's tally entry. It shares the word, since no task both waits and is active. */
 const ENTRY = REPORTED;
 
-/** The links of a task in a queue: the next one and this. */
+/** A queued task's links: next, then previous. */
 const LINKS = 2;
 const PREVIOUS = 1;
 
 const STATE_MASK = 3;
 /** The task is meant to run, and counts on its node. */
 const ACTIVE = 4;
-/** Its node was chosen here, so its failures speak of the node. */
+/** Placement chose its node, so its failures count against that node. */
 const CHOSEN = 8;
-/** Its node was given. */
+/** Its node was preassigned. */
 const PRESET = 16;
 
-/** A queue: its first and last task and its length, the tasks one too high so that 0 is none. */
+/** A queue: first task, last task and length. Tasks are stored plus one, so 0 is none. */
 const QUEUE = 3;
 const LAST = 1;
 const LENGTH = 2;
 
 export class TaskTable {
   #rows = new Int32Array(64 * ROW);
-  /** Apart from the rows: who walks a queue need not wait for rows. */
+  /** Stored apart from the rows, so that walking a queue does not load them. */
   #links = new Int32Array(64 * LINKS);
   #queues = new Int32Array(64 * QUEUE);
-  /** Journal position at which the own node of a task with a given one was last asked; -1 never. */
+  /** The journal position at which a task's preassigned node was last checked; -1 for never. */
   #askedAt = new Float64Array(0);
 
-  /** Takes in a task that is not known, and whose node is given. */
+  /** Adds a new task with a preassigned node. */
   enter(task: number, shape: number, node: number): void {
     if (task < 0) assert.fail(`task number ${task} is out of range`);
     const rows = this.#rowsTo(task);
@@ -66,10 +65,7 @@ export class TaskTable {
     rows[row + REPORTED] = 0;
   }
 
-  /**
-   * Takes in tasks that are not known, given as columns: each waits in the queue of its shape, which is the
-   * first one of all shapes and as many more as the shape's number says.
-   */
+  /** Adds new tasks, given as columns. Each waits in the queue `firstQueue + shape`. */
   enterWaiting(tasks: Int32Array, shapes: Int32Array, firstQueue: number): void {
     const most = largest(tasks);
     const rows = this.#rowsTo(most);
@@ -157,7 +153,7 @@ export class TaskTable {
     this.#rows[task * ROW] = this.#word(task, 0) & ~ACTIVE;
   }
 
-  /** The task waits (again): nobody was told anything, no node was asked. */
+  /** Queues a task, and resets its explanation and its last check. */
   enqueue(task: number, state: typeof TASK.waiting | typeof TASK.confirming, queue: number): void {
     const rows = this.#rows;
     const row = task * ROW;
@@ -251,7 +247,7 @@ export class TaskTable {
     return this.#links[task * LINKS] ?? NONE;
   }
 
-  /** Forgets the task; its number may come again. */
+  /** Removes the task; its number may be reused. */
   leave(task: number): void {
     this.#rows[task * ROW] = TASK.none;
   }

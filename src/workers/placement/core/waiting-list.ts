@@ -1,7 +1,7 @@
 /**
- * The shapes with waiting tasks, in the order in which they began to wait. A turn takes them from the
- * front and puts back, in their order, those that still wait; the others behind are not touched. A
- * shape that is dropped leaves a place that says nothing, known by its ticket, which is out of date.
+ * The shapes with waiting tasks, in arrival order. A turn takes shapes from the front and puts
+ * back, in order, those that still wait. Dropping a shape leaves a tombstone, recognized by its
+ * stale ticket.
  */
 import { grownInt32, largest, type Int32List } from '../../../shared/kit/columns.ts';
 
@@ -61,7 +61,7 @@ export class WaitingList {
     this.#places[2 * place + 1] = this.#tickets[shape] ?? 0;
   }
 
-  /** Room for so many places more: in front, where at least half of all is, else behind. */
+  /** Makes room for `count` more places: compacts if at least half are unused, then grows. */
   #makeRoom(count: number): void {
     if (this.#from >= this.#to >> 1) {
       this.#places.copyWithin(0, 2 * this.#from, 2 * this.#to);
