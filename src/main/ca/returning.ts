@@ -32,9 +32,7 @@ export function isManagersLast(
   return areManagers && keyOf(node)?.equals(leaf.publicKey) === true;
 }
 
-/**
- * The known node that `csr` is from, if any. An invalid request is left for the signer to refuse.
- */
+/** The known node that `csr` is from, if any. The signer refuses an invalid request later. */
 export function returningNode(
   csr: Uint8Array,
   find: (nodeId: string) => Node | undefined,

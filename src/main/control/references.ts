@@ -79,9 +79,7 @@ export function refuseMissingSecrets(view: View, ids: readonly string[]): void {
   );
 }
 
-/**
- * The error for removing an object in use: `secret 'a' is in use by the following service: web`.
- */
+/** The error for an object in use: `secret 'a' is in use by the following service: web`. */
 export function inUse(what: string, kind: string, users: readonly string[]): RpcError {
   const noun = users.length === 1 ? kind : `${kind}s`;
   return invalidArgument(`${what} is in use by the following ${noun}: ${users.join(', ')}`);

@@ -1,6 +1,4 @@
-/**
- * A raft member with its networking: the driver, the transport, and the services that peers call.
- */
+/** A raft member with its networking: the driver, the transport and its gRPC services. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import { type JoinResponse, RaftMember } from '../../shared/wire/gen/raft.ts';
@@ -208,9 +206,7 @@ export class RaftGroup {
     return this.#membership.judgeRemoval(raftId);
   }
 
-  /**
-   * Whether this member's removal would keep the quorum. Checks peers, so it works on a follower.
-   */
+  /** Whether this member's removal keeps the quorum. Checks peers, so it works on a follower. */
   async judgeLeaving(): Promise<RemovalVerdict> {
     const asked = this.#others().map(async ({ raftId }) => {
       return (await this.#transport.isHealthy(raftId)) ? [raftId] : [];

@@ -1,6 +1,4 @@
-/**
- * Handles the raft core's Readys one at a time, each in the order that `core/ready.ts` requires.
- */
+/** Handles the core's Readys one at a time, each in the order that `core/ready.ts` requires. */
 import { type Entry, type Message, MessageType, Snapshot } from '../../shared/wire/gen/raftpb.ts';
 import type { Cancel, Turns } from '../kit/turns.ts';
 import { readSnapshot } from '../store/entry-codec.ts';

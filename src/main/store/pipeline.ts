@@ -65,9 +65,7 @@ export class Pipeline {
     return this.#proposed.length === 0 && this.#pack.length === 0;
   }
 
-  /**
-   * Whether the writes fit in one entry. They are encoded only if their bound exceeds the limit.
-   */
+  /** Whether the writes fit in one entry. Encodes them only if their bound exceeds the limit. */
   fits(writes: readonly PendingWrite[], bytesMax: number): boolean {
     if (bytesMax + ENTRY_OVERHEAD_BYTES_MAX <= ENTRY_BYTES_MAX) return true;
     return encodeEntry(this.#requestId, [writes]).length <= ENTRY_BYTES_MAX;

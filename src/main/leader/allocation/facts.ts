@@ -80,9 +80,7 @@ function familyOf(subnet: string): IPAMConfigAddressFamily {
   return family === 6 ? IPAMConfigAddressFamily.IPV6 : IPAMConfigAddressFamily.IPV4;
 }
 
-/**
- * Marks a node-local network as allocated: it gets a driver and an empty IPAM, but no addresses.
- */
+/** Marks a node-local network as allocated: a driver and an empty IPAM, but no addresses. */
 export function asNodeLocal(network: Network): Network {
   const { spec } = network;
   return {

@@ -29,9 +29,7 @@ export type Context = VolumeWork & {
 export type Action = {
   readonly write?: Write;
   readonly againMs?: number;
-  /**
-   * Set if the write begins an automatic move: the write to use instead if a manager is too old.
-   */
+  /** Set if the write begins an automatic move: the alternative if a manager is too old. */
   readonly needsSupport?: (refusal: string) => Write | undefined;
 };
 

@@ -1,6 +1,4 @@
-/**
- * Chooses the source and target nodes for a volume's data, or explains why there are none (VMOV6).
- */
+/** Chooses the source and target nodes for a volume's data, or explains a refusal (VMOV6). */
 import { isIPv6 } from 'node:net';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';

@@ -1,6 +1,4 @@
-/**
- * A database with encrypted values and synced transactions, for the raft log and a node's tasks.
- */
+/** An encrypted database with synced transactions, for the raft log and a node's tasks. */
 import { open, type Database as Table, type Key, type RootDatabase } from 'lmdb';
 import { diskError } from '../../kit/disk-error.ts';
 import type { Cipher } from './cipher.ts';

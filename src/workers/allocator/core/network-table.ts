@@ -124,9 +124,7 @@ export class NetworkTable {
     this.#hostSubnets = subnets.flatMap((text) => parseSubnet(text) ?? []);
   }
 
-  /**
-   * Adds a network. An existing grant is kept unchanged; otherwise it is allocated in this turn.
-   */
+  /** Adds a network. An existing grant is kept; otherwise it is allocated in this turn. */
   add(facts: NetworkFacts, granted: NetworkGrant | undefined): NetworkEntry {
     assert.ok(!this.#networks.has(facts.handle), `network ${facts.handle} already exists`);
     const entry = new NetworkEntry(facts);

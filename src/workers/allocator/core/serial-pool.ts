@@ -86,9 +86,7 @@ export class SerialPool {
     return true;
   }
 
-  /**
-   * Adds a holder to a number; false if it already has one. It is free once all have released it.
-   */
+  /** Adds a holder to a number; false if it already has one. The last release frees it. */
   hold(n: number): boolean {
     if (this.claim(n)) return true;
     this.#more.set(n, (this.#more.get(n) ?? 0) + 1);

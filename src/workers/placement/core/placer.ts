@@ -57,9 +57,7 @@ export class Placer {
   /** The journal position up to which all confirming tasks were checked; -1 if one is new. */
   #confirmedTo = -1;
   readonly #waiting = new WaitingList();
-  /**
-   * Shapes whose last waiting task left since the last turn. They keep their place until the next.
-   */
+  /** Shapes that ran out of waiting tasks since the last turn; they keep their place for now. */
   readonly #emptied = new Int32List();
   /** The shapes visited in this turn whose tasks fit no node. */
   readonly #stuck = new Int32List();

@@ -43,9 +43,7 @@ export class SlotNumbers implements Iterable<number> {
     }
   }
 
-  /**
-   * The lowest `count` unused numbers from `first` up. The set must not change during iteration.
-   */
+  /** The lowest `count` unused numbers from `first` up. The set must not change meanwhile. */
   *free(count: number, first = 1): Generator<number, void> {
     let left = count;
     for (let slot = first; left > 0; slot += 1) {
