@@ -3,7 +3,7 @@
  *
  * The cursor continues after the last allocation and wraps only at the end. A freed number is
  * therefore reused as late as possible, which gives peers time to forget its last owner. Full and
- * empty pages are skipped in constant time, so allocation does not slow down as the pool fills.
+ * empty pages need no bit search, so allocation does not slow down as the pool fills.
  */
 import assert from 'node:assert/strict';
 
