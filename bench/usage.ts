@@ -60,8 +60,8 @@ async function run(session: Session): Promise<void> {
     records.put({ taskId: name, ...names, place, storesLogs: true, hasEnded: false });
   }
   const measuresAll = async (): Promise<boolean> => {
-    const [{ message }] = await Promise.all([
-      records.request({ t: 'usage' }),
+    const [message] = await Promise.all([
+      records.calls.call('usage', undefined),
       records.disks.read(),
     ]);
     const { host, tasks } = GetNodeUsageResponse.decode(message);

@@ -43,6 +43,7 @@ export async function startNode(t: TestContext, nodeId: string, disk?: Disk) {
       data,
       (sent) => {
         if (sent.t === 'statuses') statuses = ReportVolumeJobsRequest.decode(sent.message).jobs;
+        return true;
       },
       engine,
     );

@@ -1,13 +1,14 @@
 /** The main side of an images thread. The thread runs only while it has work, and for a minute after that. */
 import type { Socket } from 'node:net';
-import {
-  type Blob,
-  type Destination,
-  type FromImages,
-  type ImageRequest,
-  type ToImages,
-  TRANSFER_WINDOW,
-  type TransferFailure,
+import { Caller } from '../../shared/lanes/calls.ts';
+import type {
+  Blob,
+  Destination,
+  FromImages,
+  ImageRequest,
+  ImagesCalls,
+  ToImages,
+  TransferFailure,
 } from '../../shared/lanes/images.ts';
 import type { Log } from '../log.ts';
 import { workerEntry } from '../threads/entry.ts';
@@ -15,6 +16,8 @@ import type { Outlet } from '../threads/thread-options.ts';
 import { ThreadPool } from '../threads/thread-pool.ts';
 
 const IDLE_MS = 60_000;
+/** Chunks of a transfer that are sent before the thread reads them. */
+const CHUNKS_AHEAD = 3;
 
 export type ImagesLane = Outlet<ToImages>;
 
@@ -31,14 +34,8 @@ export class TransferError extends Error {
 export const isCorrupt = (error: unknown): error is TransferError =>
   error instanceof TransferError && error.kind === 'corrupt';
 
-const THREAD_ENDED: TransferFailure = { kind: 'aborted', text: 'the images thread has stopped' };
-
-type Transfer = {
-  unacknowledged: number;
-  /** Present once the thread has ended the transfer. */
-  outcome?: { readonly failure: TransferFailure | undefined };
-  wake?: () => void;
-};
+const stopped = (): TransferError =>
+  new TransferError({ kind: 'aborted', text: 'the images thread has stopped' });
 
 export type ImagesThreadOptions = {
   readonly log: Log;
@@ -50,7 +47,10 @@ export type ImagesThreadOptions = {
 
 export class ImagesThread {
   readonly #options: ImagesThreadOptions;
-  readonly #transfers = new Map<number, Transfer>();
+  readonly #calls = new Caller<ImagesCalls>(
+    { send: (message) => this.#pool?.lane(0)?.send(message) ?? false },
+    stopped,
+  );
   readonly #connections = new Map<number, Socket>();
   #pool: ThreadPool<ToImages, FromImages> | undefined;
   #idle: NodeJS.Timeout | undefined;
@@ -84,36 +84,16 @@ export class ImagesThread {
 
   /** @throws TransferError, or the error of `chunks` */
   async transfer(
-    blob: Blob,
+    { digest, size }: Blob,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     to: Destination,
     lane = this.wake(),
   ): Promise<void> {
-    if (lane === undefined || lane.dropped) throw new TransferError(THREAD_ENDED);
-    const id = (this.#lastId += 1);
-    const transfer: Transfer = { unacknowledged: 0 };
-    this.#transfers.set(id, transfer);
-    const send = (message: ToImages): void => {
-      if (transfer.outcome === undefined && !this.#isStopped) lane.send(message);
-    };
-    send({ t: 'open', id, blob: { digest: blob.digest, size: blob.size }, to });
-    try {
-      for await (const bytes of chunks) {
-        transfer.unacknowledged += 1;
-        send({ t: 'data', id, bytes });
-        await waitFor(transfer, () => transfer.unacknowledged < TRANSFER_WINDOW);
-        if (transfer.outcome !== undefined) break;
-      }
-      send({ t: 'end', id });
-    } catch (error) {
-      send({ t: 'abort', id });
-      throw error;
-    } finally {
-      await waitFor(transfer, () => false);
-      this.#transfers.delete(id);
-      this.#restartIdleTime();
-    }
-    const failure = transfer.outcome?.failure;
+    if (lane === undefined || lane !== this.#pool?.lane(0)) throw stopped();
+    const options = { input: chunks, inputAhead: CHUNKS_AHEAD, awaitsHandler: true };
+    const failure = await this.#calls
+      .call('transfer', { blob: { digest, size }, to }, options)
+      .finally(() => this.#restartIdleTime());
     if (failure !== undefined) throw new TransferError(failure);
   }
 
@@ -148,7 +128,7 @@ export class ImagesThread {
     clearTimeout(this.#idle);
     if (this.#isStopped) return;
     this.#idle = setTimeout(() => {
-      if (this.#transfers.size + this.#connections.size > 0) return this.#restartIdleTime();
+      if (this.#calls.size + this.#connections.size > 0) return this.#restartIdleTime();
       this.#stopping = Promise.all([this.#stopping, this.#pool?.stop()]);
       this.#pool = undefined;
       this.#options.onIdle?.();
@@ -156,10 +136,7 @@ export class ImagesThread {
   }
 
   #dropWork(): void {
-    for (const transfer of this.#transfers.values()) {
-      transfer.outcome ??= { failure: THREAD_ENDED };
-      transfer.wake?.();
-    }
+    this.#calls.failAll();
     for (const socket of this.#connections.values()) socket.destroy();
     this.#connections.clear();
   }
@@ -167,23 +144,8 @@ export class ImagesThread {
   #handle(message: FromImages, lane: ImagesLane): void {
     if (message.t === 'request') return this.#options.onRequest?.(message, lane);
     if (message.t === 'adopted') return void this.#connections.get(message.id)?.destroy();
-    if (message.t === 'closed') {
-      this.#connections.delete(message.id);
-      return this.#restartIdleTime();
-    }
-    const transfer = this.#transfers.get(message.id);
-    if (transfer === undefined) return;
-    if (message.t === 'more') transfer.unacknowledged -= 1;
-    else transfer.outcome = { failure: message.failure };
-    transfer.wake?.();
-  }
-}
-
-/** Resolves when the condition holds or the transfer has ended. */
-async function waitFor(transfer: Transfer, condition: () => boolean): Promise<void> {
-  while (transfer.outcome === undefined && !condition()) {
-    await new Promise<void>((resolve) => {
-      transfer.wake = resolve;
-    });
+    if (message.t === 'reply') return this.#calls.receive(message);
+    this.#connections.delete(message.id);
+    this.#restartIdleTime();
   }
 }

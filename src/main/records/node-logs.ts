@@ -26,8 +26,8 @@ export function nodeLogServices(records: Records): readonly Implementation[] {
       sink.signal.addEventListener('abort', close, { once: true });
       try {
         const message = SearchLogsRequest.encode(request);
-        let answer = await records.request({ t: 'search', search, message });
-        for (; !answer.isLast; answer = await records.request({ t: 'more', search })) {
+        let answer = await records.calls.call('search', { search, message });
+        for (; !answer.isLast; answer = await records.calls.call('more', search)) {
           await sink.write(new Encoded(answer.message));
         }
         await sink.write(new Encoded(answer.message));
@@ -38,7 +38,7 @@ export function nodeLogServices(records: Records): readonly Implementation[] {
     async ListNodeEndedTasks(request) {
       if (!records.isStarted) return { tasks: [], notes: [] };
       const message = ListEndedTasksRequest.encode(request);
-      return new Encoded((await records.request({ t: 'endedTasks', message })).message);
+      return new Encoded(await records.calls.call('endedTasks', message));
     },
     async SetLogRetention({ keepMs }) {
       if (!isValidKeep(keepMs)) throw new RpcError(Code.INVALID_ARGUMENT, 'invalid retention time');

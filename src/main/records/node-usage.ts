@@ -10,8 +10,8 @@ import type { Records } from './records.ts';
 export const nodeUsageService = (records: Records): Implementation =>
   implement('NodeUsage', {
     async GetNodeUsage() {
-      const [{ message }, disks] = await Promise.all([
-        records.request({ t: 'usage' }),
+      const [message, disks] = await Promise.all([
+        records.calls.call('usage', undefined),
         records.disks.read(),
       ]);
       return { ...GetNodeUsageResponse.decode(message), disks };
@@ -22,7 +22,7 @@ export const nodeUsageService = (records: Records): Implementation =>
       }
       if (!records.isStarted) return { series: [] };
       const message = GetNodeHistoryRequest.encode(request);
-      return new Encoded((await records.request({ t: 'usageHistory', message })).message);
+      return new Encoded(await records.calls.call('usageHistory', message));
     },
     GetNodeDisks: async () => ({ disks: await records.disks.read() }),
   });

@@ -5,15 +5,15 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
 import type {
   FromRecords,
   RecordedTask,
-  RecordsRequest,
+  RecordsCalls,
   RecordsThreadData,
   ToRecords,
 } from '../../shared/lanes/records.ts';
 import { isValidKeep, LOG_STORE } from '../../shared/model/log-store.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Log } from '../log.ts';
 import { workerEntry } from '../threads/entry.ts';
 import type { Outlet } from '../threads/thread-options.ts';
@@ -36,8 +36,6 @@ export type RecordsOptions = {
   readonly log: Log;
 };
 
-export type RecordsAnswer = Extract<FromRecords, { t: 'answer' }>;
-
 type Known = {
   readonly task: RecordedTask;
   /** The thread does not get the task yet. */
@@ -47,16 +45,24 @@ type Known = {
 
 export class Records {
   readonly disks: Disks;
+  /** A call starts the thread if necessary. */
+  readonly calls = new Caller<RecordsCalls>(
+    {
+      send: (message) => {
+        if (this.#pool === undefined) this.#startThread();
+        return this.send(message);
+      },
+    },
+    () => threadStopped('records'),
+  );
   readonly #options: RecordsOptions;
   readonly #logDirectory: string;
   readonly #keepFile: string;
   readonly #usageFile: string;
   readonly #tasks = new Map<string, Known>();
-  readonly #requests = new Map<number, PromiseWithResolvers<RecordsAnswer>>();
   #pool: ThreadPool<ToRecords, FromRecords> | undefined;
   #keepMs: number = LOG_STORE.keepMsDefault;
   #keepSaved: Promise<void> = Promise.resolve();
-  #lastId = 0;
   #isStopped = false;
 
   constructor(options: RecordsOptions) {
@@ -137,16 +143,6 @@ export class Records {
     return (this.#keepSaved = this.#keepSaved.then(() => this.#saveKeep(keepMs)));
   }
 
-  /** Starts the thread if necessary. @throws RpcError when the thread refuses the request or dies */
-  request(request: RecordsRequest): Promise<RecordsAnswer> {
-    if (this.#pool === undefined) this.#startThread();
-    const id = (this.#lastId += 1);
-    if (!this.send({ t: 'request', id, request })) return Promise.reject(unavailable());
-    const answer = Promise.withResolvers<RecordsAnswer>();
-    this.#requests.set(id, answer);
-    return answer.promise;
-  }
-
   /** Returns false while there is no thread. */
   send(message: ToRecords): boolean {
     return this.#pool?.lane(0)?.send(message) ?? false;
@@ -174,10 +170,7 @@ export class Records {
       data,
       onStart: (lane) => this.#feed(lane),
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
-      onEnd: () => {
-        for (const { reject } of this.#requests.values()) reject(unavailable());
-        this.#requests.clear();
-      },
+      onEnd: () => this.calls.failAll(),
     });
     this.#pool.start().catch((error: unknown) => {
       log.error({ error }, 'cannot start the records thread; retrying with the next task');
@@ -196,13 +189,8 @@ export class Records {
       case 'drained':
         this.#tasks.get(message.taskId)?.drained.resolve();
         break;
-      case 'answer':
-        this.#requests.get(message.id)?.resolve(message);
-        this.#requests.delete(message.id);
-        break;
-      case 'failed':
-        this.#requests.get(message.id)?.reject(new RpcError(Code.ABORTED, message.error));
-        this.#requests.delete(message.id);
+      case 'reply':
+        this.calls.receive(message);
         break;
       case 'warning':
         this.#options.log.warn(Object.fromEntries(message.fields), message.text);
@@ -220,6 +208,3 @@ export class Records {
     }
   }
 }
-
-const unavailable = (): RpcError =>
-  new RpcError(Code.UNAVAILABLE, 'the records thread has stopped');

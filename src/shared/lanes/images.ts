@@ -2,6 +2,7 @@
  * The lane of the images thread, which decompresses and hashes blobs, writes them to disk, and serves them to
  * Docker Engine. A *transfer* carries one compressed blob from the main thread to a destination.
  */
+import type { CallMessage, ReplyMessage } from './calls.ts';
 
 export type Blob = { readonly digest: string; readonly size: number };
 
@@ -19,17 +20,16 @@ export type TransferFailure = {
   readonly text: string;
 };
 
-/** How many `data` messages of a transfer may be without their `more`. */
-export const TRANSFER_WINDOW = 4;
+export type ImagesCalls = {
+  /** The call's input is the compressed blob. */
+  transfer(request: { readonly blob: Blob; readonly to: Destination }): TransferFailure | undefined;
+};
 
 /** The suffix of a file that is being written. */
 export const PARTIAL = '.partial';
 
 export type ToImages =
-  | { readonly t: 'open'; readonly id: number; readonly blob: Blob; readonly to: Destination }
-  | { readonly t: 'data'; readonly id: number; readonly bytes: Uint8Array }
-  | { readonly t: 'end'; readonly id: number }
-  | { readonly t: 'abort'; readonly id: number }
+  | CallMessage
   /** A connection to the endpoint. The main thread closes its descriptor at `adopted`. */
   | { readonly t: 'connection'; readonly id: number; readonly fd: number }
   | {
@@ -55,8 +55,6 @@ export type ImageRequest = {
 
 export type FromImages =
   | ImageRequest
-  | { readonly t: 'more'; readonly id: number }
-  /** The last message of every transfer. */
-  | { readonly t: 'done'; readonly id: number; readonly failure?: TransferFailure }
+  | ReplyMessage
   | { readonly t: 'adopted'; readonly id: number }
   | { readonly t: 'closed'; readonly id: number };

@@ -3,6 +3,7 @@
  *
  * The thread knows no agent and no manager. A new thread receives `keep` and every task again.
  */
+import type { CallMessage, ReplyMessage } from './calls.ts';
 
 /** A container as it was when it started. It may have exited since. */
 export type RunningContainer = {
@@ -41,18 +42,21 @@ export type RecordsThreadData = {
     | undefined;
 };
 
-/** A request that is answered with `answer` or `failed`. Protobuf messages are those of log_store.proto and usage.proto. */
-export type RecordsRequest =
-  /** Opens a search (`SearchLogsRequest`) and returns its first `SearchLogsResponse`. */
-  | { readonly t: 'search'; readonly search: number; readonly message: Uint8Array }
-  /** Returns the next `SearchLogsResponse`. */
-  | { readonly t: 'more'; readonly search: number }
+/** An encoded `SearchLogsResponse`. `isLast` ends the search. */
+export type SearchPage = { readonly message: Uint8Array; readonly isLast: boolean };
+
+/** Protobuf messages are those of log_store.proto and usage.proto. A call that fails does so with ABORTED. */
+export type RecordsCalls = {
+  /** Opens a search with a `SearchLogsRequest`, and returns its first page. */
+  search(request: { readonly search: number; readonly message: Uint8Array }): SearchPage;
+  more(search: number): SearchPage;
   /** `ListEndedTasksRequest` and its response. */
-  | { readonly t: 'endedTasks'; readonly message: Uint8Array }
+  endedTasks(request: Uint8Array): Uint8Array;
   /** Returns a `GetNodeUsageResponse` without disks. */
-  | { readonly t: 'usage' }
+  usage(): Uint8Array;
   /** `GetNodeHistoryRequest` and its response. */
-  | { readonly t: 'usageHistory'; readonly message: Uint8Array };
+  usageHistory(request: Uint8Array): Uint8Array;
+};
 
 export type ToRecords =
   /** A task is starting, or has changed. Its container need not exist yet. */
@@ -62,18 +66,11 @@ export type ToRecords =
   /** The task is removed soon: if its log is still being read, skip to the last lines. */
   | { readonly t: 'hurry'; readonly taskId: string }
   | { readonly t: 'keep'; readonly keepMs: number }
-  | { readonly t: 'request'; readonly id: number; readonly request: RecordsRequest }
+  | CallMessage
   | { readonly t: 'closeSearch'; readonly search: number };
 
 export type FromRecords =
   /** The task has ended and its log was read to the end. */
   | { readonly t: 'drained'; readonly taskId: string }
-  /** `isLast` ends a search. */
-  | {
-      readonly t: 'answer';
-      readonly id: number;
-      readonly message: Uint8Array;
-      readonly isLast: boolean;
-    }
-  | { readonly t: 'failed'; readonly id: number; readonly error: string }
+  | ReplyMessage
   | { readonly t: 'warning'; readonly text: string; readonly fields: ReadonlyMap<string, unknown> };

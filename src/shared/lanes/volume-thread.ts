@@ -3,6 +3,7 @@
  *
  * A new thread receives `identity` and the last `jobs` again.
  */
+import type { CallMessage, ReplyMessage } from './calls.ts';
 
 export type VolumeThreadData = {
   readonly engineSocket: string;
@@ -19,6 +20,11 @@ export type VolumeThreadData = {
 /** In the thread's directory: one file for each thing that a capture must undo, such as a pause. */
 export const LEFTOVERS_DIRECTORY = 'leftovers';
 
+export type VolumeThreadCalls = {
+  /** The backup code defines the methods and their payloads. Fails with ABORTED. */
+  backup(request: { readonly method: string; readonly payload: Uint8Array }): Uint8Array;
+};
+
 export type ToVolumeThread =
   /** At first, and after each renewal. In PEM. */
   | {
@@ -30,20 +36,12 @@ export type ToVolumeThread =
     }
   /** An encoded `VolumeJobList`. */
   | { readonly t: 'jobs'; readonly message: Uint8Array }
-  /** A call for the backup code, which defines the methods and their payloads. */
-  | {
-      readonly t: 'request';
-      readonly id: number;
-      readonly method: string;
-      readonly payload: Uint8Array;
-    }
-  | { readonly t: 'cancel'; readonly id: number };
+  | CallMessage;
 
 export type FromVolumeThread =
   /** An encoded `ReportVolumeJobsRequest` without abilities. */
   | { readonly t: 'statuses'; readonly message: Uint8Array }
-  | { readonly t: 'answer'; readonly id: number; readonly payload: Uint8Array }
-  | { readonly t: 'failed'; readonly id: number; readonly error: string }
+  | ReplyMessage
   | {
       readonly t: 'log';
       readonly level: 'info' | 'warn';

@@ -2,10 +2,12 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { inspect } from 'node:util';
+import { Responder } from '../../shared/lanes/calls.ts';
 import type {
   ConnectionMode,
   DockerApiMode,
   FromHttp,
+  HttpCalls,
   HttpThreadData,
   NodeState,
   ToHttp,
@@ -27,6 +29,7 @@ import { WEB_SOCKETS } from './console/web/routes.ts';
 export class HttpHost {
   readonly #lane: Sender<FromHttp>;
   readonly #calls: LaneCalls;
+  readonly #responder: Responder<HttpCalls>;
   readonly #servers: Readonly<Record<DockerApiMode, Server>>;
   readonly #consoleServer: ConsoleServer;
   readonly #sockets = new Set<Socket>();
@@ -37,6 +40,7 @@ export class HttpHost {
   constructor({ version, storeIndex }: HttpThreadData, lane: Sender<FromHttp>) {
     this.#lane = lane;
     this.#calls = new LaneCalls(lane);
+    this.#responder = new Responder<HttpCalls>(lane, { drain: () => this.#polls.drain() });
     const common = {
       routes: ROUTES,
       polls: this.#polls,
@@ -73,10 +77,10 @@ export class HttpHost {
     } else if (message.t === 'connection') {
       this.#serve(message.fd, message.mode);
       this.#lane.send({ t: 'adopted', id: message.id });
-    } else if (message.t === 'drain') {
-      void this.#polls.drain().then(() => this.#lane.send({ t: 'drained' }));
+    } else if (message.t === 'call') {
+      this.#responder.receive(message);
     } else {
-      this.#calls.handle(message);
+      this.#calls.receive(message);
     }
   }
 

@@ -5,7 +5,7 @@ import { ImagesHost } from './images-host.ts';
 
 export async function run(start: ThreadStart): Promise<void> {
   await serveAsync<ToImages, FromImages>(start, (lane) => {
-    const host = new ImagesHost((message) => void lane.send(message));
+    const host = new ImagesHost((message) => lane.send(message));
     return {
       handle: (messages) => messages.forEach((message) => host.handle(message)),
       stop: () => host.close(),

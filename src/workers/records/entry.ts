@@ -5,7 +5,7 @@ import { RecordsHost } from './records-host.ts';
 
 export async function run(start: ThreadStart<RecordsThreadData>): Promise<void> {
   await serveAsync<ToRecords, FromRecords>(start, (lane) => {
-    const host = new RecordsHost(start.data, (message) => void lane.send(message));
+    const host = new RecordsHost(start.data, (message) => lane.send(message));
     return {
       handle: (messages) => messages.forEach((message) => host.handle(message)),
       stop: () => host.close(),

@@ -1,10 +1,11 @@
 /** Passes the lane's messages to the parts of the records thread. */
 import assert from 'node:assert/strict';
-import { whyOf } from '../../shared/kit/why.ts';
+import { abortedWith, type Handlers, Responder } from '../../shared/lanes/calls.ts';
 import type {
   FromRecords,
-  RecordsRequest,
+  RecordsCalls,
   RecordsThreadData,
+  SearchPage,
   ToRecords,
 } from '../../shared/lanes/records.ts';
 import {
@@ -26,25 +27,23 @@ import { Kernel } from './usage/kernel.ts';
 import { containerMeter, gaugeMeter, processMeter } from './usage/meters.ts';
 import { Sampler } from './usage/sampler.ts';
 
-type Answer = { readonly message: Uint8Array; readonly isLast: boolean };
-
-const answerOf = ({ response, isLast }: Page): Answer => ({
+const encodePage = ({ response, isLast }: Page): SearchPage => ({
   message: SearchLogsResponse.encode(response),
   isLast,
 });
 
 export class RecordsHost {
-  readonly #send: (message: FromRecords) => void;
+  readonly #calls: Responder<RecordsCalls>;
   readonly #logs: LogStore | undefined;
   readonly #usage: Sampler;
 
-  constructor(data: RecordsThreadData, send: (message: FromRecords) => void) {
+  constructor(data: RecordsThreadData, send: (message: FromRecords) => boolean) {
     const { engineSocket, logStore, usageFile } = data;
-    this.#send = send;
+    this.#calls = new Responder({ send }, this.#handlers(), { failureOf: abortedWith });
     const docker =
       engineSocket === undefined ? undefined : engineClient({ socketPath: engineSocket });
     const warn = (fields: object, text: string): void =>
-      send({ t: 'warning', text, fields: new Map(Object.entries(fields)) });
+      void send({ t: 'warning', text, fields: new Map(Object.entries(fields)) });
     const kernel = new Kernel();
     this.#usage = new Sampler({
       file: usageFile,
@@ -88,14 +87,9 @@ export class RecordsHost {
       case 'keep':
         this.#logs?.setKeep(message.keepMs);
         break;
-      case 'request': {
-        const { id } = message;
-        this.#answer(message.request).then(
-          (answer) => this.#send({ t: 'answer', id, ...answer }),
-          (error: unknown) => this.#send({ t: 'failed', id, error: whyOf(error) }),
-        );
+      case 'call':
+        this.#calls.receive(message);
         break;
-      }
       case 'closeSearch':
         this.#logs?.searches.close(message.search);
         break;
@@ -106,22 +100,21 @@ export class RecordsHost {
     await Promise.all([this.#logs?.close(), this.#usage.close()]);
   }
 
-  async #answer(request: RecordsRequest): Promise<Answer> {
-    if (request.t === 'usage') {
-      return { message: GetNodeUsageResponse.encode(await this.#usage.latest()), isLast: true };
-    }
-    if (request.t === 'usageHistory') {
-      const history = this.#usage.history(GetNodeHistoryRequest.decode(request.message));
-      return { message: GetNodeHistoryResponse.encode(history), isLast: true };
-    }
-    const logs = this.#logs;
-    assert(logs !== undefined, 'the log store is turned off');
-    if (request.t === 'endedTasks') {
-      const tasks = await logs.endedTasks(ListEndedTasksRequest.decode(request.message).selector);
-      return { message: ListEndedTasksResponse.encode({ tasks, notes: [] }), isLast: true };
-    }
-    if (request.t === 'search')
-      logs.search(request.search, SearchLogsRequest.decode(request.message));
-    return answerOf(await logs.searches.next(request.search));
+  #handlers(): Handlers<RecordsCalls> {
+    const logs = (): LogStore => this.#logs ?? assert.fail('the log store is turned off');
+    return {
+      search: async ({ search, message }) => {
+        logs().search(search, SearchLogsRequest.decode(message));
+        return encodePage(await logs().searches.next(search));
+      },
+      more: async (search) => encodePage(await logs().searches.next(search)),
+      endedTasks: async (request) => {
+        const tasks = await logs().endedTasks(ListEndedTasksRequest.decode(request).selector);
+        return ListEndedTasksResponse.encode({ tasks, notes: [] });
+      },
+      usage: async () => GetNodeUsageResponse.encode(await this.#usage.latest()),
+      usageHistory: (request) =>
+        GetNodeHistoryResponse.encode(this.#usage.history(GetNodeHistoryRequest.decode(request))),
+    };
   }
 }

@@ -9,7 +9,7 @@ import { VolumeHost } from './host.ts';
 
 export async function run(start: ThreadStart<VolumeThreadData>): Promise<void> {
   await serveAsync<ToVolumeThread, FromVolumeThread>(start, (lane) => {
-    const host = new VolumeHost(start.data, (message) => void lane.send(message));
+    const host = new VolumeHost(start.data, (message) => lane.send(message));
     return {
       handle: (messages) => messages.forEach((message) => host.handle(message)),
       stop: () => host.close(),

@@ -3,9 +3,11 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { whyOf } from '../../shared/kit/why.ts';
+import { abortedWith, Responder } from '../../shared/lanes/calls.ts';
 import type {
   FromVolumeThread,
   ToVolumeThread,
+  VolumeThreadCalls,
   VolumeThreadData,
 } from '../../shared/lanes/volume-thread.ts';
 import { ReportVolumeJobsRequest, VolumeJobList } from '../../shared/wire/gen/volume_jobs.ts';
@@ -25,20 +27,19 @@ import { TransferServer } from './transfer-server.ts';
 const RECOVER_EVERY_MS = 10_000;
 
 export class VolumeHost {
-  readonly #send: (message: FromVolumeThread) => void;
+  readonly #calls: Responder<VolumeThreadCalls>;
   readonly #tools: VolumeTools;
   readonly #captures: Captures;
   readonly #server: TransferServer;
   readonly #jobs: Jobs;
-  readonly #requests = new Map<number, AbortController>();
-  readonly #pending = new Set<Promise<void>>();
+  readonly #recovering: Promise<void>;
   readonly #closing = new AbortController();
   #identity: ShownIdentity | undefined;
 
   /** @param ownEngine replaces the Docker Engine's volumes in tests */
   constructor(
     { engineSocket, directory, transferSocket, markersDir, hostRoot }: VolumeThreadData,
-    send: (message: FromVolumeThread) => void,
+    send: (message: FromVolumeThread) => boolean,
     ownEngine?: VolumeEngine,
   ) {
     const log: VolumeLog = (level, text, fields = {}) =>
@@ -48,7 +49,14 @@ export class VolumeHost {
     const leftovers = new Leftovers(directory);
     const pauses = new Pauses(engine, engineSocket, leftovers);
     const captures = new Captures({ engine, markersDir, pauses, leftovers, log });
-    this.#send = send;
+    this.#calls = new Responder<VolumeThreadCalls>(
+      { send },
+      {
+        backup: async ({ method, payload }, { signal }) =>
+          (await this.#backups()).answer(this.#tools, method, payload, signal),
+      },
+      { failureOf: abortedWith, cancelled: () => new Error('the request was cancelled') },
+    );
     this.#captures = captures;
     this.#server = new TransferServer(transferSocket);
     this.#tools = {
@@ -76,7 +84,7 @@ export class VolumeHost {
       },
       log,
     });
-    this.#track(this.#keepRecovering(pauses));
+    this.#recovering = this.#keepRecovering(pauses);
   }
 
   handle(message: ToVolumeThread): void {
@@ -89,46 +97,24 @@ export class VolumeHost {
       case 'jobs':
         this.#jobs.set(VolumeJobList.decode(message.message).jobs);
         break;
-      case 'request':
-        this.#track(this.#answer(message));
-        break;
-      case 'cancel':
-        this.#requests.get(message.id)?.abort(new Error('the request was cancelled'));
+      case 'call':
+        this.#calls.receive(message);
         break;
     }
   }
 
   /** Resolves when no program runs and no container is paused. */
   async close(): Promise<void> {
-    this.#closing.abort(new Error('the node is stopping'));
-    await Promise.all([this.#jobs.close(), ...this.#pending]);
+    const reason = new Error('the node is stopping');
+    this.#closing.abort(reason);
+    await Promise.all([this.#calls.abortAll(reason), this.#jobs.close(), this.#recovering]);
     this.#server.close();
     this.#captures.close();
-  }
-
-  #track(work: Promise<void>): void {
-    const tracked = work.finally(() => this.#pending.delete(tracked));
-    this.#pending.add(tracked);
   }
 
   async #backups() {
     await mkdir(this.#tools.directory, { recursive: true, mode: 0o700 });
     return import('./backup/index.ts');
-  }
-
-  async #answer(request: Extract<ToVolumeThread, { t: 'request' }>): Promise<void> {
-    const { id, method } = request;
-    const abort = this.#requests.getOrInsert(id, new AbortController());
-    const signal = AbortSignal.any([abort.signal, this.#closing.signal]);
-    try {
-      const { answer } = await this.#backups();
-      const payload = await answer(this.#tools, method, request.payload, signal);
-      this.#send({ t: 'answer', id, payload });
-    } catch (error) {
-      this.#send({ t: 'failed', id, error: whyOf(signal.aborted ? signal.reason : error) });
-    } finally {
-      this.#requests.delete(id);
-    }
   }
 
   /** The engine may be away at first, or when a capture tries to unpause a container. */

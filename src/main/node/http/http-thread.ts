@@ -1,20 +1,24 @@
 /** The main side of the HTTP thread: starts it at the first connection, and hands it every connection. */
 import type { Socket } from 'node:net';
 import manifest from '../../../../package.json' with { type: 'json' };
+import { Caller, type Responder, threadStopped } from '../../../shared/lanes/calls.ts';
 import type {
   ConnectionMode,
   FromHttp,
+  HttpCalls,
   HttpThreadData,
+  ManagerCalls,
   NodeState,
   ToHttp,
 } from '../../../shared/lanes/http.ts';
 import { SharedStoreIndex } from '../../../shared/lanes/store-index.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Component } from '../../kit/components.ts';
 import type { Log } from '../../log.ts';
 import { workerEntry } from '../../threads/entry.ts';
 import type { Outlet } from '../../threads/thread-options.ts';
 import { ThreadPool } from '../../threads/thread-pool.ts';
-import { type LocalManager, ThreadCalls } from './thread-calls.ts';
+import { type LocalManager, threadCalls } from './thread-calls.ts';
 
 export type HttpThreadOptions = {
   readonly node: () => NodeState;
@@ -26,7 +30,7 @@ export type HttpThreadOptions = {
 /** Connections that may wait for the thread to take them. */
 const WAITING_MAX = 1024;
 
-/** The thread has a shorter limit of its own. This one is for a thread that hangs or dies. */
+/** The thread has a shorter limit of its own. This one is for a thread that hangs. */
 const DRAIN_TIMEOUT_MS = 4000;
 
 type Waiting = { readonly socket: Socket; readonly mode: ConnectionMode };
@@ -39,9 +43,12 @@ export class HttpThread implements Component {
   readonly #options: HttpThreadOptions;
   readonly #waiting = new Map<number, Waiting>();
   readonly #storeIndex = new SharedStoreIndex();
+  readonly #caller = new Caller<HttpCalls>(
+    { send: (message) => this.#pool?.lane(0)?.send(message) ?? false },
+    () => threadStopped('HTTP'),
+  );
   #pool: ThreadPool<ToHttp, FromHttp> | undefined;
-  #calls: ThreadCalls | undefined;
-  #drained: PromiseWithResolvers<void> | undefined;
+  #responder: Responder<ManagerCalls> | undefined;
   #lastId = 0;
   #isStopped = false;
 
@@ -74,13 +81,8 @@ export class HttpThread implements Component {
 
   /** Resolves when clients have finished the polls that they have begun, within a few seconds. */
   async drain(): Promise<void> {
-    const lane = this.#pool?.lane(0);
-    if (lane === undefined) return;
-    const { promise, resolve } = (this.#drained ??= Promise.withResolvers());
-    lane.send({ t: 'drain' });
-    const timer = setTimeout(resolve, DRAIN_TIMEOUT_MS);
-    await promise;
-    clearTimeout(timer);
+    const drained = this.#caller.call('drain', undefined, { timeoutMs: DRAIN_TIMEOUT_MS });
+    await unless(Code.UNAVAILABLE, unless(Code.DEADLINE_EXCEEDED, drained));
   }
 
   async stop(): Promise<void> {
@@ -104,7 +106,10 @@ export class HttpThread implements Component {
       data,
       onStart: (lane) => this.#onStart(lane),
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
-      onEnd: () => this.#calls?.cancelAll(),
+      onEnd: () => {
+        this.#caller.failAll();
+        void this.#responder?.abortAll();
+      },
     });
     try {
       await this.#pool.start();
@@ -116,7 +121,7 @@ export class HttpThread implements Component {
   }
 
   #onStart(lane: Outlet<ToHttp>): void {
-    this.#calls = new ThreadCalls(lane, this.#options.manager, this.#storeIndex);
+    this.#responder = threadCalls(lane, this.#options.manager, this.#storeIndex);
     lane.send(this.#nodeMessage());
     for (const [id, { socket, mode }] of this.#waiting) {
       lane.send({ t: 'connection', id, fd: descriptorOf(socket), mode });
@@ -127,12 +132,12 @@ export class HttpThread implements Component {
     if (message.t === 'adopted') {
       this.#waiting.get(message.id)?.socket.destroy();
       this.#waiting.delete(message.id);
-    } else if (message.t === 'drained') {
-      this.#drained?.resolve();
+    } else if (message.t === 'reply') {
+      this.#caller.receive(message);
     } else if (message.t === 'error') {
       this.#options.log.warn({ error: message.text }, 'cannot answer an HTTP request');
     } else {
-      this.#calls?.handle(message);
+      this.#responder?.receive(message);
     }
   }
 

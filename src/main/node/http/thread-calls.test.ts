@@ -4,16 +4,16 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import {
-  type FromHttp,
+  type CallMessage,
   PART_BYTES,
-  type ToHttp,
+  type ReplyMessage,
   WINDOW_BYTES,
-} from '../../../shared/lanes/http.ts';
+} from '../../../shared/lanes/calls.ts';
 import type { Sender } from '../../../shared/lanes/lane.ts';
 import { SharedStoreIndex } from '../../../shared/lanes/store-index.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { LaneCalls } from '../../../workers/http/lane-calls.ts';
-import { type LocalManager, ThreadCalls } from './thread-calls.ts';
+import { type LocalManager, threadCalls } from './thread-calls.ts';
 
 const NOTHING = new Uint8Array();
 
@@ -24,22 +24,13 @@ const sender = <T>(receive: (message: T) => void): Sender<T> => ({
 });
 
 /** Both ends of the lane, in one thread. */
-function connect(call: LocalManager['call']): { thread: LaneCalls; main: ThreadCalls } {
-  const thread: LaneCalls = new LaneCalls(
-    sender<FromHttp>((message) => {
-      assert.ok(message.t !== 'adopted' && message.t !== 'drained' && message.t !== 'error');
-      main.handle(message);
-    }),
-  );
-  const toThread = sender<ToHttp>((message) => {
-    assert.ok(
-      message.t === 'end' ||
-        message.t === 'pull' ||
-        (message.t === 'part' && message.bytes.length <= PART_BYTES),
-    );
-    thread.handle(message);
+function connect(call: LocalManager['call']) {
+  const thread: LaneCalls = new LaneCalls(sender<CallMessage>((message) => main.receive(message)));
+  const toThread = sender<ReplyMessage>((message) => {
+    assert.ok(message.op !== 'output' || message.bytes.length <= PART_BYTES);
+    thread.receive(message);
   });
-  const main = new ThreadCalls(
+  const main = threadCalls(
     toThread,
     () => ({ call, storeIndex: () => Promise.resolve(7) }),
     new SharedStoreIndex(),
@@ -82,7 +73,7 @@ test('[HTTP3] a stream that is not read waits, blocks no other call, and ends wi
     assert.ok(written - before <= read + WINDOW_BYTES / size, `${written} were written`);
     assert.equal(await thread.storeIndex(new AbortController().signal), 7);
   }
-  await stream.return(0);
+  await stream.return();
   await ended.promise;
 });
 
@@ -102,7 +93,7 @@ test("[HTTP3] an abort, a timeout and the thread's death each cancel the handler
   await Promise.all(aborts);
   void thread.call('/c', NOTHING, {}).next();
   await turn();
-  main.cancelAll();
+  await main.abortAll();
   assert.equal((await Promise.all(aborts)).length, 3);
 });
 

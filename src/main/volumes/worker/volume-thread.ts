@@ -1,13 +1,14 @@
 /** The main side of the volumes thread, which starts with the node's first job or backup. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { Caller, threadStopped } from '../../../shared/lanes/calls.ts';
 import {
   type FromVolumeThread,
   LEFTOVERS_DIRECTORY,
   type ToVolumeThread,
+  type VolumeThreadCalls,
   type VolumeThreadData,
 } from '../../../shared/lanes/volume-thread.ts';
-import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import {
   ReportVolumeJobsRequest,
   type VolumeJob,
@@ -39,13 +40,14 @@ export type VolumeThreadOptions = {
 
 export class VolumeThread {
   readonly #options: VolumeThreadOptions;
-  readonly #requests = new Map<number, PromiseWithResolvers<Uint8Array>>();
+  readonly #calls = new Caller<VolumeThreadCalls>({ send: (message) => this.#send(message) }, () =>
+    threadStopped('volumes'),
+  );
   /** How often the thread has ended during a job, by the job's id. */
   readonly #crashes = new Map<string, number>();
   #pool: ThreadPool<ToVolumeThread, FromVolumeThread> | undefined;
   #jobs: readonly VolumeJob[] = [];
   #reported: ReadonlyMap<string, VolumeJobStatus> = new Map();
-  #lastId = 0;
   #isStopped = false;
 
   constructor(options: VolumeThreadOptions) {
@@ -91,17 +93,7 @@ export class VolumeThread {
   async request(method: string, payload: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
     signal.throwIfAborted();
     if (this.#pool === undefined) this.#start();
-    const id = (this.#lastId += 1);
-    if (!this.#send({ t: 'request', id, method, payload })) throw unavailable();
-    const answer = this.#requests.getOrInsert(id, Promise.withResolvers());
-    const cancel = (): void => void this.#send({ t: 'cancel', id });
-    signal.addEventListener('abort', cancel);
-    try {
-      return await answer.promise;
-    } finally {
-      signal.removeEventListener('abort', cancel);
-      this.#requests.delete(id);
-    }
+    return await this.#calls.call('backup', { method, payload }, { signal, awaitsHandler: true });
   }
 
   #isGivenUp(jobId: string): boolean {
@@ -148,7 +140,7 @@ export class VolumeThread {
   }
 
   #onEnd(): void {
-    for (const { reject } of this.#requests.values()) reject(unavailable());
+    this.#calls.failAll();
     if (this.#isStopped) return;
     for (const { id, state } of this.statuses) {
       if (state !== VolumeJobStatusState.RUNNING) continue;
@@ -165,11 +157,8 @@ export class VolumeThread {
         this.#options.onStatuses();
         break;
       }
-      case 'answer':
-        this.#requests.get(message.id)?.resolve(message.payload);
-        break;
-      case 'failed':
-        this.#requests.get(message.id)?.reject(new RpcError(Code.ABORTED, message.error));
+      case 'reply':
+        this.#calls.receive(message);
         break;
       case 'log':
         this.#options.log[message.level](Object.fromEntries(message.fields), message.text);
@@ -177,6 +166,3 @@ export class VolumeThread {
     }
   }
 }
-
-const unavailable = (): RpcError =>
-  new RpcError(Code.UNAVAILABLE, 'the volumes thread has stopped');

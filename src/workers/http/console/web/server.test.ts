@@ -27,7 +27,6 @@ async function serve(t: TestContext, exec: Exec = () => assert.fail()) {
       yield encodeRequest(Control.GetTask.response, { task: { id: 't' } });
     } else if (options.input === undefined) yield new Uint8Array();
     else for await (const each of exec(options)) yield encodeRequest(AccessResponse, each);
-    return 0;
   };
   const calls = { call, withToken: () => ({ call }) };
   const server = new ConsoleServer({
@@ -109,8 +108,7 @@ test('[CNS11] output waits for acknowledgements, input does not, and closing can
   const { origin, ticket } = await serve(t, async function* ({ input, signal }) {
     signal?.addEventListener('abort', () => (isCancelled = true));
     void (async () => {
-      const requests = { [Symbol.asyncIterator]: () => input ?? assert.fail() };
-      for await (const bytes of requests) inputs.push(AccessRequest.decode(bytes));
+      for await (const bytes of input ?? assert.fail()) inputs.push(AccessRequest.decode(bytes));
     })();
     while (!isOver()) {
       produced += 1024;
