@@ -48,7 +48,10 @@ async function openLane(): Promise<Variant> {
     name: 'bench',
     entry: new URL('./lanes-thread.ts', import.meta.url),
     threads: 1,
-    log: { warn: (fields, text) => assert.fail(`${text} ${JSON.stringify(fields)}`) },
+    log: {
+      info: () => undefined,
+      warn: (fields, text) => assert.fail(`${text} ${JSON.stringify(fields)}`),
+    },
     onStart: () => undefined,
     onMessages: (messages) => messages.forEach((message) => received?.(message)),
   });

@@ -4,7 +4,9 @@ import { createServer, type RequestListener, type Server as HttpServer } from 'n
 import type { Server, Socket } from 'node:net';
 import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
 import { Role } from '../../src/main/rpc/authorise.ts';
-import type { FromEdge, ToGateway } from '../../src/shared/lanes/edge.ts';
+import { Caller, threadStopped } from '../../src/shared/lanes/calls.ts';
+import type { LogMessage } from '../../src/shared/lanes/common.ts';
+import type { FromEdge, GatewayCalls, ToGateway } from '../../src/shared/lanes/edge.ts';
 import { type EdgeRoute, EdgeUpdate } from '../../src/shared/wire/gen/edge.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { Edge } from '../../src/workers/edge/edge.ts';
@@ -24,9 +26,14 @@ export type TestEdgeOptions = {
 };
 
 export class TestEdge implements AsyncDisposable {
-  readonly received: FromEdge[] = [];
+  readonly received: (FromEdge | LogMessage)[] = [];
   readonly peer = new TestMesh([]);
   readonly #edge: Edge;
+  readonly #calls = new Caller<GatewayCalls>(
+    { send: (message) => (this.#edge.handle([message]), true) },
+    () => threadStopped('edge'),
+  );
+  readonly #finished = new Set<string>();
   readonly #options: TestEdgeOptions;
   readonly #cleanup = new DisposableStack();
   site: Site = { host: 'shop.test', port: 0, ca: '' };
@@ -36,7 +43,10 @@ export class TestEdge implements AsyncDisposable {
     this.#options = options;
     this.#edge = new Edge(
       { http: [{ host, port: options.httpPort ?? 0 }], https: [{ host, port: 0 }] },
-      (message) => this.received.push(message),
+      (message) => {
+        if (message.t === 'reply') this.#calls.receive(message);
+        return this.received.push(message) > 0;
+      },
       { ...edgeLimits(), ...options.limits },
     );
   }
@@ -94,9 +104,16 @@ export class TestEdge implements AsyncDisposable {
     (this.#options.place === 'another node' ? this.peer.mesh : this.#edge).handle([message]);
   }
 
+  finish(taskId: string): void {
+    const finished =
+      this.#options.place === 'another node'
+        ? this.peer.calls.call('finish', taskId)
+        : this.#calls.call('finish', taskId);
+    void finished.then(() => this.#finished.add(taskId));
+  }
+
   hasFinished(taskId: string): boolean {
-    const messages = [...this.received, ...this.peer.received];
-    return messages.some((message) => message.t === 'finished' && message.taskId === taskId);
+    return this.#finished.has(taskId);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -3,7 +3,9 @@ import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
 import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
 import { Role } from '../../src/main/rpc/authorise.ts';
-import type { FromMesh, MeshPort } from '../../src/shared/lanes/mesh.ts';
+import { Caller, threadStopped } from '../../src/shared/lanes/calls.ts';
+import type { LogMessage } from '../../src/shared/lanes/common.ts';
+import type { FromMesh, MeshCalls, MeshPort } from '../../src/shared/lanes/mesh.ts';
 import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
@@ -16,13 +18,20 @@ export const TIMEOUT_MS = 20_000;
 /** A mesh that is spoken to as its lane would. */
 export class TestMesh implements AsyncDisposable {
   readonly mesh: Mesh;
-  readonly received: FromMesh[] = [];
+  readonly received: (FromMesh | LogMessage)[] = [];
+  readonly calls = new Caller<MeshCalls>(
+    { send: (message) => (this.mesh.handle([message]), true) },
+    () => threadStopped('mesh'),
+  );
 
   constructor(publish: readonly string[], limits: Partial<HostLimits> = {}) {
     const lane = {
       full: false,
       ready: () => Promise.resolve(),
-      send: (message: FromMesh) => this.received.push(message) > 0,
+      send: (message: FromMesh | LogMessage) => {
+        if (message.t === 'reply') this.calls.receive(message);
+        return this.received.push(message) > 0;
+      },
     };
     this.mesh = new Mesh({ publish, listen: { host: '127.0.0.1', port: 0 } }, lane, {
       ...hostLimits(),
@@ -32,9 +41,9 @@ export class TestMesh implements AsyncDisposable {
 
   async identify(cluster: TestCluster, nodeId: string): Promise<void> {
     const own = await cluster.member(nodeId, Role.WORKER);
-    const { certificatePem: certificate, keyPem: key, rootPem: root } = own;
+    const { certificatePem: cert, keyPem: key, rootPem: ca } = own;
     const clusterId = cluster.organization;
-    this.mesh.handle([{ t: 'identity', nodeId, clusterId, certificate, key, root }]);
+    this.mesh.handle([{ t: 'identity', nodeId, clusterId, cert, key, ca }]);
   }
 
   routes(changes: Init<RouteChanges>): void {

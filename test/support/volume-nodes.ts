@@ -47,7 +47,7 @@ export async function startNode(t: TestContext, nodeId: string, disk?: Disk) {
       },
       engine,
     );
-    opened.handle({ t: 'identity', ...identity });
+    opened.handle({ t: 'identity', nodeId, ...identity });
     return opened;
   };
   let host = open();

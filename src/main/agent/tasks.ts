@@ -1,13 +1,14 @@
 /**
- * The main side of the controller threads: spreads a node's tasks over them by id, brings back their
- * statuses, and gives a dead thread's tasks to the next, which adopts what runs.
+ * The main side of the controller threads. It distributes a node's tasks among them by ID, collects their statuses,
+ * and gives a crashed thread's tasks to its replacement, which adopts the running ones.
  *
- * No task is kept here. What a fresh thread must know is read from the owner's `TaskSource`, so the owner
- * stores a change (its task database, its secrets) before it tells of it; then nothing that was told is lost
- * with a thread, and telling it twice does no harm.
+ * No task is kept here. A new thread's state is read from the owner's `TaskSource`, so the owner must store a change
+ * before it passes it on. A crash then loses nothing, and sending a change twice is harmless.
  */
 import { whyOf } from '../../shared/kit/why.ts';
 import assert from 'node:assert/strict';
+import { controllerStopped } from '../../shared/lanes/access.ts';
+import { Caller, type Handlers, messageOnly, Responder } from '../../shared/lanes/calls.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../shared/lanes/records.ts';
 import {
@@ -18,15 +19,17 @@ import {
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import {
   threadOf,
+  type ControllerCalls,
   type ExecutorChoice,
   type FromTasks,
+  type NodeCalls,
   type TaskThreadData,
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
 import { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import { Config, Secret } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
-import { ThreadAccess } from '../access/thread-access.ts';
+import { threadAccess } from '../access/thread-access.ts';
 import type { Log } from '../log.ts';
 import { ThreadPool } from '../threads/thread-pool.ts';
 import type { OpenThreads, Outlet, ThreadIdentity, Threads } from '../threads/thread-options.ts';
@@ -81,24 +84,24 @@ export type TaskThreadsOptions = {
   readonly onRemoved: (ids: readonly string[]) => void | Promise<void>;
 };
 
-type BridgeRequest = Extract<FromTasks, { t: 'bridge' }>;
-type SocketRequest = Extract<FromTasks, { t: 'whichSocket' }>;
-
 /** Tasks in one message to a thread. */
 const BATCH = 64;
 
 export class TaskThreads implements AsyncDisposable {
   /** The engine's volumes, through the first thread. Only the Docker executor has any. */
-  readonly volumes = new ThreadVolumes((message) => this.#send(0, message));
-  /** Exec, copy and port forwarding. */
-  readonly access = new ThreadAccess((id, message) =>
-    this.#send(threadOf(id, this.#threads), message),
+  readonly volumes = new ThreadVolumes((request, signal) =>
+    this.#caller(0).call('volumes', request, { signal }),
   );
+  /** Exec, copy and port forwarding. */
+  readonly access = threadAccess((id) => this.#caller(threadOf(id, this.#threads)));
   readonly #options: TaskThreadsOptions;
   readonly #engine: Threads<ToTasks>;
   readonly #threads: number;
-  /** By thread: what waits while it is told all it must know; undefined when it knows everything. */
+  /** By thread: the messages that wait until it has been sent its state; undefined after that. */
   readonly #waiting: (ToTasks[] | undefined)[];
+  /** By thread. */
+  readonly #callers: Caller<ControllerCalls>[] = [];
+  readonly #responders: Responder<NodeCalls>[] = [];
   /** Removals that no thread has confirmed yet. */
   readonly #removing = new Set<string>();
   readonly #logs = new Map<number, TaskLogs>();
@@ -119,7 +122,6 @@ export class TaskThreads implements AsyncDisposable {
     };
     this.#options = options;
     this.#threads = threads;
-    // Until a thread is fed there is nobody to tell.
     this.#waiting = Array.from({ length: threads }, () => []);
     const { open = (engine) => new ThreadPool(engine) } = options;
     this.#engine = open({
@@ -149,7 +151,7 @@ export class TaskThreads implements AsyncDisposable {
     await this.stop();
   }
 
-  /** What the executor says of its machine now. Rejects with its words when it cannot say. */
+  /** The executor's current description of the host. It is requested again if the thread restarts. */
   describe(): Promise<NodeDescription> {
     if (this.#describing === undefined) {
       this.#describing = Promise.withResolvers();
@@ -227,17 +229,27 @@ export class TaskThreads implements AsyncDisposable {
     for (let index = 0; index < this.#threads; index += 1) this.#send(index, message);
   }
 
-  #send(index: number, message: ToTasks): void {
+  #send(index: number, message: ToTasks): boolean {
     const waiting = this.#waiting[index];
-    if (waiting === undefined) this.#engine.lane(index)?.send(message);
-    else waiting.push(message);
+    if (waiting === undefined) return this.#engine.lane(index)?.send(message) ?? false;
+    waiting.push(message);
+    return true;
   }
 
-  /** Tells a fresh thread all it must know, and then what has come up meanwhile. */
+  #caller(index: number): Caller<ControllerCalls> {
+    return (this.#callers[index] ??= new Caller(
+      { send: (message) => this.#send(index, message) },
+      controllerStopped,
+    ));
+  }
+
+  /** Sends a new thread its state, and then the messages that have waited meanwhile. */
   async #feed(lane: Outlet<ToTasks>, place: ThreadIdentity): Promise<void> {
     const { source } = this.#options;
     const { index } = place;
-    // What came up before now is in the source, but for what a first thread was asked.
+    this.#responders[index] = new Responder(lane, this.#handlers(), { failureOf: messageOnly });
+    // Changes since the crash are in the source, so their messages are dropped, and calls fail with them.
+    if (place.generation > 1) this.#caller(index).failAll();
     const waiting = place.generation === 1 ? (this.#waiting[index] ?? []) : [];
     this.#waiting[index] = waiting;
     lane.send({ t: 'forgetDependencies' });
@@ -268,12 +280,11 @@ export class TaskThreads implements AsyncDisposable {
     if (batch.length > 0) lane.send({ t: 'assign', tasks: batch });
   }
 
-  /** Asks a dead thread's successor for what the dead one still owed. */
+  /** Repeats the requests that a crashed thread has not completed. */
   #resume(lane: Outlet<ToTasks>, index: number): void {
     if (this.#describing !== undefined && index === 0) lane.send({ t: 'describe' });
-    if (index === 0) this.volumes.onThreadStart();
-    // Calls that were opened while there was no thread are lost.
-    this.access.onThreadEnd((id) => threadOf(id, this.#threads) === index);
+    // A new thread watches the engine's volumes only once it is asked for them.
+    if (index === 0) this.volumes.onChange();
     for (const [subscription, logs] of this.#logs) {
       const message = logs.resumed(index);
       if (message === undefined) continue;
@@ -283,7 +294,7 @@ export class TaskThreads implements AsyncDisposable {
 
   #ended(place: ThreadIdentity): void {
     this.#waiting[place.index] = [];
-    this.access.onThreadEnd((id) => threadOf(id, this.#threads) === place.index);
+    this.#caller(place.index).failAll();
     for (const logs of this.#logs.values()) logs.threadLost(place.index);
   }
 
@@ -292,7 +303,7 @@ export class TaskThreads implements AsyncDisposable {
   }
 
   async #takeOne(message: FromTasks, index: number): Promise<void> {
-    const { log, onStatuses, onRemoved } = this.#options;
+    const { onStatuses, onRemoved } = this.#options;
     switch (message.t) {
       case 'statuses':
         await onStatuses(updatesOf(message.ids, message.statuses));
@@ -306,22 +317,11 @@ export class TaskThreads implements AsyncDisposable {
       case 'names':
         this.#options.onNames?.(message.tasks);
         break;
-      case 'bridge':
-        void this.#bridge(message, index);
+      case 'call':
+        this.#responders[index]?.receive(message);
         break;
-      case 'whichSocket':
-        void this.#socket(message, index);
-        break;
-      case 'whichImageEndpoint':
-        void this.#imageEndpoint(index);
-        break;
-      case 'whichEnd': {
-        const ids = endingAmong(this.#options.source.tasks(), message.ids);
-        this.#send(index, { t: 'ending', request: message.request, ids });
-        break;
-      }
-      case 'stopped':
-        void this.#permitRemoval(message.id, index);
+      case 'reply':
+        this.#caller(index).receive(message);
         break;
       case 'removed':
         for (const id of message.ids) {
@@ -336,9 +336,8 @@ export class TaskThreads implements AsyncDisposable {
       case 'mounts':
         this.volumes.mounts.add(message.id, message.facts);
         break;
-      case 'volumesAnswered':
       case 'volumesChanged':
-        this.volumes.onMessage(message);
+        this.volumes.onChange();
         break;
       case 'logRecords':
         this.#logs.get(message.subscription)?.take(index, message.records);
@@ -346,38 +345,25 @@ export class TaskThreads implements AsyncDisposable {
       case 'logsEnd':
         this.#logs.get(message.subscription)?.threadEnded(index, message.errors);
         break;
-      case 'access':
-        this.access.onMessage(message);
-        break;
-      case 'said':
-        log[message.level](Object.fromEntries(message.fields), message.text);
-        break;
     }
   }
 
-  async #bridge({ request, bridge }: BridgeRequest, index: number): Promise<void> {
-    const isServed = (await this.#options.onBridge?.(bridge)) ?? false;
-    this.#send(index, { t: 'bridged', request, isServed });
-  }
-
-  async #permitRemoval(id: string, index: number): Promise<void> {
-    await this.#options.beforeRemoval?.(id);
-    this.#send(index, { t: 'mayRemove', id });
-  }
-
-  async #socket({ request, mode }: SocketRequest, index: number): Promise<void> {
-    const offer = (await this.#options.onSocket?.(mode)) ?? NO_MANAGER;
-    this.#send(index, { t: 'socket', request, offer });
-  }
-
-  async #imageEndpoint(index: number): Promise<void> {
-    const opened =
-      this.#options.onImageEndpoint?.() ?? Promise.reject(new Error('the node has none'));
-    const answer = await opened.then(
-      (address) => ({ address, error: '' }),
-      (error: unknown) => ({ address: '', error: whyOf(error) }),
-    );
-    this.#send(index, { t: 'imageEndpoint', ...answer });
+  #handlers(): Handlers<NodeCalls> {
+    const { source, onBridge, onSocket, onImageEndpoint, beforeRemoval } = this.#options;
+    return {
+      bridge: (bridge) => onBridge?.(bridge) ?? false,
+      endingAmong: (ids) => endingAmong(source.tasks(), ids),
+      socket: (mode) => onSocket?.(mode) ?? NO_MANAGER,
+      beforeRemoval: (id) => beforeRemoval?.(id),
+      imageEndpoint: () =>
+        (onImageEndpoint?.() ?? Promise.reject(new Error('the node has none'))).catch(
+          (cause: unknown) => {
+            throw new Error(`cannot open the endpoint for stored images: ${whyOf(cause)}`, {
+              cause,
+            });
+          },
+        ),
+    };
   }
 
   #described(description: Uint8Array, error: string): void {

@@ -76,7 +76,7 @@ export class Membership {
     this.#thread = thread;
     this.#links = new ManagerLinks({
       services: [
-        nodeAccess(thread.access.access),
+        nodeAccess(thread.access),
         ...nodeLogServices(records),
         nodeUsageService(records),
         engineImagesService({ ...images, disks: () => records.disks.read() }),

@@ -1,5 +1,8 @@
 /** The main side of the companion's thread. It keeps what the thread was sent, for a new thread after a crash. */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
+import { type AccessCalls, controllerStopped } from '../../shared/lanes/access.ts';
+import { Caller } from '../../shared/lanes/calls.ts';
+import { identityMessage } from '../../shared/lanes/common.ts';
 import type {
   CompanionThreadData,
   FromCompanion,
@@ -7,7 +10,7 @@ import type {
   ToCompanion,
 } from '../../shared/lanes/companion.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
-import { ThreadAccess } from '../access/thread-access.ts';
+import { threadAccess } from '../access/thread-access.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
 import { workerEntry } from '../threads/entry.ts';
@@ -16,9 +19,12 @@ import { ThreadPool } from '../threads/thread-pool.ts';
 const STOP_MS = STOP_GRACE_MS + 4000;
 
 export class CompanionThread {
-  readonly access = new ThreadAccess((_taskId, message) => this.#send(message));
+  readonly access = threadAccess(() => this.#calls);
+  readonly #calls = new Caller<AccessCalls>(
+    { send: (message) => this.#send(message) },
+    controllerStopped,
+  );
   readonly #identity: () => NodeIdentity;
-  readonly #log: Log;
   readonly #pool: ThreadPool<ToCompanion, FromCompanion>;
   readonly #open = new Map<string, PublishedTask>();
   readonly #revoked = new Set<string>();
@@ -35,7 +41,6 @@ export class CompanionThread {
   ) {
     this.#onMeshPort = onMeshPort;
     this.#identity = identity;
-    this.#log = log;
     this.#pool = new ThreadPool({
       name: 'companion',
       entry: workerEntry('companion'),
@@ -44,11 +49,11 @@ export class CompanionThread {
       data,
       onStart: (lane) => {
         lane.send({ t: 'revoked', nodeIds: [...this.#revoked] });
-        lane.send(this.#identityMessage());
+        this.renew();
         for (const task of this.#open.values()) lane.send({ t: 'open', task });
       },
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
-      onEnd: () => this.access.onThreadEnd(() => true),
+      onEnd: () => this.#calls.failAll(),
     });
   }
 
@@ -68,7 +73,7 @@ export class CompanionThread {
 
   /** Call when the identity has changed. */
   renew(): void {
-    this.#send(this.#identityMessage());
+    this.#send(identityMessage(this.#identity()));
   }
 
   revoke(nodeIds: readonly string[]): void {
@@ -86,30 +91,15 @@ export class CompanionThread {
     if (this.#open.delete(taskId)) this.#send({ t: 'close', taskId });
   }
 
-  #send(message: ToCompanion): void {
-    this.#pool.lane(0)?.send(message);
-  }
-
-  #identityMessage(): ToCompanion {
-    const { organization: clusterId, credentials } = this.#identity();
-    const { certificatePem: cert, keyPem: key, rootPem: ca } = credentials;
-    return { t: 'identity', clusterId, cert, key, ca };
+  #send(message: ToCompanion): boolean {
+    return this.#pool.lane(0)?.send(message) ?? false;
   }
 
   #handle(message: FromCompanion): void {
-    switch (message.t) {
-      case 'listening':
-        this.#listening.resolve();
-        if (message.port === this.#meshPort) break;
-        this.#meshPort = message.port;
-        this.#onMeshPort();
-        break;
-      case 'warning':
-        this.#log.warn(Object.fromEntries(message.fields), message.text);
-        break;
-      case 'access':
-        this.access.onMessage(message);
-        break;
-    }
+    if (message.t === 'reply') return this.#calls.receive(message);
+    this.#listening.resolve();
+    if (message.port === this.#meshPort) return;
+    this.#meshPort = message.port;
+    this.#onMeshPort();
   }
 }

@@ -1,9 +1,12 @@
 /**
- * The main side of the mesh thread: keeps what the thread was told, and tells its successor all of it
- * when it dies. Connections that went through a dead thread are lost; ports answer again at once.
+ * The main side of the mesh thread. It keeps what the thread was sent, for a new thread after a crash. Connections
+ * through the crashed thread are lost, and the ports reopen immediately.
  */
+import { Caller, ifAnswered, threadStopped } from '../../shared/lanes/calls.ts';
+import { identityMessage } from '../../shared/lanes/common.ts';
 import {
   type FromMesh,
+  type MeshCalls,
   type MeshPort,
   type MeshStop,
   type MeshThreadData,
@@ -22,7 +25,7 @@ import { GatewayLink } from './edge/gateway-link.ts';
 import { MeshTables } from './mesh-tables.ts';
 import { wireGuardKeys } from './wireguard-keys.ts';
 
-/** How long the end of a task may wait for the thread's word. */
+/** How long a task's stop waits for the thread to confirm a drain. */
 const DRAIN_ANSWER_MS = 1000;
 /** Time for the thread to stop, beyond the grace period of requests. */
 const STOP_MS = 5000;
@@ -48,20 +51,19 @@ const neighbour = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
 });
 
 export class MeshThread {
-  readonly gateway = new GatewayLink((message) => this.#send(message));
+  readonly #calls = new Caller<MeshCalls>({ send: (message) => this.#send(message) }, () =>
+    threadStopped('mesh'),
+  );
+  readonly gateway = new GatewayLink((message) => this.#send(message), this.#calls);
   readonly #options: MeshThreadOptions;
-  readonly #engine: ThreadPool<ToMesh, FromMesh>;
+  readonly #pool: ThreadPool<ToMesh, FromMesh>;
   readonly #tables: MeshTables;
   readonly #open = new Map<string, OpenTask>();
   readonly #named = new Map<string, NamedTask>();
   readonly #bridges = new Map<string, Bridge>();
-  readonly #draining = new Map<number, () => void>();
-  readonly #bridging = new Map<number, (problem: string) => void>();
-  readonly #applying = new Map<number, () => void>();
   readonly #probed = Promise.withResolvers<void>();
   readonly #listening = Promise.withResolvers<void>();
   #nftables = { canServeVirtualIps: false, problem: '' };
-  #request = 0;
   #port = 0;
 
   constructor(options: MeshThreadOptions) {
@@ -76,7 +78,7 @@ export class MeshThread {
       listen,
       transferSocket,
     };
-    this.#engine = new ThreadPool({
+    this.#pool = new ThreadPool({
       name: 'mesh',
       entry: workerEntry('mesh'),
       threads: 1,
@@ -86,12 +88,13 @@ export class MeshThread {
         this.#nftables = { ...this.#nftables, problem: '' };
         this.#feed(lane);
       },
-      onMessages: (messages) => messages.forEach((message) => this.#take(message)),
+      onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
+      onEnd: () => this.#calls.failAll(),
     });
   }
 
   async start(): Promise<void> {
-    await this.#engine.start();
+    await this.#pool.start();
   }
 
   /** With a reason, requests in progress get time to finish. */
@@ -99,13 +102,12 @@ export class MeshThread {
     this.#listening.resolve();
     this.#probed.resolve();
     if (reason !== undefined) this.#send({ t: 'stopping', reason });
-    await this.#engine.stop(STOP_GRACE_MS + STOP_MS);
-    this.gateway.release();
+    await this.#pool.stop(STOP_GRACE_MS + STOP_MS);
   }
 
-  /** Terminates the thread as it stands, as a crash would: for tests. */
+  /** Terminates the thread as a crash would: for tests. */
   async kill(): Promise<void> {
-    await this.#engine.kill(0);
+    await this.#pool.kill(0);
   }
 
   /** Where other nodes reach this one's tasks, once it is known; 0 when they do not. */
@@ -128,22 +130,15 @@ export class MeshThread {
 
   /** Resolves with whether the kernel had the virtual IPs of all earlier messages in time. */
   async applied(timeoutMs: number): Promise<boolean> {
-    this.#request += 1;
-    const request = this.#request;
-    const { promise, resolve } = Promise.withResolvers<boolean>();
-    const timer = setTimeout(() => resolve(false), timeoutMs).unref();
-    this.#applying.set(request, () => resolve(true));
-    this.#send({ t: 'apply', request });
-    const isApplied = await promise;
-    clearTimeout(timer);
-    this.#applying.delete(request);
-    return isApplied;
+    const applied = this.#calls.call('apply', undefined, { timeoutMs });
+    return (await ifAnswered(applied.then(() => true))) ?? false;
   }
 
-  /** This node has another certificate. */
+  /** Call when the identity has changed. */
   renew(): void {
-    this.#send(this.#identity());
-    this.#send(this.#wireGuardKeys());
+    const identity = this.#options.identity();
+    this.#send(identityMessage(identity));
+    this.#send({ t: 'wireGuardKeys', keys: wireGuardKeys(identity.credentials.keyPem) });
   }
 
   routes(changes: RouteChanges): void {
@@ -180,41 +175,23 @@ export class MeshThread {
     this.#send({ t: 'neighbours', tasks: tasks.map(neighbour) });
   }
 
-  /** Who is on the networks of this engine on other machines. */
+  /** The tasks of other hosts on this engine's networks. */
   networks(changes: NetworkChanges): void {
     this.#tables.mergeNetworks(changes);
     this.#send({ t: 'networks', message: NetworkChanges.encode(changes), isRestored: false });
   }
 
-  /** Resolves with why names are not answered there; with an empty text when they are. */
+  /** Resolves with why DNS is not served on the bridge; empty if it is. */
   async bridge(bridge: Bridge): Promise<string> {
     this.#bridges.set(bridge.networkId, bridge);
-    this.#request += 1;
-    const request = this.#request;
-    const { promise, resolve } = Promise.withResolvers<string>();
-    const timer = setTimeout(() => resolve('the routing mesh does not respond'), BRIDGE_ANSWER_MS);
-    this.#bridging.set(request, resolve);
-    this.#send({ t: 'bridge', request, bridge });
-    const problem = await promise;
-    clearTimeout(timer);
-    this.#bridging.delete(request);
-    return problem;
+    const problem = this.#calls.call('bridge', bridge, { timeoutMs: BRIDGE_ANSWER_MS });
+    return (await ifAnswered(problem)) ?? 'the routing mesh does not respond';
   }
 
-  /**
-   * Resolves when none of the tasks gets another connection here, and those that they have are answered, be
-   * it with a first word; the latter for so long at most.
-   */
+  /** The tasks get no new connections. Waits at most `waitMs` for them to respond on their open ones. */
   async drain(taskIds: readonly string[], waitMs: number): Promise<void> {
-    this.#request += 1;
-    const request = this.#request;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, DRAIN_ANSWER_MS + waitMs);
-    this.#draining.set(request, resolve);
-    this.#send({ t: 'drain', request, taskIds, waitMs });
-    await promise;
-    clearTimeout(timer);
-    this.#draining.delete(request);
+    const timeoutMs = DRAIN_ANSWER_MS + waitMs;
+    await ifAnswered(this.#calls.call('drain', { taskIds, waitMs }, { timeoutMs }));
   }
 
   gone(taskIds: readonly string[]): void {
@@ -225,24 +202,13 @@ export class MeshThread {
     if (known.length > 0) this.#send({ t: 'gone', taskIds: known });
   }
 
-  #send(message: ToMesh): void {
-    // A thread that has just died is fed everything anew.
-    this.#engine.lane(0)?.send(message);
-  }
-
-  #identity(): ToMesh {
-    const { nodeId, organization, credentials } = this.#options.identity();
-    const { certificatePem: certificate, keyPem: key, rootPem: root } = credentials;
-    return { t: 'identity', nodeId, clusterId: organization, certificate, key, root };
-  }
-
-  #wireGuardKeys(): ToMesh {
-    return { t: 'wireGuardKeys', keys: wireGuardKeys(this.#options.identity().credentials.keyPem) };
+  /** A message is lost while the thread restarts; `#feed` then sends the whole state. */
+  #send(message: ToMesh): boolean {
+    return this.#pool.lane(0)?.send(message) ?? false;
   }
 
   #feed(lane: Outlet<ToMesh>): void {
-    lane.send(this.#identity());
-    lane.send(this.#wireGuardKeys());
+    this.renew();
     const { routes, machines, neighbours, portSource, areMachinesRestored } = this.#tables;
     lane.send({ t: 'portSource', source: portSource });
     if (routes.isLoaded) lane.send({ t: 'routes', message: routes.complete() });
@@ -253,29 +219,22 @@ export class MeshThread {
     lane.send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
     const used = new Set([...this.#named.values()].flatMap(networksOf));
     for (const [networkId, bridge] of this.#bridges) {
-      if (used.has(networkId)) lane.send({ t: 'bridge', request: 0, bridge });
+      if (used.has(networkId)) void this.bridge(bridge);
       else this.#bridges.delete(networkId);
     }
   }
 
-  #take(message: FromMesh): void {
-    const { log, onPorts } = this.#options;
+  #handle(message: FromMesh): void {
     switch (message.t) {
       case 'listening':
         this.#port = message.port;
         this.#listening.resolve();
         break;
       case 'ports':
-        onPorts(message.ports);
+        this.#options.onPorts(message.ports);
         break;
-      case 'drained':
-        this.#draining.get(message.request)?.();
-        break;
-      case 'finished':
-        this.gateway.handle(message);
-        break;
-      case 'applied':
-        this.#applying.get(message.request)?.();
+      case 'reply':
+        this.#calls.receive(message);
         break;
       case 'virtualIps':
         this.#nftables = { ...this.#nftables, canServeVirtualIps: message.canServe };
@@ -283,12 +242,6 @@ export class MeshThread {
         break;
       case 'nftables':
         this.#nftables = { ...this.#nftables, problem: message.problem };
-        break;
-      case 'bridged':
-        this.#bridging.get(message.request)?.(message.problem);
-        break;
-      case 'said':
-        log[message.level](Object.fromEntries(message.fields), message.text);
         break;
     }
   }

@@ -316,7 +316,7 @@ export class WorkerPart implements Component {
     });
     await this.#components.start({
       name: 'controllers',
-      services: [nodeAccess(threads.access.access)],
+      services: [nodeAccess(threads.access)],
       start: () => threads.start(),
       stop: () => threads.stop(),
     });

@@ -185,17 +185,8 @@ export class Records {
   }
 
   #handle(message: FromRecords): void {
-    switch (message.t) {
-      case 'drained':
-        this.#tasks.get(message.taskId)?.drained.resolve();
-        break;
-      case 'reply':
-        this.calls.receive(message);
-        break;
-      case 'warning':
-        this.#options.log.warn(Object.fromEntries(message.fields), message.text);
-        break;
-    }
+    if (message.t === 'reply') this.calls.receive(message);
+    else this.#tasks.get(message.taskId)?.drained.resolve();
   }
 
   async #saveKeep(keepMs: number): Promise<void> {

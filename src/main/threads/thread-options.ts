@@ -6,8 +6,9 @@ import type { Cut } from '../../shared/lanes/listen.ts';
 /** Identifies a thread: its index, from 0, and its generation, from 1 and incremented at each restart. */
 export type ThreadIdentity = { readonly index: number; readonly generation: number };
 
-/** The pool's logger. A pino logger satisfies this type. */
+/** The pool's logger, which also gets its threads' `LogMessage`s. A pino logger satisfies this type. */
 export type ThreadLog = {
+  info(fields: object, text: string): void;
   warn(fields: object, text: string): void;
 };
 

@@ -26,7 +26,10 @@ function echo(
     entry: ECHO,
     threads: 1,
     data: { mode } satisfies EchoData,
-    log: { warn: (fields, text) => warnings.push({ fields: { ...fields }, text }) },
+    log: {
+      info: () => undefined,
+      warn: (fields, text) => warnings.push({ fields: { ...fields }, text }),
+    },
     onStart: () => undefined,
     onMessages: () => undefined,
     ...options,
@@ -78,6 +81,17 @@ async function sendAll(lane: Sender<ToEcho>, messages: Iterable<ToEcho>): Promis
 function bytesOf(length: number, seed: number): Uint8Array {
   return Uint8Array.from({ length }, (_, i) => (i * 31 + seed * 7) & 0xff);
 }
+
+test("a thread's log lines go to the pool's logger, not to its owner", async () => {
+  const collector = new Collector();
+  const { pool, warnings } = echo('async', { onMessages: collector.take });
+  await using _ = pool;
+  await pool.start();
+  await sendAll(laneOf(pool), [{ kind: 'log' }, { kind: 'echo', value: 1 }]);
+  await collector.reached(1);
+  assert.deepEqual(collector.values, [1]);
+  assert.deepEqual(warnings, [{ fields: { generation: 1 }, text: 'logged' }]);
+});
 
 for (const mode of MODES) {
   test(`${mode}: values of all sizes come back once and in order over tiny rings`, async () => {

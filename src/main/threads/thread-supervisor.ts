@@ -9,6 +9,7 @@
 import assert from 'node:assert/strict';
 import type { Worker } from 'node:worker_threads';
 import { Piscina } from 'piscina';
+import type { LogMessage } from '../../shared/lanes/common.ts';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import { LaneError } from '../../shared/lanes/lane-error.ts';
 import { createLaneMemory } from '../../shared/lanes/lane-memory.ts';
@@ -33,6 +34,9 @@ type Tenancy<Out, In> = {
 };
 
 const RESTART = { firstMs: 20, maxMs: 5_000, resetAfterMs: 10_000 } as const;
+
+const isLog = (message: unknown): message is LogMessage =>
+  typeof message === 'object' && message !== null && 't' in message && message.t === 'log';
 
 export class ThreadSupervisor<Out, In> {
   readonly #options: ThreadPoolOptions<Out, In>;
@@ -129,7 +133,7 @@ export class ThreadSupervisor<Out, In> {
     const lane = new Lane<Out, In>({ ...this.#options.limits, memory, end: 'main' });
     const listening = listen(
       lane,
-      (messages) => this.#options.onMessages(messages, lane, place),
+      (messages) => this.#options.onMessages(this.#withoutLogs(messages), lane, place),
       this.#options.cut,
     );
     const { pool, task, thread, exited } = spawn(this.#options, {
@@ -147,6 +151,15 @@ export class ThreadSupervisor<Out, In> {
       throw error;
     }
     return tenancy;
+  }
+
+  /** Logs the `LogMessage`s, and returns the other messages. */
+  #withoutLogs(messages: readonly In[]): readonly In[] {
+    return messages.filter((message) => {
+      if (!isLog(message)) return true;
+      this.#options.log[message.level](Object.fromEntries(message.fields), message.text);
+      return false;
+    });
   }
 
   /** Resolves when the thread is gone, its last message handled, and its lane dropped. */

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Code } from '../rpc/errors.ts';
-import { Caller, type Handlers, Responder, threadStopped } from './calls.ts';
+import { Caller, type Handlers, messageOnly, Responder, threadStopped } from './calls.ts';
 
 type Calls = { run(request: number): number };
 
@@ -20,6 +20,7 @@ function connect(run: Handlers<Calls>['run']) {
   const responder = new Responder<Calls>(
     sender((message) => caller.receive(message)),
     { run },
+    { failureOf: messageOnly },
   );
   return { caller, lane };
 }

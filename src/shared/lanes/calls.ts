@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { whyOf } from '../kit/why.ts';
-import { Code, RpcError, rpcError } from '../rpc/errors.ts';
+import { Code, RpcError, unless } from '../rpc/errors.ts';
 import type { Sender } from './lane.ts';
 
 /** The calls that one end offers, each as a function from its request to its result. */
@@ -46,6 +46,10 @@ const windowCost = (message: Uint8Array): number => message.length + 256;
 
 export const threadStopped = (name: string): RpcError =>
   new RpcError(Code.UNAVAILABLE, `the ${name} thread has stopped`);
+
+/** The call's result; undefined if it has timed out or failed with `threadStopped`. */
+export const ifAnswered = <T>(call: Promise<T>): Promise<T | undefined> =>
+  unless(Code.UNAVAILABLE, unless(Code.DEADLINE_EXCEEDED, call));
 
 const cancelled = (): RpcError => new RpcError(Code.CANCELLED, 'the call was cancelled');
 const expired = (): RpcError => new RpcError(Code.DEADLINE_EXCEEDED, 'Deadline exceeded');
@@ -154,7 +158,7 @@ export class Caller<M extends Methods> {
     if (reply.op === 'result') return this.#end(reply.id, reply);
     if (reply.op === 'error') {
       const error =
-        reply.code === undefined ? new Error(reply.text) : rpcError(reply.code, reply.text);
+        reply.code === undefined ? new Error(reply.text) : new RpcError(reply.code, reply.text);
       return this.#end(reply.id, { error });
     }
     if (reply.op === 'pull') call.credit += 1;
@@ -226,7 +230,7 @@ export type Handlers<M extends Methods> = {
 
 class Incoming extends Waitable {
   readonly #aborted = new AbortController();
-  readonly signal = this.#aborted.signal;
+  readonly signal: AbortSignal = this.#aborted.signal;
   readonly received: (Uint8Array | undefined)[] = [];
   unread = 0;
   /** The last write. Concurrent writes are chained, to keep their parts in order. */
@@ -279,13 +283,14 @@ class Incoming extends Waitable {
 }
 
 type ResponderOptions = {
-  /** What the caller learns of a handler's error. By default only its message. */
+  /** What the caller learns of a handler's error. Without it, an error is a bug and is not caught. */
   readonly failureOf?: (error: unknown) => Failure;
   /** Makes the reason of a cancelled call's signal. */
   readonly cancelled?: () => Error;
 };
 
-const messageOnly = (error: unknown): Failure => ({
+/** For `failureOf`. */
+export const messageOnly = (error: unknown): Failure => ({
   code: undefined,
   text: (error instanceof Error && error.message) || String(error),
 });
@@ -300,7 +305,7 @@ export const abortedWith = (error: unknown): Failure => ({
 export class Responder<M extends Methods> {
   readonly #lane: CallLane<ReplyMessage>;
   readonly #handlers: Handlers<M>;
-  readonly #failureOf: (error: unknown) => Failure;
+  readonly #failureOf: ResponderOptions['failureOf'];
   readonly #cancelled: () => Error;
   readonly #open = new Map<number, Incoming>();
   readonly #running = new Set<Promise<void>>();
@@ -308,7 +313,7 @@ export class Responder<M extends Methods> {
   constructor(lane: CallLane<ReplyMessage>, handlers: Handlers<M>, options: ResponderOptions = {}) {
     this.#lane = lane;
     this.#handlers = handlers;
-    this.#failureOf = options.failureOf ?? messageOnly;
+    this.#failureOf = options.failureOf;
     this.#cancelled = options.cancelled ?? cancelled;
   }
 
@@ -340,6 +345,7 @@ export class Responder<M extends Methods> {
       await call.written;
       this.#lane.send({ t: 'reply', id, op: 'result', value });
     } catch (error) {
+      if (this.#failureOf === undefined) throw error;
       const { code, text } = this.#failureOf(call.signal.aborted ? call.signal.reason : error);
       await Promise.allSettled([call.written]);
       this.#lane.send({ t: 'reply', id, op: 'error', code, text });

@@ -3,7 +3,8 @@
  *
  * A new thread receives `identity`, `revoked` and every open task again.
  */
-import type { AccessMessage } from './access.ts';
+import type { CallMessage, ReplyMessage } from './calls.ts';
+import type { IdentityMessage } from './common.ts';
 
 export type CompanionThreadData = {
   readonly engineSocket: string;
@@ -23,23 +24,15 @@ export type PublishedTask = {
 };
 
 export type ToCompanion =
-  /** At first, and after each renewal. In PEM. */
-  | {
-      readonly t: 'identity';
-      readonly clusterId: string;
-      readonly cert: string;
-      readonly key: string;
-      readonly ca: string;
-    }
+  | IdentityMessage
   | { readonly t: 'revoked'; readonly nodeIds: readonly string[] }
   /** Sent again when the task's routed ports change. */
   | { readonly t: 'open'; readonly task: PublishedTask }
   /** The task gets no new connections. */
   | { readonly t: 'close'; readonly taskId: string }
-  | AccessMessage;
+  /** Of `AccessCalls`. */
+  | CallMessage;
 
 export type FromCompanion =
   /** The port is 0 if the thread cannot listen. */
-  | { readonly t: 'listening'; readonly port: number }
-  | { readonly t: 'warning'; readonly text: string; readonly fields: ReadonlyMap<string, unknown> }
-  | AccessMessage;
+  { readonly t: 'listening'; readonly port: number } | ReplyMessage;

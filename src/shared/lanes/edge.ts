@@ -3,6 +3,8 @@
  * `targets` and a complete `update`.
  */
 import type { EdgeListener, EdgeOutage, RequestCounts } from '../wire/gen/edge.ts';
+import type { CallMessage, ReplyMessage } from './calls.ts';
+import type { IdentityMessage } from './common.ts';
 
 export type ListenAddress = { readonly host: string; readonly port: number };
 
@@ -29,38 +31,32 @@ export type Target = ListenAddress & {
   readonly target: number;
 };
 
-/** For each thread that forwards requests to this node's tasks: the edge thread and the mesh thread. */
-export type ToGateway =
-  /** Replaces all targets. Requests in progress continue. */
-  | { readonly t: 'targets'; readonly targets: readonly Target[] }
-  /** Answered with `finished` once the task has no request in progress. */
-  | { readonly t: 'finish'; readonly taskId: string };
+/**
+ * For each thread that forwards requests to this node's tasks: the edge thread and the mesh thread. Replaces all
+ * targets. Requests in progress continue.
+ */
+export type ToGateway = { readonly t: 'targets'; readonly targets: readonly Target[] };
 
-export type FromGateway = { readonly t: 'finished'; readonly taskId: string };
+export type GatewayCalls = {
+  /** Returns once the task has no request in progress. */
+  finish(taskId: string): void;
+};
 
 export type ToEdge =
   | ToGateway
-  /** At first, and after each renewal. In PEM. */
-  | {
-      readonly t: 'identity';
-      readonly nodeId: string;
-      readonly clusterId: string;
-      readonly cert: string;
-      readonly key: string;
-      readonly ca: string;
-    }
+  | CallMessage
+  | IdentityMessage
   /** The node stops, and will not be back soon. */
   | { readonly t: 'final' }
   /** A `skein.v1.EdgeUpdate`. */
   | { readonly t: 'update'; readonly message: Uint8Array };
 
 export type FromEdge =
-  | FromGateway
+  | ReplyMessage
   /** All listeners, whenever one has changed. */
   | { readonly t: 'listeners'; readonly listeners: readonly EdgeListener[] }
   | { readonly t: 'outages'; readonly outages: readonly EdgeOutage[] }
-  | { readonly t: 'counts'; readonly services: readonly RequestCounts[] }
-  | { readonly t: 'warning'; readonly text: string; readonly fields: ReadonlyMap<string, unknown> };
+  | { readonly t: 'counts'; readonly services: readonly RequestCounts[] };
 
 export function targetsOf(
   { taskId, serviceId }: Pick<Target, 'taskId' | 'serviceId'>,

@@ -64,8 +64,4 @@ export type ToHttp =
       readonly mode: ConnectionMode;
     };
 
-export type FromHttp =
-  | CallMessage
-  | ReplyMessage
-  | { readonly t: 'adopted'; readonly id: number }
-  | { readonly t: 'error'; readonly text: string };
+export type FromHttp = CallMessage | ReplyMessage | { readonly t: 'adopted'; readonly id: number };

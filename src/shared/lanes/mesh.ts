@@ -1,11 +1,12 @@
 /**
- * What the main thread and the mesh thread say to each other.
+ * Messages and calls of the mesh thread.
  *
- * The mesh listens on the published ports of the cluster and passes connections to healthy tasks: those
- * of this node, which their controllers open, and those of others, whose nodes it asks. A fresh thread
- * is told everything at once: `identity`, `routes` with a complete message, and `open`.
+ * The mesh listens on the cluster's published ports and forwards connections to healthy tasks, on this node or
+ * through the mesh of another. A new thread receives `identity`, a complete `routes` message, and `open`.
  */
-import type { FromGateway, TaskAddress, ToGateway } from './edge.ts';
+import type { CallMessage, ReplyMessage } from './calls.ts';
+import type { IdentityMessage } from './common.ts';
+import type { GatewayCalls, TaskAddress, ToGateway } from './edge.ts';
 import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
@@ -72,8 +73,18 @@ export type MeshPort = {
   readonly refused: number;
 };
 
+export type MeshCalls = GatewayCalls & {
+  /** Serves DNS on the bridge and tunnels its packets to other hosts. Returns why there is no DNS; empty if there is. */
+  bridge(bridge: Bridge): string;
+  /** The tasks get no new connections. Returns when they have responded on their open ones, or after `waitMs`. */
+  drain(request: { readonly taskIds: readonly string[]; readonly waitMs: number }): void;
+  /** Returns when the kernel has the virtual IPs of all earlier messages. */
+  apply(): void;
+};
+
 export type ToMesh =
   | ToGateway
+  | CallMessage
   /** Tasks of this node on bridges of its engine: new ones, and those that became healthy. */
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
   /** All tasks of other nodes that have the same engine. */
@@ -85,57 +96,25 @@ export type ToMesh =
   | { readonly t: 'networks'; readonly message: Uint8Array; readonly isRestored: boolean }
   /** `routes` until this message changes it. */
   | { readonly t: 'portSource'; readonly source: PortSource }
-  /** Answer for names there, and carry packets to other machines. Answered with `bridged`. */
-  | { readonly t: 'bridge'; readonly request: number; readonly bridge: Bridge }
-  /** Who this node is: at first, and after each renewal. */
-  | {
-      readonly t: 'identity';
-      readonly nodeId: string;
-      readonly clusterId: string;
-      readonly certificate: string;
-      readonly key: string;
-      readonly root: string;
-    }
+  | IdentityMessage
   /** At first, and after each renewal of the certificate. */
   | { readonly t: 'wireGuardKeys'; readonly keys: WireGuardKeys }
   /** A `skein.v1.RouteChanges`. */
   | { readonly t: 'routes'; readonly message: Uint8Array }
   /** These tasks run, and are healthy. */
   | { readonly t: 'open'; readonly tasks: readonly OpenTask[] }
-  /**
-   * These get no new connections: they are about to end. Answered with `drained`, as soon as they have
-   * answered those that they have, or after `waitMs`.
-   */
-  | {
-      readonly t: 'drain';
-      readonly request: number;
-      readonly taskIds: readonly string[];
-      readonly waitMs: number;
-    }
   /** The lane ends next. Requests in progress then get time to finish. */
   | { readonly t: 'stopping'; readonly reason: MeshStop }
-  /** Answered with `applied` when the kernel has the virtual IPs of all earlier messages. */
-  | { readonly t: 'apply'; readonly request: number }
   /** These have ended. */
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 
 export type FromMesh =
-  | FromGateway
+  | ReplyMessage
   /** Where other nodes reach this one: the port, 0 when it is not reached. */
   | { readonly t: 'listening'; readonly port: number }
   /** All ports of this node, when something about them changed. */
   | { readonly t: 'ports'; readonly ports: readonly MeshPort[] }
-  | { readonly t: 'drained'; readonly request: number }
-  | { readonly t: 'applied'; readonly request: number }
   /** Sent after the thread has started, and again if it becomes true. */
   | { readonly t: 'virtualIps'; readonly canServe: boolean }
   /** Why some nftables rules cannot be written; empty when all can again. */
-  | { readonly t: 'nftables'; readonly problem: string }
-  /** With why names are not answered there; empty when they are. */
-  | { readonly t: 'bridged'; readonly request: number; readonly problem: string }
-  | {
-      readonly t: 'said';
-      readonly level: 'info' | 'warn';
-      readonly text: string;
-      readonly fields: ReadonlyMap<string, unknown>;
-    };
+  | { readonly t: 'nftables'; readonly problem: string };

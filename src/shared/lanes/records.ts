@@ -71,6 +71,4 @@ export type ToRecords =
 
 export type FromRecords =
   /** The task has ended and its log was read to the end. */
-  | { readonly t: 'drained'; readonly taskId: string }
-  | ReplyMessage
-  | { readonly t: 'warning'; readonly text: string; readonly fields: ReadonlyMap<string, unknown> };
+  { readonly t: 'drained'; readonly taskId: string } | ReplyMessage;

@@ -1,21 +1,21 @@
 /**
- * What the main thread and a controller thread say to each other.
+ * Messages and calls between the main thread and a controller thread.
  *
- * Tasks, secrets, configs, statuses and log messages cross as protobuf bytes, as they came from the
- * manager and go back to it; the thread decodes. Each task belongs to one thread (`threadOf`).
+ * Tasks, secrets, configs, statuses and log messages cross as protobuf bytes, as the manager sends and receives them;
+ * the thread decodes them. Each task belongs to one thread (`threadOf`).
  *
- * A fresh thread is told of everything at once: `secrets` and `configs`, `assign` of every task with
- * its newest status, `settle`; and of removals that were under way. It adopts what its tasks left
- * running, and says everything again that it finds changed.
+ * A new thread receives `secrets`, `configs`, `assign` for every task with its newest status, the removals in progress,
+ * and `settle`. It adopts the tasks that still run, and reports those that have changed.
  */
 import type { ApiSocketMode, SocketOffer } from '../model/docker-socket.ts';
 import type { Refusable } from '../model/host-refusals.ts';
 import type { MountFacts } from '../model/node-data.ts';
-import type { AccessMessage } from './access.ts';
+import type { AccessCalls } from './access.ts';
+import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { OpenTask } from './mesh.ts';
 import type { RunningContainer } from './records.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
-import type { FromVolumes, ToVolumes } from './volumes.ts';
+import type { NodeVolume, VolumeRequest } from './volumes.ts';
 
 /** Which runtime a worker has, and how it is set up. */
 export type ExecutorChoice = ExecutorSettings & {
@@ -58,13 +58,33 @@ export type TaskThreadData = {
   readonly executor: ExecutorChoice;
   /** How many threads share the node's tasks. */
   readonly threads: number;
-  /** Send `stopped`, and wait for `mayRemove`, before removing a task. */
+  /** Call `beforeRemoval` before removing a task. */
   readonly asksBeforeRemoval?: boolean;
 };
 
+/** What the main thread calls on a controller thread. */
+export type ControllerCalls = AccessCalls & {
+  /** A list has one more volume than is reported, if there are that many. A deletion returns none. */
+  volumes(request: VolumeRequest): readonly NodeVolume[];
+};
+
+/** What a controller thread calls on the main thread. */
+export type NodeCalls = {
+  /** Asks the mesh to serve DNS on the bridge, and returns whether it does. */
+  bridge(bridge: Bridge): boolean;
+  /** Of these tasks, those that are to stop, have ended, or are no longer assigned to this node. */
+  endingAmong(taskIds: readonly string[]): readonly string[];
+  /** What a task mounts in place of the engine's socket. */
+  socket(mode: ApiSocketMode): SocketOffer;
+  /** Opens the node's endpoint for stored images, and returns its `host:port`. */
+  imageEndpoint(): string;
+  /** The task has stopped. Returns when it may be removed: the log store has read its log to the end. */
+  beforeRemoval(taskId: string): void;
+};
+
 export type ToTasks =
-  | AccessMessage
-  | ToVolumes
+  | CallMessage
+  | ReplyMessage
   /** Tasks as `docker.swarmkit.v1.Task` with their stored status: new ones, or assigned anew. */
   | { readonly t: 'assign'; readonly tasks: readonly Uint8Array[] }
   /** These tasks are no longer this node's: stop them and take away what they left. */
@@ -79,16 +99,6 @@ export type ToTasks =
   | { readonly t: 'settle' }
   /** Answered with `described`. */
   | { readonly t: 'describe' }
-  /** Whether names are answered at the bridge asked about. */
-  | { readonly t: 'bridged'; readonly request: number; readonly isServed: boolean }
-  /** The answer to `whichEnd`. */
-  | { readonly t: 'ending'; readonly request: number; readonly ids: readonly string[] }
-  /** The answer to `whichSocket`. */
-  | { readonly t: 'socket'; readonly request: number; readonly offer: SocketOffer }
-  /** The answer to `whichImageEndpoint`: `host:port`, or why there is none. */
-  | { readonly t: 'imageEndpoint'; readonly address: string; readonly error: string }
-  /** The answer to `stopped`. */
-  | { readonly t: 'mayRemove'; readonly id: string }
   /** Read logs: a `docker.swarmkit.v1.SubscriptionMessage`. */
   | { readonly t: 'logs'; readonly subscription: number; readonly message: Uint8Array }
   /** So many more bytes of log messages may be sent. */
@@ -96,8 +106,10 @@ export type ToTasks =
   | { readonly t: 'logsClose'; readonly subscription: number };
 
 export type FromTasks =
-  | AccessMessage
-  | FromVolumes
+  | CallMessage
+  | ReplyMessage
+  /** The last list of volumes may be out of date. */
+  | { readonly t: 'volumesChanged' }
   /** What a task's container has mounted, once it has started. */
   | { readonly t: 'mounts'; readonly id: string; readonly facts: MountFacts }
   /** New statuses as `docker.swarmkit.v1.TaskStatus`, `statuses[i]` of `ids[i]`; the newest of each. */
@@ -110,18 +122,8 @@ export type FromTasks =
   | { readonly t: 'open'; readonly tasks: readonly OpenTask[] }
   /** These tasks are on bridges of this machine's engine, or have become healthy there. */
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
-  /** Containers are to ask for names there. Answered with `bridged`. */
-  | { readonly t: 'bridge'; readonly request: number; readonly bridge: Bridge }
-  /** Which of these tasks are to stop, have ended, or are no longer this node's? Answered with `ending`. */
-  | { readonly t: 'whichEnd'; readonly request: number; readonly ids: readonly string[] }
-  /** What does a task mount in place of the engine's socket? Answered with `socket`. */
-  | { readonly t: 'whichSocket'; readonly request: number; readonly mode: ApiSocketMode }
-  /** Where can the engine pull stored images? Answered with `imageEndpoint`. */
-  | { readonly t: 'whichImageEndpoint' }
   /** A task's container runs. It need not be healthy yet. */
   | { readonly t: 'running'; readonly id: string; readonly container: RunningContainer }
-  /** A task that is to be removed has stopped, and its log can still be read. */
-  | { readonly t: 'stopped'; readonly id: string }
   /** Nothing of these tasks is left. */
   | { readonly t: 'removed'; readonly ids: readonly string[] }
   /** A `docker.swarmkit.v1.NodeDescription`; or why there is none. */
@@ -133,13 +135,7 @@ export type FromTasks =
       readonly records: readonly Uint8Array[];
     }
   /** All readers of a subscription have ended; with the words of those that could not read. */
-  | { readonly t: 'logsEnd'; readonly subscription: number; readonly errors: readonly string[] }
-  | {
-      readonly t: 'said';
-      readonly level: 'info' | 'warn';
-      readonly text: string;
-      readonly fields: ReadonlyMap<string, unknown>;
-    };
+  | { readonly t: 'logsEnd'; readonly subscription: number; readonly errors: readonly string[] };
 
 /** Log bytes that a thread may send of a subscription before it gets credit. */
 export const LOG_CREDIT_BYTES = 1 << 18;

@@ -4,6 +4,7 @@
  * A new thread receives `identity` and the last `jobs` again.
  */
 import type { CallMessage, ReplyMessage } from './calls.ts';
+import type { IdentityMessage } from './common.ts';
 
 export type VolumeThreadData = {
   readonly engineSocket: string;
@@ -26,25 +27,11 @@ export type VolumeThreadCalls = {
 };
 
 export type ToVolumeThread =
-  /** At first, and after each renewal. In PEM. */
-  | {
-      readonly t: 'identity';
-      readonly clusterId: string;
-      readonly cert: string;
-      readonly key: string;
-      readonly ca: string;
-    }
+  | IdentityMessage
   /** An encoded `VolumeJobList`. */
   | { readonly t: 'jobs'; readonly message: Uint8Array }
   | CallMessage;
 
 export type FromVolumeThread =
   /** An encoded `ReportVolumeJobsRequest` without abilities. */
-  | { readonly t: 'statuses'; readonly message: Uint8Array }
-  | ReplyMessage
-  | {
-      readonly t: 'log';
-      readonly level: 'info' | 'warn';
-      readonly text: string;
-      readonly fields: ReadonlyMap<string, unknown>;
-    };
+  { readonly t: 'statuses'; readonly message: Uint8Array } | ReplyMessage;

@@ -20,20 +20,3 @@ export type VolumeRequest =
   | { readonly op: 'list'; readonly withSizes: boolean }
   /** Deletes the volume unless it holds other data than this record's. */
   | { readonly op: 'delete'; readonly name: string; readonly recordId: string };
-
-export type ToVolumes = {
-  readonly t: 'volumes';
-  readonly request: number;
-  readonly asks: VolumeRequest;
-};
-
-export type FromVolumes =
-  /** A list has one more volume than is reported, if there are that many. `error` is empty on success. */
-  | {
-      readonly t: 'volumesAnswered';
-      readonly request: number;
-      readonly volumes: readonly NodeVolume[];
-      readonly error: string;
-    }
-  /** The last list may be out of date. */
-  | { readonly t: 'volumesChanged' };

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import { whyOf } from '../../shared/kit/why.ts';
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type {
   CompanionThreadData,
   FromCompanion,
@@ -37,14 +38,13 @@ export class EngineMesh {
   readonly #docker: Docker;
   readonly #listen: Listen;
   readonly #transferSocket: string | undefined;
-  readonly #send: (message: FromCompanion) => void;
+  readonly #send: (message: FromCompanion | LogMessage) => void;
   readonly #backends = new Backends(() => '');
   readonly #dialler = new Dialler(this.#backends, new Peers(() => undefined));
   readonly #traffic = new Traffic();
   readonly #revoked = new Set<string>();
   readonly #tasks = new Map<string, Served>();
-  // The engine stops its tasks without asking, so nobody waits for `finished`.
-  readonly #requests = new PeerRequests(() => undefined);
+  readonly #requests = new PeerRequests();
   #hasRoutes = false;
   readonly #closing = new AbortController();
   #server: PeerServer | undefined;
@@ -52,7 +52,7 @@ export class EngineMesh {
   constructor(
     docker: Docker,
     listen: Listen,
-    send: (message: FromCompanion) => void,
+    send: (message: FromCompanion | LogMessage) => void,
     transferSocket?: string,
   ) {
     this.#transferSocket = transferSocket;
@@ -61,14 +61,12 @@ export class EngineMesh {
     this.#send = send;
   }
 
-  handle(message: Exclude<ToCompanion, { t: 'access' }>): void {
+  handle(message: Exclude<ToCompanion, { t: 'call' }>): void {
     switch (message.t) {
-      case 'identity': {
-        const { t: _, ...identity } = message;
-        if (this.#server === undefined) void this.#serve(identity);
-        else this.#server.renew(identity);
+      case 'identity':
+        if (this.#server === undefined) void this.#serve(message);
+        else this.#server.renew(message);
         break;
-      }
       case 'revoked':
         for (const nodeId of message.nodeIds) this.#revoked.add(nodeId);
         break;
@@ -178,10 +176,10 @@ export class EngineMesh {
       targetsOf(task, { host, mapped: [] }, task.routed),
     );
     this.#hasRoutes ||= targets.length > 0;
-    if (this.#hasRoutes) this.#requests.handle({ t: 'targets', targets });
+    if (this.#hasRoutes) this.#requests.setTargets(targets);
   }
 
   #warn(text: string, fields: object): void {
-    this.#send({ t: 'warning', text, fields: new Map(Object.entries(fields)) });
+    this.#send(logMessage('warn', text, fields));
   }
 }

@@ -1,7 +1,9 @@
 /** The proxy of one entry node: turns the main thread's messages into listeners, routes and backends. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
-import type { EdgeThreadData, FromEdge, ToEdge } from '../../shared/lanes/edge.ts';
+import { Responder } from '../../shared/lanes/calls.ts';
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
+import type { EdgeThreadData, FromEdge, GatewayCalls, ToEdge } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
 import { EdgeBackends, EdgeTable, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
 import { Shares } from '../mesh/core/shares.ts';
@@ -26,8 +28,9 @@ const STOP_POLL_MS = 50;
 
 export class Edge {
   readonly #data: EdgeThreadData;
-  readonly #send: (message: FromEdge) => void;
-  readonly #gateway: Gateway;
+  readonly #send: (message: FromEdge | LogMessage) => boolean;
+  readonly #gateway = new Gateway();
+  readonly #calls: Responder<GatewayCalls>;
   readonly #peers = new Peers(() => this.#identity);
   readonly #certificates = new Certificates((certificate, reason) =>
     this.#warn(certificate, 'cannot load a certificate', { certificate, reason }),
@@ -48,12 +51,15 @@ export class Edge {
 
   constructor(
     data: EdgeThreadData,
-    send: (message: FromEdge) => void,
+    send: (message: FromEdge | LogMessage) => boolean,
     limits: EdgeLimits = edgeLimits(),
   ) {
     this.#data = data;
     this.#send = send;
-    this.#gateway = new Gateway(send);
+    this.#calls = new Responder<GatewayCalls>(
+      { send },
+      { finish: (id) => this.#gateway.finish(id) },
+    );
     this.#shares = new Shares(limits.requests);
     this.#context = {
       destinations: new Destinations(this.#gateway, this.#peers),
@@ -84,7 +90,8 @@ export class Edge {
         this.#startHold();
       } else if (message.t === 'final') this.#isBackSoon = false;
       else if (message.t === 'update') this.#update(EdgeUpdate.decode(message.message));
-      else this.#gateway.handle(message);
+      else if (message.t === 'call') this.#calls.receive(message);
+      else this.#gateway.setTargets(message.targets);
     }
     this.#context.destinations.update(this.#backends, this.#nodeId);
   }
@@ -103,7 +110,7 @@ export class Edge {
     // For the last responses to be written.
     await sleep(STOP_POLL_MS);
     this.#front.destroy();
-    this.#gateway.handle({ t: 'targets', targets: [] });
+    this.#gateway.setTargets([]);
     this.#context.destinations.update(EdgeBackends.create({}), this.#nodeId);
     this.#peers.end();
     this.#counter.stop();
@@ -210,6 +217,6 @@ export class Edge {
     if (this.#warned.has(subject)) return;
     this.#warned.add(subject);
     setTimeout(() => this.#warned.delete(subject), WARNING_EVERY_MS).unref();
-    this.#send({ t: 'warning', text, fields: new Map(Object.entries(fields)) });
+    this.#send(logMessage('warn', text, fields));
   }
 }

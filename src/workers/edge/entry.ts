@@ -1,11 +1,12 @@
 /** The edge thread: the node's HTTP and HTTPS proxy. */
+import type { LogMessage } from '../../shared/lanes/common.ts';
 import type { EdgeThreadData, FromEdge, ToEdge } from '../../shared/lanes/edge.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import { Edge } from './edge.ts';
 
 export async function run(start: ThreadStart<EdgeThreadData>): Promise<void> {
-  await serveAsync<ToEdge, FromEdge>(start, (lane) => {
-    const edge = new Edge(start.data, (message) => void lane.send(message));
+  await serveAsync<ToEdge, FromEdge | LogMessage>(start, (lane) => {
+    const edge = new Edge(start.data, (message) => lane.send(message));
     return { handle: (messages) => edge.handle(messages), stop: () => edge.close() };
   });
 }

@@ -159,7 +159,7 @@ for (const [place, version] of PLACES.flatMap((p) => VERSIONS.map((v) => [p, v] 
       const slow = client.fetch('/');
       const [, response] = await arrived;
       edge.targets({ b: await edge.listen(named('b')) });
-      edge.toGateway({ t: 'finish', taskId: 'a' });
+      edge.finish('a');
       assert.equal((await client.fetch('/')).text, 'b');
       assert.equal(edge.hasFinished('a'), false);
       response.end('a');
@@ -195,7 +195,7 @@ for (const [place, version] of PLACES.flatMap((p) => VERSIONS.map((v) => [p, v] 
       await Promise.all(requests);
       assert.equal((await client.fetch('/garbage')).status, 502);
       edge.targets({});
-      edge.toGateway({ t: 'finish', taskId: 'a' });
+      edge.finish('a');
       await until('the task has finished', TIMEOUT_MS, () => edge.hasFinished('a'));
     });
 
@@ -257,7 +257,7 @@ for (const place of PLACES) {
         /^HTTP\/1.1 101 .*sec-websocket-accept: key\r\n.*upgrade: websocket\r\n/s,
       );
       edge.targets({});
-      edge.toGateway({ t: 'finish', taskId: 'a' });
+      edge.finish('a');
       await until('the task has finished', TIMEOUT_MS, () => edge.hasFinished('a'));
       socket.write('echo');
       await until('the echo', TIMEOUT_MS, () => received.endsWith('hello echo'));
@@ -306,7 +306,7 @@ test('[EDG9] a node refuses a port that no route names', options, async () => {
   await until('the node has refused', TIMEOUT_MS, async () => {
     return (await edge.client('HTTP/2').fetch('/')).status === 503;
   });
-  const warning = edge.received.find((message) => message.t === 'warning');
+  const warning = edge.received.find((message) => message.t === 'log');
   assert.equal(warning?.fields.get('service'), 'web');
 });
 

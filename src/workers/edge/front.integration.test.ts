@@ -72,7 +72,7 @@ test(
     edge.update({ certificates: { certificates: [broken] } });
     assert.equal((await edge.client('HTTP/2').fetch('/')).status, 200);
     await assert.rejects(edge.client('HTTP/1.1', 'other.test').fetch('/'));
-    assert.ok(edge.received.some((each) => each.t === 'warning' && /certificate/.test(each.text)));
+    assert.ok(edge.received.some((each) => each.t === 'log' && /certificate/.test(each.text)));
   },
 );
 

@@ -3,6 +3,7 @@ import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
 import { inspect } from 'node:util';
 import { Responder } from '../../shared/lanes/calls.ts';
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type {
   ConnectionMode,
   DockerApiMode,
@@ -27,7 +28,7 @@ import { clusterOverLane } from './lane-cluster.ts';
 import { WEB_SOCKETS } from './console/web/routes.ts';
 
 export class HttpHost {
-  readonly #lane: Sender<FromHttp>;
+  readonly #lane: Sender<FromHttp | LogMessage>;
   readonly #calls: LaneCalls;
   readonly #responder: Responder<HttpCalls>;
   readonly #servers: Readonly<Record<DockerApiMode, Server>>;
@@ -37,7 +38,7 @@ export class HttpHost {
   #node: NodeState = { role: 'pending', nodeId: '' };
   #engineSockets: readonly string[] = [];
 
-  constructor({ version, storeIndex }: HttpThreadData, lane: Sender<FromHttp>) {
+  constructor({ version, storeIndex }: HttpThreadData, lane: Sender<FromHttp | LogMessage>) {
     this.#lane = lane;
     this.#calls = new LaneCalls(lane);
     this.#responder = new Responder<HttpCalls>(lane, { drain: () => this.#polls.drain() });
@@ -53,7 +54,7 @@ export class HttpHost {
       cache: new ResponseCache(new SharedStoreIndex(storeIndex), (signal) =>
         this.#calls.storeIndex(signal),
       ),
-      onError: (error: unknown) => void lane.send({ t: 'error', text: inspect(error) }),
+      onError: (error: unknown) => this.#warn(inspect(error)),
     };
     this.#servers = {
       cluster: dockerServer({ ...common, readOnly: false }),
@@ -90,12 +91,13 @@ export class HttpHost {
     for (const socket of this.#sockets) socket.destroy();
   }
 
+  #warn(error: string): void {
+    this.#lane.send(logMessage('warn', 'cannot answer an HTTP request', { error }));
+  }
+
   #serve(fd: number, mode: ConnectionMode): void {
     const socket = adopt(fd);
-    if (socket === undefined) {
-      this.#lane.send({ t: 'error', text: 'too many open files' });
-      return;
-    }
+    if (socket === undefined) return this.#warn('too many open files');
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     if (typeof mode === 'string') this.#servers[mode].emit('connection', socket);

@@ -1,10 +1,11 @@
 /** The mesh thread: the lane on one side, the node's published ports on the other. */
+import type { LogMessage } from '../../shared/lanes/common.ts';
 import type { FromMesh, MeshThreadData, ToMesh } from '../../shared/lanes/mesh.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import { Mesh } from './mesh.ts';
 
 export async function run(start: ThreadStart<MeshThreadData>): Promise<void> {
-  await serveAsync<ToMesh, FromMesh>(start, (lane) => {
+  await serveAsync<ToMesh, FromMesh | LogMessage>(start, (lane) => {
     const mesh = new Mesh(start.data, lane);
     return { handle: (messages) => mesh.handle(messages), stop: () => mesh.close() };
   });

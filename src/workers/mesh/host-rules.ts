@@ -1,6 +1,7 @@
 /** This node's nftables rules for restarts (MSH16) and for the tunnel ports (MSH19). */
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
-import type { FromMesh, MeshStop, MeshThreadData } from '../../shared/lanes/mesh.ts';
+import type { MeshStop, MeshThreadData } from '../../shared/lanes/mesh.ts';
 import type { Endpoint } from './core/restart-rules.ts';
 import type { Nftables } from './nftables.ts';
 import type { PublishedPorts } from './published-ports.ts';
@@ -19,7 +20,7 @@ export type HostRulesOptions = {
   readonly ports: PublishedPorts;
   /** The networks on which this node has tasks. */
   readonly networks: () => ReadonlySet<string>;
-  readonly lane: Sender<FromMesh>;
+  readonly lane: Sender<LogMessage>;
 };
 
 export class HostRules {
@@ -84,7 +85,6 @@ export class HostRules {
   }
 
   #warn(text: string, reason: string): void {
-    const fields = new Map([['reason', reason]]);
-    this.#options.lane.send({ t: 'said', level: 'warn', text, fields });
+    this.#options.lane.send(logMessage('warn', text, { reason }));
   }
 }

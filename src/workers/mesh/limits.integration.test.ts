@@ -22,7 +22,7 @@ import {
 const UDP = 1;
 
 const warnings = (mesh: TestMesh): readonly string[] =>
-  mesh.received.flatMap((message) => (message.t === 'said' ? message.text : []));
+  mesh.received.flatMap((message) => (message.t === 'log' ? message.text : []));
 
 /** Publishes `busy` for a service without tasks, and returns the port of a second service that has one. */
 async function publishTwo(t: TestContext, mesh: TestMesh, busy: number): Promise<number> {

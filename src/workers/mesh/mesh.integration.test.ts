@@ -88,17 +88,17 @@ describe('mesh', () => {
     const kept = connect({ port, host: '127.0.0.1', allowHalfOpen: true });
     kept.write('first ');
     await taken;
-    const isDrained = (request: number): boolean =>
-      mesh.received.some((message) => message.t === 'drained' && message.request === request);
-    mesh.mesh.handle([{ t: 'drain', request: 7, taskIds: ['old'], waitMs: 0 }]);
-    mesh.mesh.handle([{ t: 'drain', request: 8, taskIds: ['old'], waitMs: TIMEOUT_MS }]);
-    assert.ok(isDrained(7));
+    await mesh.calls.call('drain', { taskIds: ['old'], waitMs: 0 });
+    let isDrained = false;
+    void mesh.calls
+      .call('drain', { taskIds: ['old'], waitMs: TIMEOUT_MS })
+      .then(() => (isDrained = true));
     mesh.open('new', (await start('new')).port);
     assert.equal(await ask(port, 'x'), 'new:x');
     kept.end('last');
-    assert.equal(isDrained(8), false, 'it has a connection to answer');
+    assert.equal(isDrained, false, 'it has a connection to answer');
     const [data] = await once(kept, 'data');
-    await until('it has answered', TIMEOUT_MS, () => isDrained(8));
+    await until('it has answered', TIMEOUT_MS, () => isDrained);
     assert.equal(String(data), 'old:first last');
   });
 

@@ -1,16 +1,19 @@
-/** The mesh of one node: what it is told becomes ports that are served, and connections that find a task. */
+/** The mesh of one node: serves the published ports, and forwards their connections to tasks. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
+import { Responder } from '../../shared/lanes/calls.ts';
+import { type IdentityMessage, type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { runNft } from '../../shared/host/nft.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import {
   type FromMesh,
+  type MeshCalls,
   type MeshStop,
   type MeshThreadData,
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { NamedTask } from '../../shared/model/named-tasks.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { kernel } from './bridge-device.ts';
 import { NameTable } from './core/name-table.ts';
@@ -30,15 +33,14 @@ import { VirtualIps } from './virtual-ips.ts';
 /** Time for TCP handshakes in progress to complete before the listeners close. */
 const HANDSHAKE_MS = 200;
 
-type Identity = Extract<ToMesh, { t: 'identity' }>;
-
 export class Mesh {
   readonly #data: MeshThreadData;
-  readonly #lane: Sender<FromMesh>;
+  readonly #lane: Sender<FromMesh | LogMessage>;
+  readonly #calls: Responder<MeshCalls>;
   readonly #backends = new Backends(() => this.#nodeId);
   readonly #peers = new Peers(() => this.#identity);
   readonly #dialler = new Dialler(this.#backends, this.#peers);
-  readonly #requests = new PeerRequests((message) => void this.#lane.send(message));
+  readonly #requests = new PeerRequests();
   readonly #nftables = new Nftables(runNft, (problem) =>
     this.#lane.send({ t: 'nftables', problem }),
   );
@@ -47,8 +49,7 @@ export class Mesh {
   readonly #tunnels = new Tunnels({
     onProblem: (tunnel, problem) => {
       const text = 'cannot set up a tunnel; containers on other hosts may be unreachable';
-      const fields = new Map(Object.entries({ tunnel, problem }));
-      this.#lane.send({ t: 'said', level: 'warn', text, fields });
+      this.#lane.send(logMessage('warn', text, { tunnel, problem }));
     },
   });
   readonly #virtualIps = new VirtualIps(
@@ -56,13 +57,7 @@ export class Mesh {
     {
       nftables: this.#nftables,
       kernel,
-      warn: (text, fields) =>
-        this.#lane.send({
-          t: 'said',
-          level: 'warn',
-          text,
-          fields: new Map(Object.entries(fields)),
-        }),
+      warn: (text, fields) => this.#lane.send(logMessage('warn', text, fields)),
     },
     () => this.#lane.send({ t: 'virtualIps', canServe: true }),
   );
@@ -74,9 +69,19 @@ export class Mesh {
   #server: Promise<PeerServer | undefined> | undefined;
   #stopReason: MeshStop | undefined;
 
-  constructor(data: MeshThreadData, lane: Sender<FromMesh>, limits: HostLimits = hostLimits()) {
+  constructor(
+    data: MeshThreadData,
+    lane: Sender<FromMesh | LogMessage>,
+    limits: HostLimits = hostLimits(),
+  ) {
     this.#data = data;
     this.#lane = lane;
+    this.#calls = new Responder<MeshCalls>(lane, {
+      bridge: (bridge) => this.#bridge(bridge),
+      drain: ({ taskIds, waitMs }) => this.#drain(taskIds, waitMs),
+      apply: () => this.#virtualIps.applied(),
+      finish: (taskId) => this.#requests.finishTask(taskId),
+    });
     this.#names.setVirtualIps((network, service) => this.#virtualIps.virtualIpOf(network, service));
     void this.#virtualIps.problem.then((problem) =>
       lane.send({ t: 'virtualIps', canServe: problem === '' }),
@@ -128,12 +133,7 @@ export class Mesh {
     ]);
     if (requests === 0) return;
     const text = `reset connections that were still busy after ${STOP_GRACE_MS / 1000} s`;
-    this.#lane.send({
-      t: 'said',
-      level: 'warn',
-      text,
-      fields: new Map([['connections', requests]]),
-    });
+    this.#lane.send(logMessage('warn', text, { connections: requests }));
   }
 
   #take(message: ToMesh): void {
@@ -172,22 +172,11 @@ export class Mesh {
         this.#virtualIps.tableChanged(message.isRestored);
         this.#othersChanged();
         break;
-      case 'bridge':
-        void this.#bridge(message);
-        break;
-      case 'apply':
-        void this.#virtualIps.applied().then(() => this.#lane.send({ ...message, t: 'applied' }));
-        break;
-      case 'drain':
-        this.#virtualIps.drain(message.taskIds);
-        for (const id of message.taskIds) this.#names.drain(id);
-        for (const id of message.taskIds) this.#backends.drain(id);
-        for (const id of message.taskIds) this.#dialler.leave(id);
-        void this.#drained(message);
+      case 'call':
+        this.#calls.receive(message);
         break;
       case 'targets':
-      case 'finish':
-        this.#requests.handle(message);
+        this.#requests.setTargets(message.targets);
         break;
       case 'stopping':
         this.#stopReason = message.reason;
@@ -203,12 +192,15 @@ export class Mesh {
     }
   }
 
-  async #drained({ request, taskIds, waitMs }: Extract<ToMesh, { t: 'drain' }>): Promise<void> {
+  async #drain(taskIds: readonly string[], waitMs: number): Promise<void> {
+    this.#virtualIps.drain(taskIds);
+    for (const id of taskIds) this.#names.drain(id);
+    for (const id of taskIds) this.#backends.drain(id);
+    for (const id of taskIds) this.#dialler.leave(id);
     if (waitMs > 0) await this.#dialler.answered(taskIds, waitMs);
-    this.#lane.send({ t: 'drained', request });
   }
 
-  async #bridge({ request, bridge }: Extract<ToMesh, { t: 'bridge' }>): Promise<void> {
+  async #bridge(bridge: Bridge): Promise<string> {
     this.#tunnels.join(bridge.networkId, bridge.tunnel);
     this.#othersChanged();
     // Until this is known, DNS would answer with task addresses.
@@ -217,7 +209,7 @@ export class Mesh {
     await this.#rules.bridge(bridge.networkId, problem === '' ? bridge.gateway : '');
     await this.#virtualIps.join(bridge);
     this.#nameServer.changed();
-    this.#lane.send({ t: 'bridged', request, problem });
+    return problem;
   }
 
   /** Names lead to tasks of other nodes too: those with the same engine, and those that a tunnel reaches. */
@@ -227,14 +219,14 @@ export class Mesh {
     this.#nameServer.changed();
   }
 
-  /** Opens ports that are new, closes those that nobody publishes any more, and tries for who waits. */
+  /** Opens new ports, closes those that are no longer published, and retries waiting connections. */
   #changed(): void {
     this.#ports.update();
     this.#dialler.retry();
   }
 
-  #identify(message: Identity): void {
-    const { nodeId, clusterId, certificate: cert, key, root: ca } = message;
+  #identify(message: IdentityMessage): void {
+    const { nodeId, clusterId, cert, key, ca } = message;
     this.#nodeId = nodeId;
     this.#rules.start(nodeId);
     this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
@@ -244,7 +236,7 @@ export class Mesh {
     else void this.#server.then((server) => server?.renew(shown));
   }
 
-  /** On the port asked for, or else on any: the cluster is told which. */
+  /** Listens on the configured port, or else on any free one, and reports the port. */
   async #listen(identity: ShownIdentity): Promise<PeerServer | undefined> {
     const { host, port } = this.#data.listen;
     for (const wanted of port === 0 ? [0] : [port, 0]) {
@@ -260,9 +252,8 @@ export class Mesh {
         this.#lane.send({ t: 'listening', port: await server.listen(host, wanted) });
         return server;
       } catch (error) {
-        const fields = new Map([['error', String(error)]]);
         const text = 'cannot listen on the mesh port for connections from other nodes';
-        this.#lane.send({ t: 'said', level: 'info', text, fields });
+        this.#lane.send(logMessage('info', text, { error: String(error) }));
       }
     }
     this.#lane.send({ t: 'listening', port: 0 });

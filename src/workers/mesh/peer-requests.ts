@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { ServerHttp2Stream } from 'node:http2';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FromGateway, ToGateway } from '../../shared/lanes/edge.ts';
+import type { Target } from '../../shared/lanes/edge.ts';
 import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
 import type { Gateway } from './http/gateway.ts';
 import type { servePeerRequest } from './http/peer-request.ts';
@@ -13,18 +13,22 @@ const POLL_MS = 25;
 type Loaded = { readonly gateway: Gateway; readonly serve: typeof servePeerRequest };
 
 export class PeerRequests {
-  readonly #send: (message: FromGateway) => void;
-  readonly #early: ToGateway[] = [];
+  /** The newest targets, while the code is loading. */
+  #targets: readonly Target[] = [];
+  #loading: Promise<void> | undefined;
   #loaded: Loaded | undefined;
   #streams = 0;
 
-  constructor(send: (message: FromGateway) => void) {
-    this.#send = send;
+  setTargets(targets: readonly Target[]): void {
+    if (this.#loaded !== undefined) return this.#loaded.gateway.setTargets(targets);
+    this.#targets = targets;
+    this.#loading ??= this.#load();
   }
 
-  handle(message: ToGateway): void {
-    if (this.#loaded !== undefined) this.#loaded.gateway.handle(message);
-    else if (this.#early.push(message) === 1) void this.#load();
+  /** Resolves once the task has no request in progress. */
+  async finishTask(taskId: string): Promise<void> {
+    await this.#loading;
+    await this.#loaded?.gateway.finish(taskId);
   }
 
   /** False while this node knows no route. */
@@ -51,8 +55,8 @@ export class PeerRequests {
       import('./http/gateway.ts'),
       import('./http/peer-request.ts'),
     ]);
-    const gateway = new gateways.Gateway(this.#send);
+    const gateway = new gateways.Gateway();
     this.#loaded = { gateway, serve: requests.servePeerRequest };
-    for (const message of this.#early.splice(0)) gateway.handle(message);
+    gateway.setTargets(this.#targets);
   }
 }

@@ -1,4 +1,5 @@
 /** All published ports of this node: opens and closes them as the routes change, and reports their state. */
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
@@ -20,7 +21,7 @@ export type PublishedPortsOptions = {
   readonly limits: HostLimits;
   readonly backends: Backends;
   readonly dialler: Dialler;
-  readonly lane: Sender<FromMesh>;
+  readonly lane: Sender<FromMesh | LogMessage>;
   /** Called when a port was opened or closed, or has failed. */
   readonly onChange: () => void;
 };
@@ -105,8 +106,7 @@ export class PublishedPorts {
   }
 
   #warn(text: string, fields: Readonly<Record<string, unknown>>): void {
-    const entries = new Map(Object.entries(fields));
-    this.#options.lane.send({ t: 'said', level: 'warn', text, fields: entries });
+    this.#options.lane.send(logMessage('warn', text, fields));
   }
 
   /** All changes of one event-loop iteration are reported together. */

@@ -1,6 +1,7 @@
 /** Passes the lane's messages to the parts of the records thread. */
 import assert from 'node:assert/strict';
 import { abortedWith, type Handlers, Responder } from '../../shared/lanes/calls.ts';
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type {
   FromRecords,
   RecordsCalls,
@@ -37,13 +38,13 @@ export class RecordsHost {
   readonly #logs: LogStore | undefined;
   readonly #usage: Sampler;
 
-  constructor(data: RecordsThreadData, send: (message: FromRecords) => boolean) {
+  constructor(data: RecordsThreadData, send: (message: FromRecords | LogMessage) => boolean) {
     const { engineSocket, logStore, usageFile } = data;
     this.#calls = new Responder({ send }, this.#handlers(), { failureOf: abortedWith });
     const docker =
       engineSocket === undefined ? undefined : engineClient({ socketPath: engineSocket });
     const warn = (fields: object, text: string): void =>
-      void send({ t: 'warning', text, fields: new Map(Object.entries(fields)) });
+      void send(logMessage('warn', text, fields));
     const kernel = new Kernel();
     this.#usage = new Sampler({
       file: usageFile,

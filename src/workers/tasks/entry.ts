@@ -1,17 +1,12 @@
-/** A controller thread: the lane on one side, the tasks engine on the other. */
-import type { RunningContainer } from '../../shared/lanes/records.ts';
+/** A controller thread: connects the lane to the task controllers and their executor. */
+import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
-import type { FromTasks, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
-import type { MountFacts } from '../../shared/model/node-data.ts';
-import { EndingTasks } from './ending-tasks.ts';
-import { TaskHost } from './task-host.ts';
+import type { FromTasks, NodeCalls, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
 import type { VolumeKeeper } from './executors/docker/volume-keeper.ts';
 import type { ExecutorLog } from './executors/executor.ts';
-import { ImageEndpointRequests } from './image-endpoint.ts';
-import { ManagerSockets } from './manager-sockets.ts';
-import { MeshNames } from './names.ts';
 import { openExecutor, openVolumeKeeper } from './open-executor.ts';
-import { RemovalPermits } from './removal-permits.ts';
+import { TaskHost } from './task-host.ts';
 import { Ticker } from './ticker.ts';
 
 const nowMs = (): number => Date.now();
@@ -20,59 +15,55 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
   const { data, index } = start;
   const ticker = new Ticker(nowMs);
   const clock = { agenda: ticker.agenda, nowMs };
-  await serveAsync<ToTasks, FromTasks>(start, (lane) => {
-    const emit =
-      (level: 'info' | 'warn'): ExecutorLog['info'] =>
-      (fields, text) =>
-        void lane.send({ t: 'said', level, text, fields: new Map(Object.entries(fields)) });
-    const log = { info: emit('info'), warn: emit('warn') };
-    const names = new MeshNames((message) => void lane.send(message));
-    const ending = new EndingTasks((message) => void lane.send(message));
-    const sockets = new ManagerSockets((message) => void lane.send(message));
-    const images = new ImageEndpointRequests((message) => void lane.send(message));
-    const asks = {
-      endingAmong: ending.among,
-      askForSocket: sockets.ask,
-      askForImageEndpoint: images.ask,
-      onRunning: (id: string, container: RunningContainer) =>
-        void lane.send({ t: 'running', id, container }),
-      onMounts: (id: string, facts: MountFacts) => void lane.send({ t: 'mounts', id, facts }),
+  await serveAsync<ToTasks, FromTasks | LogMessage>(start, (lane) => {
+    const log: ExecutorLog = {
+      info: (fields, text) => void lane.send(logMessage('info', text, fields)),
+      warn: (fields, text) => void lane.send(logMessage('warn', text, fields)),
     };
-    const executor = openExecutor(data, { clock, log, names, ...asks });
-    const { nodeId, threads } = data;
-    const permits = new RemovalPermits((message) => void lane.send(message));
-    const beforeRemoval = data.asksBeforeRemoval === true ? permits.ask : undefined;
-    const engine = new TaskHost({
-      nodeId,
+    // A call after the lane has ended stays pending. The thread is about to exit, and its tasks must not fail.
+    const node = new Caller<NodeCalls>({ send: (message) => (lane.send(message), true) }, () =>
+      threadStopped('main'),
+    );
+    const executor = openExecutor(data, {
+      clock,
+      log,
+      names: {
+        announce: (task) => void lane.send({ t: 'names', tasks: [task] }),
+        serve: (bridge) => node.call('bridge', bridge),
+      },
+      endingAmong: (ids) => node.call('endingAmong', ids),
+      askForSocket: (mode) => node.call('socket', mode),
+      askForImageEndpoint: () => node.call('imageEndpoint', undefined),
+      onRunning: (id, container) => void lane.send({ t: 'running', id, container }),
+      onMounts: (id, facts) => void lane.send({ t: 'mounts', id, facts }),
+    });
+    let volumes: VolumeKeeper | undefined;
+    const host = new TaskHost({
+      nodeId: data.nodeId,
       executor,
       clock,
       log,
       lane,
       index,
-      threads,
-      beforeRemoval,
+      threads: data.threads,
+      beforeRemoval:
+        data.asksBeforeRemoval === true ? (id) => node.call('beforeRemoval', id) : undefined,
+      volumes: (request) =>
+        (volumes ??= openVolumeKeeper(data, () => lane.send({ t: 'volumesChanged' }))).answer(
+          request,
+        ),
     });
-    const opened = engine.open();
-    let volumes: VolumeKeeper | undefined;
+    const opened = host.open();
     return {
       handle: async (messages) => {
         await opened;
-        engine.handle(messages);
-        for (const message of messages) {
-          if (message.t === 'bridged') names.answered(message.request, message.isServed);
-          if (message.t === 'ending') ending.answered(message.request, message.ids);
-          if (message.t === 'socket') sockets.answered(message.request, message.offer);
-          if (message.t === 'imageEndpoint') images.answered(message);
-          if (message.t === 'mayRemove') permits.granted(message.id);
-          if (message.t !== 'volumes') continue;
-          volumes ??= openVolumeKeeper(data, (answer) => void lane.send(answer));
-          void volumes.answer(message);
-        }
+        host.handle(messages);
+        for (const message of messages) if (message.t === 'reply') node.receive(message);
       },
       stop: async () => {
         ticker.stop();
         volumes?.close();
-        await engine.close();
+        await host.close();
       },
     };
   });

@@ -1,16 +1,18 @@
 /** The executor that a worker was started with. */
 import assert from 'node:assert/strict';
 import type { TaskThreadData } from '../../shared/lanes/tasks.ts';
-import type { FromVolumes } from '../../shared/lanes/volumes.ts';
-import type { EndingAmong } from './ending-tasks.ts';
 import { engineClient } from './executors/docker/client.ts';
 import { dockerExecutor, type DockerOptions, SOCKET_DEFAULT } from './executors/docker/executor.ts';
 import { VolumeKeeper } from './executors/docker/volume-keeper.ts';
-import type { Executor, ExecutorLog } from './executors/executor.ts';
+import type {
+  AskForImageEndpoint,
+  AskForSocket,
+  EndingAmong,
+  Executor,
+  ExecutorLog,
+} from './executors/executor.ts';
 import { processExecutor } from './executors/process/executor.ts';
 import { refusing } from './executors/refusing.ts';
-import type { AskForImageEndpoint } from './image-endpoint.ts';
-import type { AskForSocket } from './manager-sockets.ts';
 import type { Names } from './names.ts';
 import { simulatedExecutor, type Clock } from './executors/simulated/executor.ts';
 
@@ -26,13 +28,10 @@ export type ExecutorParts = {
 };
 
 /** Only a Docker Engine has volumes, and only a node that has one asks for them. */
-export function openVolumeKeeper(
-  { executor }: TaskThreadData,
-  send: (message: FromVolumes) => void,
-): VolumeKeeper {
+export function openVolumeKeeper({ executor }: TaskThreadData, onChange: () => void): VolumeKeeper {
   assert(executor.kind === 'docker', 'volume requests require the docker executor');
   const { socketPath = SOCKET_DEFAULT, markersDir } = executor;
-  return new VolumeKeeper(engineClient({ socketPath }), markersDir, send);
+  return new VolumeKeeper(engineClient({ socketPath }), markersDir, onChange);
 }
 
 export const openExecutor = (data: TaskThreadData, parts: ExecutorParts): Executor =>

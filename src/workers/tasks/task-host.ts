@@ -2,11 +2,19 @@
  * Many task controllers on one thread: takes assignments, keeps a runner for each task, and sends
  * statuses in batches, the newest of each task (SPEC.md, rules ENG1 to ENG6).
  */
+import { controllerStopped } from '../../shared/lanes/access.ts';
+import { messageOnly, Responder } from '../../shared/lanes/calls.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
-import { threadOf, type FromTasks, type ToTasks } from '../../shared/lanes/tasks.ts';
+import {
+  threadOf,
+  type ControllerCalls,
+  type FromTasks,
+  type ToTasks,
+} from '../../shared/lanes/tasks.ts';
+import type { NodeVolume, VolumeRequest } from '../../shared/lanes/volumes.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
-import { AccessHost } from './access-host.ts';
+import { accessHandler } from './access-host.ts';
 import { RETRY_AFTER_MS, unresolved } from './core/decide.ts';
 import { DependencyStore } from './core/dependencies.ts';
 import { taskDigest } from './core/digest.ts';
@@ -32,6 +40,7 @@ export type TaskHostOptions = {
   readonly index: number;
   readonly threads: number;
   readonly beforeRemoval?: RunnerHost['beforeRemoval'];
+  readonly volumes?: (request: VolumeRequest) => Promise<readonly NodeVolume[]>;
 };
 
 export class TaskHost {
@@ -42,14 +51,7 @@ export class TaskHost {
   /** Tasks for which there can be no controller, until they are assigned anew. */
   readonly #unresolved = new Set<string>();
   readonly #logs: LogSubscriptions;
-  readonly #access = new AccessHost(
-    (call) => {
-      const runner = this.#runners.get(call.start.taskId);
-      if (runner === undefined) throw new Error(`task ${call.start.taskId} is not on this node`);
-      return runner.controller.access(call);
-    },
-    (message) => void this.#options.lane.send(message),
-  );
+  readonly #calls: Responder<ControllerCalls>;
   readonly #statuses = new Map<string, TaskStatus>();
   #removed: string[] = [];
   #sending: Promise<void> | undefined;
@@ -68,6 +70,24 @@ export class TaskHost {
       beforeRemoval: options.beforeRemoval,
     };
     this.#logs = new LogSubscriptions(options.nodeId, (message) => void options.lane.send(message));
+    this.#calls = new Responder<ControllerCalls>(
+      options.lane,
+      {
+        access: accessHandler((call) => {
+          const runner = this.#runners.get(call.start.taskId);
+          if (runner === undefined)
+            throw new Error(`task ${call.start.taskId} is not on this node`);
+          return runner.controller.access(call);
+        }),
+        // Measuring a volume cannot be aborted, and must not delay `close`.
+        volumes: (request, { signal }) =>
+          new Promise((resolve, reject) => {
+            signal.addEventListener('abort', () => reject(signal.reason));
+            Promise.resolve(options.volumes?.(request) ?? []).then(resolve, reject);
+          }),
+      },
+      { failureOf: messageOnly },
+    );
   }
 
   /** How many tasks have a controller. */
@@ -88,7 +108,7 @@ export class TaskHost {
   async close(): Promise<void> {
     this.#logs.closeAll();
     for (const runner of this.#runners.values()) runner.close();
-    await this.#access.close();
+    await this.#calls.abortAll(controllerStopped());
     await this.#sending;
     await this.#options.executor.close();
   }
@@ -125,8 +145,8 @@ export class TaskHost {
       case 'logs':
         this.#logs.open(message.subscription, message.message, this.#runners.values());
         break;
-      case 'access':
-        this.#access.handle(message);
+      case 'call':
+        this.#calls.receive(message);
         break;
       case 'logCredit':
         this.#logs.credit(message.subscription, message.bytes);
@@ -134,13 +154,8 @@ export class TaskHost {
       case 'logsClose':
         this.#logs.close(message.subscription);
         break;
-      case 'bridged':
-      case 'ending':
-      case 'imageEndpoint':
-      case 'mayRemove':
-      case 'socket':
-      case 'volumes':
-        // The thread's entry handles these.
+      case 'reply':
+        // The thread's entry handles it.
         break;
     }
   }

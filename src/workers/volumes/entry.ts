@@ -1,4 +1,5 @@
 /** The volumes thread: moves, captures, copies and backs up the data of a node's volumes. */
+import type { LogMessage } from '../../shared/lanes/common.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type {
   FromVolumeThread,
@@ -8,7 +9,7 @@ import type {
 import { VolumeHost } from './host.ts';
 
 export async function run(start: ThreadStart<VolumeThreadData>): Promise<void> {
-  await serveAsync<ToVolumeThread, FromVolumeThread>(start, (lane) => {
+  await serveAsync<ToVolumeThread, FromVolumeThread | LogMessage>(start, (lane) => {
     const host = new VolumeHost(start.data, (message) => lane.send(message));
     return {
       handle: (messages) => messages.forEach((message) => host.handle(message)),

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { whyOf } from '../../shared/kit/why.ts';
 import { abortedWith, Responder } from '../../shared/lanes/calls.ts';
+import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type {
   FromVolumeThread,
   ToVolumeThread,
@@ -39,11 +40,10 @@ export class VolumeHost {
   /** @param ownEngine replaces the Docker Engine's volumes in tests */
   constructor(
     { engineSocket, directory, transferSocket, markersDir, hostRoot }: VolumeThreadData,
-    send: (message: FromVolumeThread) => boolean,
+    send: (message: FromVolumeThread | LogMessage) => boolean,
     ownEngine?: VolumeEngine,
   ) {
-    const log: VolumeLog = (level, text, fields = {}) =>
-      send({ t: 'log', level, text, fields: new Map(Object.entries(fields)) });
+    const log: VolumeLog = (level, text, fields) => send(logMessage(level, text, fields));
     const docker = engineClient({ socketPath: engineSocket });
     const engine = ownEngine ?? new DockerVolumes(docker);
     const leftovers = new Leftovers(directory);
@@ -89,11 +89,9 @@ export class VolumeHost {
 
   handle(message: ToVolumeThread): void {
     switch (message.t) {
-      case 'identity': {
-        const { t: _, ...identity } = message;
-        this.#identity = identity;
+      case 'identity':
+        this.#identity = message;
         break;
-      }
       case 'jobs':
         this.#jobs.set(VolumeJobList.decode(message.message).jobs);
         break;

@@ -1,5 +1,7 @@
 /** The main side of the edge thread. After a crash the new thread is sent everything again. */
-import type { EdgeThreadData, FromEdge, ToEdge } from '../../../shared/lanes/edge.ts';
+import { Caller, threadStopped } from '../../../shared/lanes/calls.ts';
+import { identityMessage } from '../../../shared/lanes/common.ts';
+import type { EdgeThreadData, FromEdge, GatewayCalls, ToEdge } from '../../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../../shared/lanes/mesh.ts';
 import {
   type EdgeListener,
@@ -27,7 +29,10 @@ export type EdgeThreadOptions = {
 
 export class EdgeThread {
   counts: readonly RequestCounts[] = [];
-  readonly gateway = new GatewayLink((message) => this.#send(message));
+  readonly #calls = new Caller<GatewayCalls>({ send: (message) => this.#send(message) }, () =>
+    threadStopped('edge'),
+  );
+  readonly gateway = new GatewayLink((message) => this.#send(message), this.#calls);
   readonly #options: EdgeThreadOptions;
   readonly #pool: ThreadPool<ToEdge, FromEdge>;
 
@@ -41,11 +46,12 @@ export class EdgeThread {
       data: options.listen,
       onStart: (lane) => {
         options.onOutages([]);
-        lane.send(this.#identity());
+        this.renew();
         for (const message of this.gateway.restart()) lane.send(message);
         lane.send({ t: 'update', message: EdgeUpdate.encode(options.state()) });
       },
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
+      onEnd: () => this.#calls.failAll(),
     });
   }
 
@@ -56,33 +62,25 @@ export class EdgeThread {
   async stop(isBackSoon: boolean): Promise<void> {
     if (!isBackSoon) this.#send({ t: 'final' });
     await this.#pool.stop(STOP_MS);
-    this.gateway.release();
   }
 
-  /** This node has another certificate. */
+  /** Call when the identity has changed. */
   renew(): void {
-    this.#send(this.#identity());
+    this.#send(identityMessage(this.#options.identity()));
   }
 
   update(update: EdgeUpdate): void {
     this.#send({ t: 'update', message: EdgeUpdate.encode(update) });
   }
 
-  #send(message: ToEdge): void {
-    this.#pool.lane(0)?.send(message);
-  }
-
-  #identity(): ToEdge {
-    const { nodeId, organization: clusterId, credentials } = this.#options.identity();
-    const { certificatePem: cert, keyPem: key, rootPem: ca } = credentials;
-    return { t: 'identity', nodeId, clusterId, cert, key, ca };
+  #send(message: ToEdge): boolean {
+    return this.#pool.lane(0)?.send(message) ?? false;
   }
 
   #handle(message: FromEdge): void {
-    if (message.t === 'finished') this.gateway.handle(message);
+    if (message.t === 'reply') this.#calls.receive(message);
     else if (message.t === 'counts') this.counts = message.services;
     else if (message.t === 'listeners') this.#options.onListeners(message.listeners);
-    else if (message.t === 'outages') this.#options.onOutages(message.outages);
-    else this.#options.log.warn(Object.fromEntries(message.fields), message.text);
+    else this.#options.onOutages(message.outages);
   }
 }

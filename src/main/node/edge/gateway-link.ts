@@ -1,25 +1,20 @@
 /** The main side of a thread that forwards HTTP requests to this node's tasks. */
-import type { FromGateway, Target, ToGateway } from '../../../shared/lanes/edge.ts';
+import { type Caller, ifAnswered } from '../../../shared/lanes/calls.ts';
+import type { GatewayCalls, Target, ToGateway } from '../../../shared/lanes/edge.ts';
 
 export class GatewayLink {
   readonly #send: (message: ToGateway) => void;
-  readonly #finishing = new Map<string, PromiseWithResolvers<void>>();
+  readonly #calls: Pick<Caller<GatewayCalls>, 'call'>;
   #targets: readonly Target[] | undefined;
 
-  constructor(send: (message: ToGateway) => void) {
+  constructor(send: (message: ToGateway) => void, calls: Pick<Caller<GatewayCalls>, 'call'>) {
+    this.#calls = calls;
     this.#send = send;
   }
 
-  /** What a new thread needs. The requests of its predecessor have ended. */
+  /** What a new thread needs. */
   restart(): ToGateway[] {
-    this.release();
     return this.#targets === undefined ? [] : [{ t: 'targets', targets: this.#targets }];
-  }
-
-  /** Nobody waits for requests any more. */
-  release(): void {
-    for (const { resolve } of this.#finishing.values()) resolve();
-    this.#finishing.clear();
   }
 
   setTargets(targets: readonly Target[]): void {
@@ -29,16 +24,8 @@ export class GatewayLink {
     this.#send({ t: 'targets', targets });
   }
 
-  /** Resolves when a task that is no target any more has no request in progress. */
+  /** Resolves when a task that is no target any more has no request in progress, or the thread has ended. */
   async finish(taskId: string): Promise<void> {
-    if (this.#targets === undefined) return;
-    const { promise } = this.#finishing.getOrInsert(taskId, Promise.withResolvers<void>());
-    this.#send({ t: 'finish', taskId });
-    await promise;
-  }
-
-  handle({ taskId }: FromGateway): void {
-    this.#finishing.get(taskId)?.resolve();
-    this.#finishing.delete(taskId);
+    if (this.#targets !== undefined) await ifAnswered(this.#calls.call('finish', taskId));
   }
 }

@@ -1,7 +1,7 @@
 /** The main side of the HTTP thread: starts it at the first connection, and hands it every connection. */
 import type { Socket } from 'node:net';
 import manifest from '../../../../package.json' with { type: 'json' };
-import { Caller, type Responder, threadStopped } from '../../../shared/lanes/calls.ts';
+import { Caller, ifAnswered, type Responder, threadStopped } from '../../../shared/lanes/calls.ts';
 import type {
   ConnectionMode,
   FromHttp,
@@ -12,7 +12,6 @@ import type {
   ToHttp,
 } from '../../../shared/lanes/http.ts';
 import { SharedStoreIndex } from '../../../shared/lanes/store-index.ts';
-import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Component } from '../../kit/components.ts';
 import type { Log } from '../../log.ts';
 import { workerEntry } from '../../threads/entry.ts';
@@ -81,8 +80,7 @@ export class HttpThread implements Component {
 
   /** Resolves when clients have finished the polls that they have begun, within a few seconds. */
   async drain(): Promise<void> {
-    const drained = this.#caller.call('drain', undefined, { timeoutMs: DRAIN_TIMEOUT_MS });
-    await unless(Code.UNAVAILABLE, unless(Code.DEADLINE_EXCEEDED, drained));
+    await ifAnswered(this.#caller.call('drain', undefined, { timeoutMs: DRAIN_TIMEOUT_MS }));
   }
 
   async stop(): Promise<void> {
@@ -134,8 +132,6 @@ export class HttpThread implements Component {
       this.#waiting.delete(message.id);
     } else if (message.t === 'reply') {
       this.#caller.receive(message);
-    } else if (message.t === 'error') {
-      this.#options.log.warn({ error: message.text }, 'cannot answer an HTTP request');
     } else {
       this.#responder?.receive(message);
     }

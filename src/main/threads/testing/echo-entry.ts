@@ -1,4 +1,5 @@
 /** A thread for the tests of lanes and engines: answers each message, or dies as it is told. */
+import { type LogMessage, logMessage } from '../../../shared/lanes/common.ts';
 import { serveAsync, serveBlocking, type ThreadStart } from '../../../shared/lanes/serve.ts';
 import type { Sender } from '../../../shared/lanes/lane.ts';
 
@@ -10,7 +11,7 @@ export type ToEcho =
   | { readonly kind: 'pause'; readonly ms: number }
   /** Blocking threads only: answers `tick` unasked after so long. */
   | { readonly kind: 'tick'; readonly afterMs: number }
-  | { readonly kind: 'crash' | 'exhaust' | 'hang' };
+  | { readonly kind: 'log' | 'crash' | 'exhaust' | 'hang' };
 
 export type FromEcho = { readonly value: unknown; readonly generation: number };
 
@@ -29,7 +30,11 @@ function exhaust(): never {
   for (;;) hoard.push(Array.from({ length: 100_000 }, (_, i) => i + hoard.length));
 }
 
-function obey(message: ToEcho, lane: Pick<Sender<FromEcho>, 'send'>, generation: number): void {
+function obey(
+  message: ToEcho,
+  lane: Pick<Sender<FromEcho | LogMessage>, 'send'>,
+  generation: number,
+): void {
   switch (message.kind) {
     case 'echo':
       lane.send({ value: message.value, generation });
@@ -38,6 +43,9 @@ function obey(message: ToEcho, lane: Pick<Sender<FromEcho>, 'send'>, generation:
       for (let i = 0; i < message.count; i++) {
         lane.send({ value: { i, bytes: new Uint8Array(message.lengthBytes) }, generation });
       }
+      return;
+    case 'log':
+      lane.send(logMessage('warn', 'logged', { generation }));
       return;
     case 'pause':
       wait(message.ms);
@@ -59,7 +67,7 @@ export function run(start: ThreadStart<EchoData>): void | Promise<void> {
 
 function runBlocking(start: ThreadStart<EchoData>): void {
   let tickAtMs: number | undefined;
-  serveBlocking<ToEcho, FromEcho>(start, {
+  serveBlocking<ToEcho, FromEcho | LogMessage>(start, {
     nowMs: () => performance.now(),
     handle: (messages, lane, nowMs) => {
       if (tickAtMs !== undefined && nowMs >= tickAtMs) {
@@ -76,7 +84,7 @@ function runBlocking(start: ThreadStart<EchoData>): void {
 }
 
 function runAsync(start: ThreadStart<EchoData>): Promise<void> {
-  return serveAsync<ToEcho, FromEcho>(start, (lane) => ({
+  return serveAsync<ToEcho, FromEcho | LogMessage>(start, (lane) => ({
     handle: async (messages) => {
       for (const message of messages) {
         obey(message, lane, start.generation);

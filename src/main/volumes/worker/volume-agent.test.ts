@@ -53,11 +53,9 @@ async function mockEngine(t: TestContext) {
   });
   const socketPath = join(directory, 'engine.sock');
   await once(server.listen(socketPath), 'listening');
-  const volumes = new ThreadVolumes((message) => void keeper.answer(message));
-  const keeper: VolumeKeeper = new VolumeKeeper(
-    engineClient({ socketPath }),
-    markersDir,
-    (message) => volumes.onMessage(message),
+  const volumes = new ThreadVolumes((request) => keeper.answer(request));
+  const keeper: VolumeKeeper = new VolumeKeeper(engineClient({ socketPath }), markersDir, () =>
+    volumes.onChange(),
   );
   t.after(() => {
     keeper.close();

@@ -2,6 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Caller, threadStopped } from '../../../shared/lanes/calls.ts';
+import { identityMessage, type ThreadCredentials } from '../../../shared/lanes/common.ts';
 import {
   type FromVolumeThread,
   LEFTOVERS_DIRECTORY,
@@ -25,15 +26,9 @@ const STOP_MS = 12_000;
 /** A job that makes the thread crash, as by running out of memory, must not be repeated for ever. */
 const CRASHES_MAX = 3;
 
-/** The part of a node's identity that the thread needs. */
-export type VolumeIdentity = {
-  readonly organization: string;
-  readonly credentials: Readonly<Record<'certificatePem' | 'keyPem' | 'rootPem', string>>;
-};
-
 export type VolumeThreadOptions = {
   readonly data: VolumeThreadData;
-  readonly identity: () => VolumeIdentity;
+  readonly identity: () => ThreadCredentials;
   readonly onStatuses: () => void;
   readonly log: Log;
 };
@@ -77,7 +72,7 @@ export class VolumeThread {
 
   /** Call when the identity has changed. */
   renew(): void {
-    this.#send(this.#identityMessage());
+    this.#send(identityMessage(this.#options.identity()));
   }
 
   setJobs(jobs: readonly VolumeJob[]): void {
@@ -104,12 +99,6 @@ export class VolumeThread {
     return this.#pool?.lane(0)?.send(message) ?? false;
   }
 
-  #identityMessage(): ToVolumeThread {
-    const { organization: clusterId, credentials } = this.#options.identity();
-    const { certificatePem: cert, keyPem: key, rootPem: ca } = credentials;
-    return { t: 'identity', clusterId, cert, key, ca };
-  }
-
   #jobsMessage(): ToVolumeThread {
     const jobs = this.#jobs.filter(({ id }) => !this.#isGivenUp(id));
     return { t: 'jobs', message: VolumeJobList.encode({ jobs, measure: [] }) };
@@ -125,7 +114,7 @@ export class VolumeThread {
       log,
       data,
       onStart: (lane) => {
-        lane.send(this.#identityMessage());
+        lane.send(identityMessage(this.#options.identity()));
         lane.send(this.#jobsMessage());
       },
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
@@ -150,19 +139,9 @@ export class VolumeThread {
   }
 
   #handle(message: FromVolumeThread): void {
-    switch (message.t) {
-      case 'statuses': {
-        const { jobs } = ReportVolumeJobsRequest.decode(message.message);
-        this.#reported = new Map(jobs.map((status) => [status.id, status]));
-        this.#options.onStatuses();
-        break;
-      }
-      case 'reply':
-        this.#calls.receive(message);
-        break;
-      case 'log':
-        this.#options.log[message.level](Object.fromEntries(message.fields), message.text);
-        break;
-    }
+    if (message.t === 'reply') return this.#calls.receive(message);
+    const { jobs } = ReportVolumeJobsRequest.decode(message.message);
+    this.#reported = new Map(jobs.map((status) => [status.id, status]));
+    this.#options.onStatuses();
   }
 }

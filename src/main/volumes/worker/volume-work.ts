@@ -1,6 +1,7 @@
 /** A node's side of `VolumeJobs`, on workers and in companions: receives jobs, and reports them and its abilities. */
 import { constants, openSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ThreadCredentials } from '../../../shared/lanes/common.ts';
 import type {
   ReportVolumeJobsRequest,
   VolumeAbilities,
@@ -14,7 +15,7 @@ import type { Implementation } from '../../rpc/service.ts';
 import { abilitiesOf } from './abilities.ts';
 import { nodeBackups } from './node-backups.ts';
 import { VolumeSizes } from './sizes.ts';
-import { type VolumeIdentity, VolumeThread } from './volume-thread.ts';
+import { VolumeThread } from './volume-thread.ts';
 
 const ABILITIES_EVERY_MS = 20_000;
 /** A smaller change of the free space is not reported by itself. */
@@ -37,7 +38,7 @@ export type VolumeWorkOptions = {
   /** Undefined in a companion. */
   readonly markersDir: string | undefined;
   readonly hostRoot: string;
-  readonly identity: () => VolumeIdentity;
+  readonly identity: () => ThreadCredentials;
   /** 0 if the node has no mesh port. */
   readonly meshPort: () => Promise<number>;
   readonly log: Log;

@@ -1,5 +1,5 @@
 /** This node's tasks as backends for HTTP requests. Only a task's own node has connections to it (EDG9). */
-import type { FromGateway, Target, ToGateway } from '../../../shared/lanes/edge.ts';
+import type { Target } from '../../../shared/lanes/edge.ts';
 import { Suspects } from '../core/choose.ts';
 import { Endpoint } from './endpoint.ts';
 import { destinationKey, Rotation } from './rotation.ts';
@@ -9,21 +9,16 @@ const keyOf = ({ taskId, target, host, port }: Target): string =>
 
 export class Gateway {
   readonly suspects = new Suspects();
-  readonly #send: (message: FromGateway) => void;
   #endpoints = new Map<string, Endpoint>();
   /** Also the retired ones that still have requests, with their tasks. */
   readonly #taskIds = new Map<Endpoint, string>();
-  readonly #finishing = new Set<string>();
+  readonly #finishing = new Map<string, PromiseWithResolvers<void>>();
   #rotations = new Map<string, Rotation>();
 
-  constructor(send: (message: FromGateway) => void) {
-    this.#send = send;
-  }
-
-  handle(message: ToGateway): void {
-    if (message.t === 'targets') return this.#setTargets(message.targets);
-    this.#finishing.add(message.taskId);
-    this.#checkFinished(message.taskId);
+  /** Resolves once the task has no request in progress. */
+  async finish(taskId: string): Promise<void> {
+    if (!this.#isBusy(taskId)) return;
+    await this.#finishing.getOrInsert(taskId, Promise.withResolvers()).promise;
   }
 
   /** Undefined unless a route names the port and this node has a healthy task of the service. */
@@ -31,7 +26,7 @@ export class Gateway {
     return this.#rotations.get(destinationKey(serviceId, port));
   }
 
-  #setTargets(targets: readonly Target[]): void {
+  setTargets(targets: readonly Target[]): void {
     const before = this.#endpoints;
     const after = (this.#endpoints = new Map<string, Endpoint>());
     const groups = Map.groupBy(targets, (each) => destinationKey(each.serviceId, each.target));
@@ -47,15 +42,15 @@ export class Gateway {
   #open(target: Target): Endpoint {
     const endpoint = new Endpoint(keyOf(target), target, () => {
       this.#taskIds.delete(endpoint);
-      this.#checkFinished(target.taskId);
+      if (!this.#finishing.has(target.taskId) || this.#isBusy(target.taskId)) return;
+      this.#finishing.get(target.taskId)?.resolve();
+      this.#finishing.delete(target.taskId);
     });
     this.#taskIds.set(endpoint, target.taskId);
     return endpoint;
   }
 
-  #checkFinished(taskId: string): void {
-    if (!this.#finishing.has(taskId) || this.#taskIds.values().some((id) => id === taskId)) return;
-    this.#finishing.delete(taskId);
-    this.#send({ t: 'finished', taskId });
+  #isBusy(taskId: string): boolean {
+    return this.#taskIds.values().some((id) => id === taskId);
   }
 }

@@ -7,6 +7,7 @@
  */
 import type { TaskAddress } from '../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../shared/lanes/mesh.ts';
+import type { ApiSocketMode, SocketOffer } from '../../../shared/model/docker-socket.ts';
 import type { Access } from '../../../shared/model/task-access.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type {
@@ -23,6 +24,11 @@ export type ExecutorLog = {
   readonly warn: (fields: Readonly<Record<string, unknown>>, text: string) => void;
   readonly info: (fields: Readonly<Record<string, unknown>>, text: string) => void;
 };
+
+/** What an executor asks of the node: see `NodeCalls`. */
+export type EndingAmong = (taskIds: readonly string[]) => Promise<readonly string[]>;
+export type AskForSocket = (mode: ApiSocketMode) => Promise<SocketOffer>;
+export type AskForImageEndpoint = () => Promise<string>;
 
 export type Executor = {
   /** Name under which the node advertises it: plugin type `Runtime`. */

@@ -24,7 +24,6 @@ import {
   MountType,
 } from '../../../../shared/wire/gen/types.ts';
 import { readHostDns } from '../../../host-dns.ts';
-import type { AskForSocket } from '../../manager-sockets.ts';
 import type { Cancellation } from '../cancellation.ts';
 import {
   CancelledError,
@@ -33,7 +32,7 @@ import {
   FatalError,
   TemporaryError,
 } from '../errors.ts';
-import type { Controller, ExecutorLog, LogOptions, LogRecord } from '../executor.ts';
+import type { AskForSocket, Controller, ExecutorLog, LogOptions, LogRecord } from '../executor.ts';
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { containerAccess } from './access.ts';

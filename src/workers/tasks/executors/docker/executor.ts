@@ -15,11 +15,16 @@ import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
 import { IMAGE_ENDPOINT_PLUGIN } from '../../../../shared/model/stored-images.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
-import type { EndingAmong } from '../../ending-tasks.ts';
-import type { AskForImageEndpoint } from '../../image-endpoint.ts';
-import type { AskForSocket } from '../../manager-sockets.ts';
 import { FatalError } from '../errors.ts';
-import type { Controller, Executor, ExecutorLog, ExecutorNode } from '../executor.ts';
+import type {
+  AskForImageEndpoint,
+  AskForSocket,
+  EndingAmong,
+  Controller,
+  Executor,
+  ExecutorLog,
+  ExecutorNode,
+} from '../executor.ts';
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
 import { removeContainer } from './anonymous-volumes.ts';

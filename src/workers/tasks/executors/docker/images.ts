@@ -8,10 +8,9 @@ import {
 } from '../../../../shared/model/stored-images.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
-import type { AskForImageEndpoint } from '../../image-endpoint.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { CancelledError } from '../errors.ts';
-import type { ExecutorLog } from '../executor.ts';
+import type { AskForImageEndpoint, ExecutorLog } from '../executor.ts';
 import { callOptional } from './calls.ts';
 import { pull, type PullLine } from './pull.ts';
 import type { PulledImages } from './pulled-images.ts';

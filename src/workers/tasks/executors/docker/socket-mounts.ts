@@ -10,7 +10,7 @@ import {
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
-import type { AskForSocket } from '../../manager-sockets.ts';
+import type { AskForSocket } from '../executor.ts';
 import { FatalError, TemporaryError } from '../errors.ts';
 import { tar } from './tar.ts';
 

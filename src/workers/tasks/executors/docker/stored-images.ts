@@ -7,8 +7,7 @@ import {
   IMAGE_STORE,
   type StoredImageName,
 } from '../../../../shared/model/stored-images.ts';
-import type { AskForImageEndpoint } from '../../image-endpoint.ts';
-import type { ExecutorLog } from '../executor.ts';
+import type { AskForImageEndpoint, ExecutorLog } from '../executor.ts';
 import { call, callOptional } from './calls.ts';
 import { type EnginePlatform, ImageReader, type Manifest } from './image-archive.ts';
 import { followProgress, pull } from './pull.ts';

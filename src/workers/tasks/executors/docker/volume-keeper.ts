@@ -1,10 +1,9 @@
 /** Lists, watches and deletes the engine's named volumes for the node's reports and orders (VAPI9, VAPI11). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
-  type FromVolumes,
   type NodeVolume,
   REPORTED_VOLUMES_MAX,
-  type ToVolumes,
+  type VolumeRequest,
 } from '../../../../shared/lanes/volumes.ts';
 import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
@@ -35,7 +34,7 @@ type Volume = {
 export class VolumeKeeper {
   readonly #docker: EngineClient;
   readonly #markersDir: string | undefined;
-  readonly #send: (message: FromVolumes) => void;
+  readonly #onChange: () => void;
   /** By volume name; undefined for a volume that is too large to measure. */
   readonly #sizes = new Map<string, number | undefined>();
   readonly #closing = new AbortController();
@@ -43,14 +42,10 @@ export class VolumeKeeper {
   #isWatching = false;
 
   /** @param markersDir where the executor remembers the markers that it has written */
-  constructor(
-    docker: EngineClient,
-    markersDir: string | undefined,
-    send: (message: FromVolumes) => void,
-  ) {
+  constructor(docker: EngineClient, markersDir: string | undefined, onChange: () => void) {
     this.#docker = docker;
     this.#markersDir = markersDir;
-    this.#send = send;
+    this.#onChange = onChange;
     this.#timer = setInterval(() => {
       this.#sizes.clear();
       this.#changed();
@@ -62,20 +57,14 @@ export class VolumeKeeper {
     this.#closing.abort();
   }
 
-  /** Never rejects: a failure is the answer. */
-  async answer({ request, asks }: ToVolumes): Promise<void> {
-    let answer: Pick<Extract<FromVolumes, { t: 'volumesAnswered' }>, 'volumes' | 'error'>;
-    try {
-      if (asks.op === 'delete') await this.#delete(asks.name, asks.recordId);
-      answer = { volumes: asks.op === 'list' ? await this.#list(asks.withSizes) : [], error: '' };
-    } catch (error) {
-      answer = { volumes: [], error: (error instanceof Error && error.message) || String(error) };
-    }
-    if (!this.#closing.signal.aborted) this.#send({ t: 'volumesAnswered', request, ...answer });
+  async answer(request: VolumeRequest): Promise<readonly NodeVolume[]> {
+    if (request.op === 'list') return await this.#list(request.withSizes);
+    await this.#delete(request.name, request.recordId);
+    return [];
   }
 
   #changed(): void {
-    if (!this.#closing.signal.aborted) this.#send({ t: 'volumesChanged' });
+    if (!this.#closing.signal.aborted) this.#onChange();
   }
 
   async #list(withSizes: boolean): Promise<NodeVolume[]> {

@@ -9,7 +9,7 @@ import {
 import { parseMarker, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
 import { isLocalVolume } from '../../../../shared/model/volumes.ts';
 import type { Mount } from '../../../../shared/wire/gen/types.ts';
-import type { EndingAmong } from '../../ending-tasks.ts';
+import type { EndingAmong } from '../executor.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { FatalError, TemporaryError } from '../errors.ts';
 import { callOptional } from './calls.ts';
