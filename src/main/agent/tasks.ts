@@ -41,7 +41,7 @@ import { TaskLogs } from './task-logs.ts';
 /** A task of this node: `bytes` is a `docker.swarmkit.v1.Task` that carries its newest status. */
 export type StoredTask = { readonly id: string; readonly bytes: Uint8Array };
 
-/** What the node has, as the owner of the threads keeps it; read whenever a thread starts. */
+/** The owner's stored tasks and dependencies; read whenever a thread starts. */
 export type TaskSource = {
   readonly tasks: () => Iterable<StoredTask>;
   readonly secrets: () => Iterable<Secret>;
@@ -58,21 +58,21 @@ export type TaskThreadsOptions = {
   readonly executor: ExecutorChoice;
   readonly threads?: number;
   readonly log: Log;
-  /** Real threads unless given: for a simulation. */
+  /** Replaced in simulations. */
   readonly open?: OpenThreads<ToTasks, FromTasks>;
   readonly source: TaskSource;
   /**
-   * The newest status of each task that changed. A returned promise holds back further ones. After a
-   * thread's death some come again.
+   * Called with the newest status of each changed task. A returned promise delays further calls.
+   * Statuses may repeat after a thread dies.
    */
   readonly onStatuses: (updates: readonly StatusUpdate[]) => void | Promise<void>;
   /** A task's container runs. It need not be healthy yet. */
   readonly onRunning?: (taskId: string, container: RunningContainer) => void;
-  /** These tasks take connections from the whole cluster. */
+  /** These tasks accept connections on published ports. */
   readonly onOpen?: (tasks: readonly OpenTask[]) => void;
-  /** These tasks are found by name, or ask for others. */
+  /** These tasks take part in service discovery. */
   readonly onNames?: (tasks: readonly NamedTask[]) => void;
-  /** Containers are to ask for names there; resolves with whether they are answered. */
+  /** Requests DNS for the containers on a bridge; resolves with whether it is served. */
   readonly onBridge?: (bridge: Bridge) => Promise<boolean>;
   /** A task mounts the Docker socket. Never rejects. */
   readonly onSocket?: (mode: ApiSocketMode) => Promise<SocketOffer>;
@@ -80,7 +80,7 @@ export type TaskThreadsOptions = {
   readonly onImageEndpoint?: () => Promise<string>;
   /** A task has stopped, and is removed when this resolves. Never rejects. */
   readonly beforeRemoval?: ((taskId: string) => Promise<void>) | undefined;
-  /** Nothing of these tasks is left on the machine. */
+  /** These tasks have been removed from the host. */
   readonly onRemoved: (ids: readonly string[]) => void | Promise<void>;
 };
 
@@ -140,7 +140,7 @@ export class TaskThreads implements AsyncDisposable {
     await this.#engine.start();
   }
 
-  /** Ends the threads; tasks go on running. */
+  /** Stops the threads; tasks keep running. */
   async stop(): Promise<void> {
     for (const logs of this.#logs.values()) logs.close();
     await this.#engine.stop();
@@ -160,7 +160,7 @@ export class TaskThreads implements AsyncDisposable {
     return this.#describing.promise;
   }
 
-  /** Tasks that are new, or assigned anew; stored already. Resolves when more may come. */
+  /** Sends new or updated tasks, which must be stored already. Resolves when there is room. */
   async assign(tasks: readonly StoredTask[]): Promise<void> {
     for (const [index, list] of this.#byThread(tasks, (task) => task.id)) {
       for (let at = 0; at < list.length; at += BATCH) {
@@ -171,7 +171,7 @@ export class TaskThreads implements AsyncDisposable {
     }
   }
 
-  /** Tasks that are no longer this node's; deleted already. `onRemoved` follows. */
+  /** Removes tasks, which must be deleted from the source already. `onRemoved` follows. */
   remove(ids: readonly string[]): void {
     for (const id of ids) this.#removing.add(id);
     for (const [index, list] of this.#byThread(ids, (id) => id)) {
@@ -179,7 +179,7 @@ export class TaskThreads implements AsyncDisposable {
     }
   }
 
-  /** Secrets that came and went; stored already. Before the tasks that need them. */
+  /** Sends changed secrets, which must be stored already, before the tasks that need them. */
   changeSecrets(put: readonly Secret[], drop: readonly string[]): void {
     const bytes = put.map((secret) => Secret.encode(secret));
     this.#sendAll({ t: 'secrets', put: bytes, drop });
@@ -190,7 +190,7 @@ export class TaskThreads implements AsyncDisposable {
     this.#sendAll({ t: 'configs', put: bytes, drop });
   }
 
-  /** All secrets and configs were replaced: the threads get the source's. */
+  /** Replaces the threads' secrets and configs with the source's. */
   replaceDependencies(): void {
     this.#sendAll({ t: 'forgetDependencies' });
     this.changeSecrets([...this.#options.source.secrets()], []);

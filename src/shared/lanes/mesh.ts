@@ -14,7 +14,7 @@ import type { Bridge, NamedTask } from '../model/named-tasks.ts';
 /** In base64, as `wg` reads them. */
 export type WireGuardKeys = { readonly privateKey: string; readonly publicKey: string };
 
-/** Where a task answers for one of its ports. */
+/** Where a task listens for one of its ports. */
 export type LocalPort = {
   /** The port as the service names it. */
   readonly target: number;
@@ -22,7 +22,7 @@ export type LocalPort = {
   readonly protocol: number;
   readonly host: string;
   readonly port: number;
-  /** The number that every node answers on; for managers that tell no routes. */
+  /** The published port, used with managers that send no routes. */
   readonly published: number;
   /** From the labels that the service had when the task was created. */
   readonly options: PortOptions;
@@ -34,7 +34,7 @@ export type LocalPort = {
  */
 export type PortSource = 'routes' | 'tasks' | 'both';
 
-/** A task of this node that takes connections. */
+/** A local task that accepts connections. */
 export type OpenTask = {
   readonly taskId: string;
   readonly serviceId: string;
@@ -44,9 +44,9 @@ export type OpenTask = {
 };
 
 export type MeshThreadData = {
-  /** Addresses of this machine on which ports are published; none on a node that publishes none. */
+  /** The host addresses on which ports are published; empty if the node publishes none. */
   readonly publish: readonly string[];
-  /** Where connections of other nodes are taken; with port 0 any free one. */
+  /** The listen address for other nodes' connections; port 0 picks a free one. */
   readonly listen: { readonly host: string; readonly port: number };
   /** Whether nftables rules make clients wait while the node restarts. */
   readonly holdsOnRestart?: boolean;
@@ -90,8 +90,8 @@ export type ToMesh =
   /** All tasks of other nodes that have the same engine. */
   | { readonly t: 'neighbours'; readonly tasks: readonly NamedTask[] }
   /**
-   * A `skein.v1.NetworkChanges`: who is on the same networks on other machines. `isRestored` when it comes from
-   * the state directory, and so may be older than what the kernel has.
+   * A `skein.v1.NetworkChanges`: the tasks on the same networks on other hosts. With `isRestored`
+   * it comes from the state directory, and may be older than the kernel's state.
    */
   | { readonly t: 'networks'; readonly message: Uint8Array; readonly isRestored: boolean }
   /** `routes` until this message changes it. */
@@ -105,12 +105,12 @@ export type ToMesh =
   | { readonly t: 'open'; readonly tasks: readonly OpenTask[] }
   /** The lane ends next. Requests in progress then get time to finish. */
   | { readonly t: 'stopping'; readonly reason: MeshStop }
-  /** These have ended. */
+  /** These tasks have ended. */
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 
 export type FromMesh =
   | ReplyMessage
-  /** Where other nodes reach this one: the port, 0 when it is not reached. */
+  /** The port for other nodes' connections; 0 if there is none. */
   | { readonly t: 'listening'; readonly port: number }
   /** All ports of this node, when something about them changed. */
   | { readonly t: 'ports'; readonly ports: readonly MeshPort[] }

@@ -17,7 +17,7 @@ import type { RunningContainer } from './records.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
 import type { NodeVolume, VolumeRequest } from './volumes.ts';
 
-/** Which runtime a worker has, and how it is set up. */
+/** A worker's executor and its settings. */
 export type ExecutorChoice = ExecutorSettings & {
   /** Tasks that the node does not run. */
   readonly refused?: readonly Refusable[];
@@ -26,7 +26,7 @@ export type ExecutorChoice = ExecutorSettings & {
 type ExecutorSettings =
   | {
       readonly kind: 'docker';
-      /** The engine's socket; undefined for the usual one. */
+      /** The engine's socket; undefined for the default. */
       readonly socketPath: string | undefined;
       /** When an image is pulled: when the engine does not have it, or before every task. */
       readonly pull: 'missing' | 'always';
@@ -45,7 +45,9 @@ type ExecutorSettings =
       readonly seed: number;
       readonly nanoCpus?: number;
       readonly memoryBytes?: number;
-      /** Delays in milliseconds, as `[least, most]`, and shares from 0 to 1: see the executor's plan. */
+      /**
+       * Delays in milliseconds, as `[min, max]`, and shares from 0 to 1: see the executor's plan.
+       */
       readonly plan?: Readonly<Record<string, number | readonly [number, number]>>;
     };
 
@@ -85,9 +87,9 @@ export type NodeCalls = {
 export type ToTasks =
   | CallMessage
   | ReplyMessage
-  /** Tasks as `docker.swarmkit.v1.Task` with their stored status: new ones, or assigned anew. */
+  /** New or updated tasks, as `docker.swarmkit.v1.Task` with their stored status. */
   | { readonly t: 'assign'; readonly tasks: readonly Uint8Array[] }
-  /** These tasks are no longer this node's: stop them and take away what they left. */
+  /** These tasks are no longer assigned to this node: stop them and clean up. */
   | { readonly t: 'remove'; readonly ids: readonly string[] }
   | { readonly t: 'secrets'; readonly put: readonly Uint8Array[]; readonly drop: readonly string[] }
   | { readonly t: 'configs'; readonly put: readonly Uint8Array[]; readonly drop: readonly string[] }
@@ -95,13 +97,13 @@ export type ToTasks =
   | { readonly t: 'forgetDependencies' }
   /** The thread has the manager's complete set: a secret or config that is missing now does not exist. */
   | { readonly t: 'dependenciesComplete' }
-  /** Every task of this node was assigned: what the machine holds of others is to be removed. */
+  /** All of this node's tasks have been sent: remove the leftovers of any others. */
   | { readonly t: 'settle' }
   /** Answered with `described`. */
   | { readonly t: 'describe' }
   /** Read logs: a `docker.swarmkit.v1.SubscriptionMessage`. */
   | { readonly t: 'logs'; readonly subscription: number; readonly message: Uint8Array }
-  /** So many more bytes of log messages may be sent. */
+  /** Allows this many more bytes of log messages. */
   | { readonly t: 'logCredit'; readonly subscription: number; readonly bytes: number }
   | { readonly t: 'logsClose'; readonly subscription: number };
 
@@ -118,13 +120,13 @@ export type FromTasks =
       readonly ids: readonly string[];
       readonly statuses: readonly Uint8Array[];
     }
-  /** These tasks run, and take connections from the whole cluster; again whenever one is adopted. */
+  /** These tasks run and accept connections on published ports. Resent when one is adopted. */
   | { readonly t: 'open'; readonly tasks: readonly OpenTask[] }
   /** These tasks are on bridges of this machine's engine, or have become healthy there. */
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
   /** A task's container runs. It need not be healthy yet. */
   | { readonly t: 'running'; readonly id: string; readonly container: RunningContainer }
-  /** Nothing of these tasks is left. */
+  /** These tasks have been removed from the host. */
   | { readonly t: 'removed'; readonly ids: readonly string[] }
   /** A `docker.swarmkit.v1.NodeDescription`; or why there is none. */
   | { readonly t: 'described'; readonly description: Uint8Array; readonly error: string }
@@ -134,7 +136,7 @@ export type FromTasks =
       readonly subscription: number;
       readonly records: readonly Uint8Array[];
     }
-  /** All readers of a subscription have ended; with the words of those that could not read. */
+  /** All readers of a subscription have ended; `errors` are from those that failed. */
   | { readonly t: 'logsEnd'; readonly subscription: number; readonly errors: readonly string[] };
 
 /** Log bytes that a thread may send of a subscription before it gets credit. */
