@@ -56,8 +56,8 @@ export class Backups {
 
   #load(): Promise<BackupLeader> {
     const store = this.#term();
-    return (this.#leader ??= import('./leader/leader.ts').then(
-      (module) => new module.BackupLeader(this.#context, store),
+    return (this.#leader ??= import('./leader/leader.ts').then((module) =>
+      module.leadBackups(this.#context, store),
     ));
   }
 }

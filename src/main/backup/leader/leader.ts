@@ -1,13 +1,9 @@
 /** The leader's backups during one term: the scheduler, and the calls of the `Backups` service. */
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type {
-  BackupSelector,
-  CheckBackupsRequest,
   CreateBackupRequest,
-  CreateBackupTargetRequest,
   FinishRestoreRequest,
   RemoveBackupTargetRequest,
-  RestoreBackupsRequest,
 } from '../../../shared/wire/gen/backups.ts';
 import type { TermStore } from '../../store/term-store.ts';
 import type { BackupsContext } from '../context.ts';
@@ -21,69 +17,39 @@ import { Scheduler } from './scheduler.ts';
 import { createTarget, listTargets, removeTarget } from './targets.ts';
 import { KeyedQueue, type Term } from './term.ts';
 
-export class BackupLeader {
-  readonly scheduler: Scheduler;
-  readonly #term: Term;
-  readonly #cluster: ClusterState;
-  readonly #stopped = new AbortController();
-  readonly #signal: AbortSignal;
+export type BackupLeader = ReturnType<typeof leadBackups>;
 
-  constructor(context: BackupsContext, store: TermStore) {
-    this.#term = { ...context, store, queue: new KeyedQueue() };
-    this.#signal = AbortSignal.any([store.signal, this.#stopped.signal]);
-    this.#cluster = new ClusterState(this.#term);
-    this.scheduler = new Scheduler(this.#term, this.#cluster, this.#signal);
-  }
-
-  /** Cancels what is running. The next leader repeats scheduled work, because it is still due. */
-  async stop(): Promise<void> {
-    this.#stopped.abort(new RpcError(Code.UNAVAILABLE, 'this manager is no longer the leader'));
-    await this.#term.queue.drain();
-  }
-
-  createTarget(request: CreateBackupTargetRequest, signal: AbortSignal) {
-    return createTarget(this.#term, request, this.#until(signal));
-  }
-
-  listTargets() {
-    return { targets: this.#term.store.view(listTargets) };
-  }
-
-  async removeTarget(request: RemoveBackupTargetRequest) {
-    await this.#term.store.update((tx) => removeTarget(tx, request));
-    return {};
-  }
-
-  create(request: CreateBackupRequest, signal: AbortSignal) {
-    return createBackups(this.#term, this.#cluster, request, this.#until(signal));
-  }
-
-  list(selector: BackupSelector, signal: AbortSignal) {
-    return listBackups(this.#term, selector, this.#until(signal));
-  }
-
-  check(request: CheckBackupsRequest, signal: AbortSignal) {
-    return checkBackups(this.#term, request, this.#until(signal));
-  }
-
-  keys(selector: BackupSelector, signal: AbortSignal) {
-    return backupKeys(this.#term, selector, this.#until(signal));
-  }
-
-  restore(request: RestoreBackupsRequest, signal: AbortSignal) {
-    return beginRestores(this.#term, request, this.#until(signal));
-  }
-
-  async finishRestore(request: FinishRestoreRequest, signal: AbortSignal) {
-    await finishRestore(this.#term, request, this.#until(signal));
-    return {};
-  }
-
-  async resume() {
-    return { targets: await this.#term.store.update(resumeBackups) };
-  }
-
-  #until(signal: AbortSignal): AbortSignal {
-    return AbortSignal.any([signal, this.#signal]);
-  }
+export function leadBackups(context: BackupsContext, store: TermStore) {
+  const term: Term = { ...context, store, queue: new KeyedQueue() };
+  const cluster = new ClusterState(term);
+  const stopped = new AbortController();
+  const ended = AbortSignal.any([store.signal, stopped.signal]);
+  /** A call that is also cancelled when the term ends. */
+  const call =
+    <R, T>(run: (term: Term, request: R, signal: AbortSignal) => Promise<T>) =>
+    (request: R, signal: AbortSignal): Promise<T> =>
+      run(term, request, AbortSignal.any([signal, ended]));
+  return {
+    scheduler: new Scheduler(term, cluster, ended),
+    /** Cancels what is running, and waits for restic. The next leader repeats scheduled work, which is still due. */
+    stop: (): Promise<void> => {
+      stopped.abort(new RpcError(Code.UNAVAILABLE, 'this manager is no longer the leader'));
+      return term.queue.drain();
+    },
+    createTarget: call(createTarget),
+    listTargets: () => ({ targets: store.view(listTargets) }),
+    removeTarget: (request: RemoveBackupTargetRequest) =>
+      store.update((tx) => removeTarget(tx, request)).then(() => ({})),
+    create: call((_, request: CreateBackupRequest, signal) =>
+      createBackups(term, cluster, request, signal),
+    ),
+    list: call(listBackups),
+    check: call(checkBackups),
+    keys: call(backupKeys),
+    restore: call(beginRestores),
+    finishRestore: call((_, request: FinishRestoreRequest, signal) =>
+      finishRestore(term, request, signal).then(() => ({})),
+    ),
+    resume: async () => ({ targets: await store.update(resumeBackups) }),
+  };
 }
