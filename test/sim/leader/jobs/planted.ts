@@ -1,5 +1,6 @@
 /** Bugs that are planted in the leader's jobs to show that the checks find them. */
 import type { Bug } from '../../planted.ts';
+import { STORAGE_BUGS } from './storage-bugs.ts';
 
 export const JOB_BUGS: Readonly<Record<string, Bug>> = {
   'certificate-renewed-too-late': {
@@ -54,4 +55,5 @@ export const JOB_BUGS: Readonly<Record<string, Bug>> = {
       },
     ],
   },
+  ...STORAGE_BUGS,
 };

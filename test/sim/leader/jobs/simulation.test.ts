@@ -13,9 +13,16 @@ const COVERED = [
   'an alert is delivered',
   'an alert is repeated',
   'a webhook fails',
+  'a login is renewed',
+  'a stored image is removed',
+  'a pulled image is removed',
+  'a scheduled backup succeeds',
+  'a requested backup succeeds',
+  'a repository is pruned',
+  'restic fails',
 ];
 
-test("[CRT6] [CRT7] [ALR4] the leader's jobs do their work through leader changes and outages", async () => {
+test("[CRT6] [CRT7] [ALR4] [BAK10] [BAK22] [IMG8] [REG3] [REG6] the leader's jobs do their work through leader changes and outages", async () => {
   const tried = new Set<string>();
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {
     const { failure, counts } = await playSeed(seed);
