@@ -64,18 +64,25 @@ export class Scheduler {
     const entry = store.view(read);
     if (entry?.state === undefined || !this.#isIdle(entry)) return;
     const step = dueAfterRestore(this.#term, entry, entry.state, this.#signal);
-    if (step !== undefined) return this.#start([entry], step);
+    if (step === undefined) this.#startDue(entry, isMaintenanceDue(entry.state));
+    else this.#start([entry], step);
+  }
+
+  /** The node's backups go before its maintenance. */
+  #startDue(entry: Entry, wantsMaintenance: boolean): void {
+    const { store } = this.#term;
     if ((this.#runs.get(nodeOf(entry)) ?? 0) >= RUNS_PER_NODE) return;
-    const needsMaintenance = isMaintenanceDue(entry.state) && this.#mayWrite(entry);
+    const needsMaintenance = wantsMaintenance && this.#mayWrite(entry);
     if (!needsMaintenance && !this.#isDue(entry)) return;
     const due = store
       .view((view) => volumeRecords.all(view).flatMap((each) => entryOf(view, each) ?? []))
       .filter((each) => nodeOf(each) === nodeOf(entry) && this.#isDue(each));
-    const group = captureGroups(due).find((members) => members.some((each) => each.id === id));
-    if (group !== undefined) return this.#startCounted(group, () => this.#backUp(group));
-    // The node's backups go first.
-    if (!needsMaintenance || due.length > 0 || this.#isBeingRestored(entry)) return;
-    this.#startCounted([entry], () => maintain(this.#term, entry, this.#signal));
+    const group = captureGroups(due).find((members) =>
+      members.some((each) => each.id === entry.id),
+    );
+    if (group !== undefined) this.#startCounted(group, () => this.#backUp(group));
+    else if (needsMaintenance && due.length === 0 && !this.#isBeingRestored(entry))
+      this.#startCounted([entry], () => maintain(this.#term, entry, this.#signal));
   }
 
   #isIdle({ id, record }: Entry): boolean {
