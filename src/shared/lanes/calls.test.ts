@@ -25,6 +25,11 @@ function connect(run: Handlers<Calls>['run']) {
   return { caller, lane };
 }
 
+function* failingInput(): Generator<Uint8Array> {
+  yield new Uint8Array(1);
+  throw new Error('unreadable');
+}
+
 test('each call gets its own result or error, in any order', async () => {
   const { caller } = connect(async (number) => {
     if (number === 0) throw new RangeError('zero');
@@ -57,11 +62,7 @@ test('with awaitsHandler, a cancelled call and a failed input wait for the handl
   const cancelled = caller.call('run', 0, { signal: abort.signal, awaitsHandler: true });
   abort.abort();
   assert.equal(await cancelled, 1);
-  function* input(): Generator<Uint8Array> {
-    yield new Uint8Array(1);
-    throw new Error('unreadable');
-  }
-  const options = { input: input(), inputAhead: 2, awaitsHandler: true };
+  const options = { input: failingInput(), inputAhead: 2, awaitsHandler: true };
   await assert.rejects(caller.call('run', 0, options), { message: 'unreadable' });
   assert.equal(ended, 2);
 });

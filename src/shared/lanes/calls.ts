@@ -68,7 +68,7 @@ class Waitable {
   }
 }
 
-export type LaneCallOptions = {
+type LaneCallOptions = {
   /** Cancels the call, which then fails with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
   /** Cancels the call, which then fails with DEADLINE_EXCEEDED. */
@@ -219,7 +219,7 @@ export class Caller<M extends Methods> {
 }
 
 /** A handler's view of its call. */
-export type IncomingCall = Pick<Incoming, 'signal' | 'input' | 'write'>;
+type IncomingCall = Pick<Incoming, 'signal' | 'input' | 'write'>;
 
 export type Handlers<M extends Methods> = {
   readonly [K in keyof M]: (
