@@ -8,7 +8,8 @@ import type { Log } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { certificateRequest, newKey } from '../x509/certificates.ts';
 import { fetchRoot, joinApproach, requestCertificate, type Returning } from './join.ts';
-import type { Headers, KeyStore } from './key-files.ts';
+import type { Headers } from './encrypted-headers.ts';
+import type { KeyStore } from './key-files.ts';
 import { RootCa } from './root.ts';
 import {
   type NodeIdentity,

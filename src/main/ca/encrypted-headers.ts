@@ -1,9 +1,11 @@
 /**
- * What stands before a locked node's key: the keys among it are sealed with the unlock key, as the node's own
- * key is. Which of them are there can be told without it.
+ * Encrypts the raft keys among the headers of a locked node's key file with the unlock key, like the node's own key.
+ * The names of the headers stay readable.
  */
 import { Cipher, DecryptError } from '../raft/log/cipher.ts';
-import type { Headers } from './key-files.ts';
+
+/** The headers before the key in its file. */
+export type Headers = Readonly<Record<string, string>>;
 
 /** Keys of the raft log, the one in use and the one that is to follow. */
 const SECRET: ReadonlySet<string> = new Set(['raft-dek', 'raft-dek-pending']);

@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { syncDirectory } from '../../shared/host/files.ts';
 import { formatPem, parsePem } from '../x509/core/pem.ts';
 import { CertificateError } from '../x509/certificates.ts';
-import { decryptHeaders, encryptHeaders } from './encrypted-headers.ts';
+import { decryptHeaders, encryptHeaders, type Headers } from './encrypted-headers.ts';
 
 /** The key file is encrypted, and no key or the wrong one was given. */
 export class LockedError extends Error {
@@ -22,9 +22,6 @@ export class LockedError extends Error {
     super('node is locked, and needs a valid unlock key');
   }
 }
-
-/** What stands before the key in its file. */
-export type Headers = Readonly<Record<string, string>>;
 
 export type StoredIdentity = {
   readonly certificatePem: string;

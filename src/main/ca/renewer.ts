@@ -12,7 +12,7 @@ import type { ChannelTarget } from '../rpc/client.ts';
 import { CertificateError } from '../x509/certificates.ts';
 import { RENEWAL_LIMITS, renewalDelayMs, renewalRetryMs } from './core/renewal.ts';
 import { requestCertificate } from './join.ts';
-import type { Headers } from './key-files.ts';
+import type { Headers } from './encrypted-headers.ts';
 import { type NodeIdentity, readIdentity, type SecurityContext } from './security-context.ts';
 
 export type RenewerOptions = {

@@ -10,7 +10,8 @@ import {
   subjectField,
   validity,
 } from '../x509/chains.ts';
-import type { Headers, KeyStore } from './key-files.ts';
+import type { Headers } from './encrypted-headers.ts';
+import type { KeyStore } from './key-files.ts';
 import { RootCa } from './root.ts';
 
 /** Everything that a node's certificate says, with the certificate. */

@@ -14,7 +14,8 @@ import {
   MaybeEncryptedRecord,
   MaybeEncryptedRecordAlgorithm,
 } from '../../shared/wire/gen/types.ts';
-import type { Headers, KeyFiles } from '../ca/key-files.ts';
+import type { Headers } from '../ca/encrypted-headers.ts';
+import type { KeyFiles } from '../ca/key-files.ts';
 import type { Log } from '../log.ts';
 import { DATA_KEY_BYTES, newDataKey } from '../raft/log/cipher.ts';
 import { LmdbLog } from '../raft/log/lmdb-log.ts';

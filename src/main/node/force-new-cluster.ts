@@ -6,7 +6,8 @@
  * still be had, and where a flag that was only left on the command line would split it.
  */
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
-import type { Headers, KeyFiles } from '../ca/key-files.ts';
+import type { Headers } from '../ca/encrypted-headers.ts';
+import type { KeyFiles } from '../ca/key-files.ts';
 import type { Log } from '../log.ts';
 import type { Answering } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';

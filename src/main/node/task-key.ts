@@ -3,7 +3,8 @@
  * and only that one opens it: what locks the node's key locks the tasks with it, and the two change in one write.
  */
 import { createPrivateKey, hkdfSync } from 'node:crypto';
-import type { Headers, KeyFiles } from '../ca/key-files.ts';
+import type { Headers } from '../ca/encrypted-headers.ts';
+import type { KeyFiles } from '../ca/key-files.ts';
 import { Cipher, newDataKey, DecryptError } from '../raft/log/cipher.ts';
 
 export const TASK_KEY_HEADER = 'skein-task-key';

@@ -3,7 +3,18 @@ import * as v from 'valibot';
 import { parse, stringify } from 'yaml';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { CommandError } from '../command-error.ts';
-import { type Contexts, LOCAL_CONTEXT } from './contexts.ts';
+
+export type Context = {
+  /** `ssh://` addresses of managers. */
+  readonly addresses: readonly string[];
+  /** The cluster's ID, if a manager was reached when the context was added. */
+  readonly cluster?: string | undefined;
+};
+
+export type Contexts = {
+  readonly current: string;
+  readonly all: ReadonlyMap<string, Context>;
+};
 
 /** Loose, so that a context keeps the keys of a later version. */
 const ENTRY = v.looseObject({
@@ -12,12 +23,12 @@ const ENTRY = v.looseObject({
   cluster: v.optional(v.string()),
 });
 const FILE = v.object({
-  current: v.optional(v.string(), LOCAL_CONTEXT),
+  current: v.optional(v.string()),
   contexts: v.optional(v.array(ENTRY), []),
 });
 
 /** @throws CommandError */
-export function parseContexts(text: string, path: string): Contexts {
+export function parseContexts(text: string, path: string, defaultContext: string): Contexts {
   const invalid = (reason: string): CommandError =>
     new CommandError(`cannot read ${path}: ${reason}; correct or delete the file`);
   let data: unknown;
@@ -31,7 +42,7 @@ export function parseContexts(text: string, path: string): Contexts {
     const [issue] = result.issues;
     throw invalid(`${v.getDotPath(issue) ?? 'top level'}: ${issue.message}`);
   }
-  const { current, contexts } = result.output;
+  const { current = defaultContext, contexts } = result.output;
   return { current, all: new Map(contexts.map(({ name, ...context }) => [name, context])) };
 }
 

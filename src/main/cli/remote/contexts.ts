@@ -5,24 +5,13 @@ import { dirname, join } from 'node:path';
 import { writeFileAtomic } from '../../../shared/host/files.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
+import type { Context, Contexts } from './contexts-format.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The context of this host's own node. It is not stored. */
 export const LOCAL_CONTEXT = 'default';
 export const CONTEXT_NAME_MAX = 64;
-
-export type Context = {
-  /** `ssh://` addresses of managers. */
-  readonly addresses: readonly string[];
-  /** The cluster's ID, if a manager was reached when the context was added. */
-  readonly cluster?: string | undefined;
-};
-
-export type Contexts = {
-  readonly current: string;
-  readonly all: ReadonlyMap<string, Context>;
-};
 
 export function contextsFile(environment: Environment = process.env): string {
   const config = environment['XDG_CONFIG_HOME'] ?? '';
@@ -46,7 +35,7 @@ export async function readContexts(path = contextsFile()): Promise<Contexts> {
   }
   // Loaded only for users who have contexts.
   const { parseContexts } = await import('./contexts-format.ts');
-  return parseContexts(text, path);
+  return parseContexts(text, path, LOCAL_CONTEXT);
 }
 
 const isMissing = (error: unknown): boolean =>

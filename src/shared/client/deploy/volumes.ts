@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { MountType } from '../../wire/gen/types.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
-import { checkVolumeOwners } from './volume-owners.ts';
+import { checkVolumeOwners } from './volume-clashes.ts';
 
 /** The changes in words; undefined if the leader refuses them. */
 type Details = readonly string[] | undefined;

@@ -6,7 +6,7 @@
 import { grownInt32 } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import { hasLeft } from './filters.ts';
-import type { Filing } from './leaf.ts';
+import type { Filing } from './ladder.ts';
 import type { NodeTable } from './node-table.ts';
 import { evenRank } from './order.ts';
 import type { Tally } from './tally.ts';

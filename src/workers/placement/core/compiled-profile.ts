@@ -5,10 +5,11 @@ import type { Plugin } from '../../../shared/model/plugins.ts';
 import { parseConstraints, type Constraint } from '../../../shared/model/constraints.ts';
 import type { HostNeeds } from '../../../shared/model/host-needs.ts';
 import { architectureName } from '../../../shared/model/node-fit.ts';
-import { preferenceOf } from '../../../shared/model/preferences.ts';
-import type { Level } from './order.ts';
-import type { Kept } from './pools.ts';
+import { type Preference, preferenceOf } from '../../../shared/model/preferences.ts';
 import { roomsFor, type RoomMask } from './room.ts';
+
+/** A preference that divides nodes into branches. */
+export type Level = Exclude<Preference, { readonly by: 'pack' }>;
 
 export type CompiledProfile = {
   readonly constraints: readonly Constraint[];
@@ -46,9 +47,6 @@ export type CompiledProfile = {
   wasted: number;
   /** Journal position at which no node could take a task of any service, -1 before. */
   exhaustedAt: number;
-  /** The pools found last for it, with and without what it prefers; kept by the pools, which so look up a key once. */
-  tree: Kept | undefined;
-  flat: Kept | undefined;
 };
 
 export function compileProfile(profile: Profile): CompiledProfile {
@@ -101,8 +99,6 @@ export function compileProfile(profile: Profile): CompiledProfile {
     flatNarrowKey: JSON.stringify([ofFacts, [], ofTaking]),
     wasted: 0,
     exhaustedAt: -1,
-    tree: undefined,
-    flat: undefined,
   };
 }
 

@@ -6,8 +6,9 @@
  * During a search the branches stand in a binary heap. Only the best of them ever changes, by getting a task.
  */
 import type { Choice } from './choice.ts';
+import type { Level } from './compiled-profile.ts';
 import type { Leaf } from './leaf.ts';
-import { branchRank, type Level } from './order.ts';
+import { branchRank } from './order.ts';
 import type { PackedLeaf } from './packed-leaf.ts';
 
 export type Branch = Leaf | PackedLeaf | Fork;

@@ -12,6 +12,19 @@ import { highestRoom, type RoomMask, ROOMS } from './room.ts';
  */
 export type Cursor = { rung: number; room: number; from: number; set: NumberSet | undefined };
 
+/** A ladder, and the number of nodes in it. */
+export type Filed = { readonly ladder: Ladder; filed: number };
+
+/** Tracks which ladder each node is in. */
+export type Filing = {
+  /** Whether the node is in a ladder. */
+  readonly isEligible: (node: number) => boolean;
+  /** Called when a node has too few free resources for the tasks of the search. */
+  readonly refuse: (node: number, leaf: Filed) => void;
+  /** Files a node again if its position is out of date; true if it moved. */
+  readonly refile: (node: number, leaf: Filed) => boolean;
+};
+
 /** The place of a walk that has not been started. */
 export function newCursor(): Cursor {
   return { rung: 0, room: 0, from: 0, set: undefined };

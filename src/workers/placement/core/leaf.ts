@@ -9,21 +9,8 @@
  */
 import { grownFloat64, grownInt32, Int32List } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
-import { Ladder, newCursor } from './ladder.ts';
+import { type Filing, Ladder, newCursor } from './ladder.ts';
 import { nodeOfRank } from './order.ts';
-
-/** Where nodes are filed. */
-export type Filed = { readonly ladder: Ladder; filed: number };
-
-/** Who keeps note of where nodes are filed. */
-export type Filing = {
-  /** Whether the node is in a ladder. */
-  readonly isEligible: (node: number) => boolean;
-  /** Hears that a node has too little left for the tasks of the search. */
-  readonly refuse: (node: number, leaf: Filed) => void;
-  /** Files a node again if it is not where it belongs by now; true if it moved. */
-  readonly refile: (node: number, leaf: Filed) => boolean;
-};
 
 /** What a leaf and its forks count: active tasks of the service on the nodes below. */
 export type Counted = { count: number; readonly parent: Counted | undefined };

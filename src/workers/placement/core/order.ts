@@ -9,7 +9,7 @@
  *
  * Nothing is left to chance: the lower number decides in the end. Ranks are compared as numbers, and lower is better.
  */
-import type { Preference } from '../../../shared/model/preferences.ts';
+import type { Level } from './compiled-profile.ts';
 import { NODES_MAX, type NodeTable } from './node-table.ts';
 import { ROOMS } from './room.ts';
 
@@ -30,9 +30,6 @@ export function packedRank(nodes: NodeTable, node: number): number {
 
 /** The node that a rank belongs to. */
 export const nodeOfRank = (rank: number): number => rank - Math.floor(rank / NODES_MAX) * NODES_MAX;
-
-/** What parts nodes into branches. */
-export type Level = Exclude<Preference, { readonly by: 'pack' }>;
 
 /** The values of an affinity's branches. */
 export const LIKED = 'liked';

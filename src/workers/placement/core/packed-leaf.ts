@@ -3,8 +3,8 @@
  * better by it, so it stays the first of a heap until it can take no more.
  */
 import type { Choice } from './choice.ts';
-import { Ladder, newCursor } from './ladder.ts';
-import type { Counted, Filing } from './leaf.ts';
+import { type Filing, Ladder, newCursor } from './ladder.ts';
+import type { Counted } from './leaf.ts';
 import { packedRank } from './order.ts';
 import { ALL_ROOMS } from './room.ts';
 

@@ -17,12 +17,13 @@ import {
   subjectLabel,
 } from '../../../shared/model/constraints.ts';
 import { grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
-import type { CompiledProfile } from './compiled-profile.ts';
+import type { CompiledProfile, Level } from './compiled-profile.ts';
 import { hasLeft, PASSES, UNKNOWN, verdict } from './filters.ts';
 import { Fork, type Branch } from './fork.ts';
-import { type Filed, Leaf } from './leaf.ts';
+import type { Filed } from './ladder.ts';
+import { Leaf } from './leaf.ts';
 import type { NodeTable } from './node-table.ts';
-import { type Level, LIKED, OTHER } from './order.ts';
+import { LIKED, OTHER } from './order.ts';
 import { PackedLeaf } from './packed-leaf.ts';
 
 /** What a node's leaf is when the node is unknown. */

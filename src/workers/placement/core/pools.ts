@@ -14,7 +14,7 @@ const POOLS_MIN = 16;
 const FLAT = { levels: [], isPacked: false } as const;
 
 /** A pool in use. */
-export type Kept = {
+type Kept = {
   readonly key: string;
   readonly pool: Pool;
   readonly isNarrow: boolean;
@@ -27,6 +27,9 @@ export type Kept = {
 export class Pools {
   readonly #nodes: NodeTable;
   readonly #byKey = new Map<string, Kept>();
+  /** The last pool of each profile, with and without its preferences. They save a lookup by the long key. */
+  readonly #trees = new WeakMap<CompiledProfile, Kept>();
+  readonly #flats = new WeakMap<CompiledProfile, Kept>();
   #clock = 0;
 
   constructor(nodes: NodeTable) {
@@ -38,11 +41,11 @@ export class Pools {
     if (profile.prefersNothing) return this.flat(profile);
     const { levels, isPacked } = profile;
     const isNarrow = this.#isNarrow(profile);
-    let kept = profile.tree;
+    let kept = this.#trees.get(profile);
     if (kept === undefined || kept.isNarrow !== isNarrow || !kept.isKept) {
       const key = isNarrow ? profile.narrowKey : profile.poolKey;
       kept = this.#keep(key, profile, { levels, isPacked, isNarrow });
-      profile.tree = kept;
+      this.#trees.set(profile, kept);
     }
     return this.#use(kept);
   }
@@ -50,11 +53,11 @@ export class Pools {
   /** The pool of a profile as if it preferred nothing, up to date. */
   flat(profile: CompiledProfile): Pool {
     const isNarrow = this.#isNarrow(profile);
-    let kept = profile.flat;
+    let kept = this.#flats.get(profile);
     if (kept === undefined || kept.isNarrow !== isNarrow || !kept.isKept) {
       const key = isNarrow ? profile.flatNarrowKey : profile.flatKey;
       kept = this.#keep(key, profile, { ...FLAT, isNarrow });
-      profile.flat = kept;
+      this.#flats.set(profile, kept);
     }
     return this.#use(kept);
   }
