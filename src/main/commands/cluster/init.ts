@@ -5,9 +5,9 @@ import { argument } from '../../cli/arguments.ts';
 import { OutputCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withRemote } from '../../cli/connection.ts';
+import type { Context } from '../../cli/remote/contexts-format.ts';
 import {
   checkContextName,
-  type Context,
   CONTEXT_NAME_MAX,
   readContexts,
   updateContexts,
