@@ -2,6 +2,7 @@
  * Decides what one alert sends, and when. It keeps only timers: what was sent is in the `AlertState`, so a new
  * planner with the same state continues where the last one stopped.
  */
+import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { isMuted } from '../../../shared/model/alerts.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import {
@@ -14,7 +15,7 @@ import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import { FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
 import { clip } from './text.ts';
 
-const RETRY_MS = { first: 5000, max: 300_000 } as const;
+const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
 export const GIVE_UP_MS = 86_400_000;
 export const FLAP_HOLD_MAX_MS = 1_800_000;
 
@@ -146,7 +147,7 @@ export class Planner {
     }
     if (state.error !== '' && nowMs < this.#retryMs) return undefined;
     if (this.#attempts > 0 && nowMs - pending.createdMs >= GIVE_UP_MS) return { kind: 'drop' };
-    this.#retryMs = nowMs + Math.min(RETRY_MS.max, RETRY_MS.first * 2 ** this.#attempts);
+    this.#retryMs = nowMs + backoffMs(RETRY, this.#attempts);
     this.#attempts += 1;
     return { kind: 'send', message: pending };
   }

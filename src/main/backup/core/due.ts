@@ -1,4 +1,5 @@
 /** When a volume's backup and its repository's maintenance are due. */
+import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { ScheduleError, type Times, timesOf } from '../../../shared/spec/cron.ts';
 import type { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
@@ -46,9 +47,10 @@ export function failedAgain(
   return { error, at, since: before?.since ?? at, count: (before?.count ?? 0) + 1 };
 }
 
-/** The delay doubles from a minute up to an hour. */
+const RETRY = { firstMs: MINUTE_MS, maxMs: HOUR_MS } as const;
+
 const mayRetry = ({ at, count }: VolumeFailure, nowMs: number): boolean =>
-  nowMs >= millisOf(at) + Math.min(HOUR_MS, MINUTE_MS * 2 ** (count - 1));
+  nowMs >= millisOf(at) + backoffMs(RETRY, count - 1);
 
 export function isBackupDue(
   { schedule, dueAt, failure }: VolumeBackupState,

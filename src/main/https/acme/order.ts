@@ -1,5 +1,6 @@
 /** Takes an order from whatever state it is in to its certificate, so that any leader can continue it. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backoffMs } from '../../../shared/kit/backoff.ts';
 import type { CertificateOrder } from '../../../shared/wire/gen/certificates.ts';
 import { siteRequest } from '../../x509/sites.ts';
 import type { AcmeClient } from './client.ts';
@@ -50,8 +51,7 @@ export async function completeOrder(
 ): Promise<string> {
   const { client, host, signal } = run;
   const handled = new Set<string>();
-  let pauseMs = POLL.firstMs;
-  for (let waitedMs = 0; ;) {
+  for (let waitedMs = 0, polls = 0; ; polls += 1) {
     const { json: order, retryAfterMs } = await client.post(url);
     const status = textOf(order, 'status');
     if (status === 'valid') return (await client.post(requiredText(order, 'certificate'))).text;
@@ -60,10 +60,10 @@ export async function completeOrder(
     if (status === 'ready' && !handled.has(status)) {
       const csr = siteRequest(keyPem, host).toString('base64url');
       await client.post(requiredText(order, 'finalize'), { csr });
-      pauseMs = POLL.firstMs;
+      polls = 0;
     }
     handled.add(status);
-    const waitMs = Math.max(pauseMs, retryAfterMs);
+    const waitMs = Math.max(backoffMs(POLL, polls), retryAfterMs);
     waitedMs += waitMs;
     if (waitedMs > POLL.totalMs) {
       throw new AcmeError(`the authority has not completed the order: it is ${oneLine(status)}`, {
@@ -71,6 +71,5 @@ export async function completeOrder(
       });
     }
     await sleep(waitMs, undefined, { signal });
-    pauseMs = Math.min(pauseMs * 2, POLL.maxMs);
   }
 }
