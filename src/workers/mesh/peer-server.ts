@@ -19,7 +19,7 @@ import type { Destination } from './core/backends.ts';
 import { PEER, REQUEST_PATH } from './peer-limits.ts';
 import type { PeerRequests } from './peer-requests.ts';
 import { nodeOf } from './peers.ts';
-import type { PortHost } from './published-port.ts';
+import type { PortHost } from './port-use.ts';
 import type { OnActivity } from './traffic.ts';
 import { relayToVolumes, VOLUMES_PATH } from './volume-relay.ts';
 

@@ -7,41 +7,12 @@ import type { MeshPort } from '../../shared/lanes/mesh.ts';
 import { addressesOf, protocolWord } from '../../shared/model/port-options.ts';
 import type { Endpoint } from './core/restart-rules.ts';
 import type { ServedPort } from './core/backends.ts';
-import type { LocalAddresses } from './local-addresses.ts';
-import type { PortLimits } from './port-limits.ts';
 import { lacksFamily, listenProblem, reservedProblem } from './port-problems.ts';
+import type { Listening, PortHost } from './port-use.ts';
 import { listenTcp } from './tcp.ts';
-import type { Traffic } from './traffic.ts';
 import { listenUdp } from './udp-listener.ts';
-import type { Dialler } from './dial.ts';
 
 const RETRY_MS = 2000;
-
-/** What all ports of a node share. */
-export type PortHost = {
-  readonly publish: readonly string[];
-  readonly dialler: Dialler;
-  readonly limits: PortLimits;
-  readonly traffic: Traffic;
-  readonly addresses: LocalAddresses;
-  /** The port can be had now, or cannot. */
-  readonly onChange: () => void;
-};
-
-/** What a protocol's listener needs of its port. */
-export type PortUse = {
-  /** As the leader told it last. */
-  readonly served: () => ServedPort;
-  readonly host: PortHost;
-  readonly counters: { connections: number; bytes: number; refused: number };
-};
-
-/** Something that listens. */
-export type Listening = {
-  close(): void;
-  /** What does not work although it listens. */
-  readonly problem?: string;
-};
 
 export class PublishedPort {
   readonly #host: PortHost;

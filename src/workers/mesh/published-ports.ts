@@ -10,7 +10,8 @@ import type { Destination, ServedPort, Backends } from './core/backends.ts';
 import type { Dialler } from './dial.ts';
 import { LocalAddresses } from './local-addresses.ts';
 import { type HostLimits, PortLimits } from './port-limits.ts';
-import { type PortHost, PublishedPort } from './published-port.ts';
+import type { PortHost } from './port-use.ts';
+import { PublishedPort } from './published-port.ts';
 import { Traffic } from './traffic.ts';
 
 /** How often counters are reported. */

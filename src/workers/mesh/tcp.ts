@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream';
 import { proxyHeader } from './core/proxy-header.ts';
 import { pipeBoth } from './pipe-both.ts';
 import { sessionOf } from './peers.ts';
-import type { Listening, PortUse } from './published-port.ts';
+import type { Listening, PortUse } from './port-use.ts';
 
 const KEEPALIVE_MS = 60_000;
 const BACKLOG = 4096;

@@ -6,7 +6,7 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { whyOf } from '../../shared/kit/why.ts';
 import { lacksAddress } from './port-problems.ts';
-import type { Listening, PortUse } from './published-port.ts';
+import type { Listening, PortUse } from './port-use.ts';
 import { UdpPort } from './udp.ts';
 
 type Where = { readonly host: string; readonly port: number };

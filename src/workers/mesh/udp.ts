@@ -3,7 +3,7 @@ import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';
 import type { Flow } from './core/flows.ts';
 import { framed, Unframer } from './datagrams.ts';
-import type { Listening, PortUse } from './published-port.ts';
+import type { Listening, PortUse } from './port-use.ts';
 
 /** After this much silence a client that comes again is a new one. */
 const IDLE_MS = 60_000;
