@@ -25,3 +25,6 @@ export type Send = (
   message: AlertMessage,
   signal: AbortSignal,
 ) => Promise<string | undefined>;
+
+/** Planners measure how long a problem lasts by observing it at this interval. */
+export const TICK_MS = 500;

@@ -1,10 +1,8 @@
 /** The leader's controller of alerts. Its one key is reconciled periodically while the cluster has alerts. */
 import { type Job, type JobTerm, resultOf } from '../store/controller.ts';
+import { TICK_MS } from './context.ts';
 import type { LeaderSender } from './senders.ts';
 import { allAlerts, isAlertChange } from './stored.ts';
-
-/** Planners measure how long a problem lasts by observing it at this interval. */
-export const TICK_MS = 500;
 
 /** @param load loads the code that sends, and returns a function that creates the sender */
 export function alertsController(
