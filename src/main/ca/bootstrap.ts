@@ -1,6 +1,4 @@
-/**
- * The first identities: a new cluster's root and first manager, or a node that joins.
- */
+/** Creates a node's first identity, by initializing a cluster or by joining one. */
 import type { Env } from '../../shared/kit/env.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { Certificate, IssuanceStatusState, RootCA } from '../../shared/wire/gen/types.ts';
@@ -21,7 +19,7 @@ import { newJoinToken, parseJoinToken, rootHash } from './tokens.ts';
 
 const FIPS_PREFIX = 'FIPS.';
 
-/** This node has no FIPS-validated cryptography, and the cluster asks for it. */
+/** The cluster requires FIPS-validated cryptography, which this node lacks. */
 class FipsError extends Error {
   override readonly name = 'FipsError';
 
@@ -31,8 +29,8 @@ class FipsError extends Error {
 }
 
 /**
- * Founds a cluster: a new root and a manager certificate signed by it, both kept in `store`, the key
- * with `headers`. The root's key is returned and not kept there: it belongs into the cluster object.
+ * Initializes a cluster: creates a root CA and a manager certificate, and saves both in `store`,
+ * the node key with `headers`. The root's key is only returned, to be stored in the cluster object.
  */
 export async function foundCluster(
   store: KeyStore,
@@ -56,7 +54,7 @@ export type JoinOptions = {
   readonly address: string;
   readonly token: string;
   readonly availability?: NodeSpecAvailability;
-  /** The node that this was until its certificate expired. */
+  /** The node's previous identity, if its certificate has expired. */
   readonly returning?: Returning | undefined;
   /** Kept with the key of a node that joins as a manager. */
   readonly managerHeaders?: Readonly<Record<string, string>>;
@@ -66,9 +64,10 @@ export type JoinOptions = {
 };
 
 /**
- * Joins a cluster: its root by the token's digest, then a certificate by the token's secret.
+ * Joins a cluster: verifies its root CA with the token's digest, then gets a certificate with the
+ * token's secret.
  *
- * @throws TokenError, FipsError, CertificateError, RpcError: each tells the user what to mend.
+ * @throws TokenError, FipsError, CertificateError, RpcError: each tells the user what to fix.
  */
 export async function joinCluster(options: JoinOptions): Promise<SecurityContext> {
   const { store, address, token, env, log, signal } = options;
@@ -86,7 +85,7 @@ export async function joinCluster(options: JoinOptions): Promise<SecurityContext
   if (identity.organization.startsWith(FIPS_PREFIX)) throw new FipsError();
   await store.saveRoot(root.certificatePem);
   const headers = identity.role === Role.MANAGER ? options.managerHeaders : {};
-  // What a node that returns has kept with its key is still its own.
+  // A returning node keeps its key file's headers.
   const merged = (kept: Headers): Headers => ({ ...kept, ...headers });
   await store.save(issued.certificatePem, issued.keyPem, options.returning ? merged : headers);
   return new SecurityContext(identity, store);

@@ -7,7 +7,7 @@ import { Cipher, DecryptError } from '../raft/log/cipher.ts';
 /** The headers before the key in its file. */
 export type Headers = Readonly<Record<string, string>>;
 
-/** Keys of the raft log, the one in use and the one that is to follow. */
+/** The raft log's current and pending data keys. */
 const SECRET: ReadonlySet<string> = new Set(['raft-dek', 'raft-dek-pending']);
 const PREFIX = 'sealed ';
 
@@ -28,7 +28,7 @@ export function encryptHeaders(headers: Headers, unlockKey: Uint8Array | undefin
   );
 }
 
-/** @throws SealError when a header was changed; the node's own key tells whether the unlock key is right */
+/** @throws DecryptError if a header was modified; a wrong unlock key fails on the node key */
 export function decryptHeaders(headers: Headers, unlockKey: Uint8Array | undefined): Headers {
   return changed(headers, (name, value) => {
     if (!value.startsWith(PREFIX)) return value;

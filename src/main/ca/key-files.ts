@@ -1,10 +1,9 @@
 /**
- * A node's identity on disk: root, certificate and key.
+ * A node's identity on disk: root CA, certificate and key.
  *
- * Certificate and key change together, so the pair goes to temporary files first and is renamed into
- * place, key before certificate: whatever a crash leaves, the files in place or the temporary
- * certificate fit the key, and `load` picks what fits. The key file also carries headers, in which
- * the raft log keeps its data key.
+ * Certificate and key change together, so both are written to temporary files and then renamed, key
+ * first. After any crash, either the current or the temporary certificate matches the key, and
+ * `load` picks that one. The key file also has headers, which hold the raft log's data key.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
@@ -30,13 +29,13 @@ export type StoredIdentity = {
   readonly headers: Headers;
 };
 
-/** Where a node keeps its identity; a store that locks its key takes the unlock key when made. */
+/** Storage for a node's identity. An encrypting store takes the unlock key at construction. */
 export type KeyStore = {
   readonly loadRoot: () => Promise<string | undefined>;
   readonly saveRoot: (rootPem: string) => Promise<void>;
   /** @throws LockedError, CertificateError */
   readonly load: () => Promise<StoredIdentity | undefined>;
-  /** Headers stay as they are unless given, or made of those in place. */
+  /** Keeps the current headers unless `headers` replaces or transforms them. */
   readonly save: (
     certificatePem: string,
     keyPem: string,
@@ -72,11 +71,11 @@ function fits(certificatePem: string | undefined, keyPem: string): boolean {
   try {
     return new X509Certificate(certificatePem).checkPrivateKey(createPrivateKey(keyPem));
   } catch {
-    return false; // half-written: as good as absent
+    return false; // treat a partly written file as absent
   }
 }
 
-/** The key in `text` as plain PKCS#8, whatever it is wrapped in. */
+/** The key in `text` as unencrypted PKCS#8. */
 function unlock(text: string, unlockKey: Uint8Array | undefined): string {
   const [block] = parsePem(text);
   if (block === undefined) throw new CertificateError('the node key file contains no PEM block');
@@ -111,7 +110,7 @@ function lock(keyPem: string, headers: Headers, unlockKey: Uint8Array | undefine
   return formatPem(block.label, block.der, encryptHeaders(headers, unlockKey));
 }
 
-/** The files of `<state directory>/certificates`. What changes them goes one after the other. */
+/** The files of `<state directory>/certificates`. Changes are serialized. */
 export class KeyFiles implements KeyStore {
   readonly #directory: string;
   #unlockKey: Uint8Array | undefined;
@@ -122,7 +121,7 @@ export class KeyFiles implements KeyStore {
     this.#unlockKey = unlockKey;
   }
 
-  /** What opens the files from now on. @throws LockedError, and nothing has changed, when it does not */
+  /** Sets the unlock key. @throws LockedError, changing nothing, if it is wrong */
   async unlock(unlockKey: Uint8Array): Promise<void> {
     await this.#alone(async () => {
       const before = this.#unlockKey;
@@ -143,7 +142,7 @@ export class KeyFiles implements KeyStore {
     return Buffer.compare(unlockKey, this.#unlockKey) === 0;
   }
 
-  /** Locks the files with another key, or opens them for good: one write, so that one of the two keys fits. */
+  /** Re-encrypts with another key, or decrypts. The write is atomic, so one of the keys works. */
   relock(unlockKey: Uint8Array | undefined, headers: Headers = {}): Promise<void> {
     return this.#alone(async () => {
       const stored = await this.#load();
@@ -182,7 +181,7 @@ export class KeyFiles implements KeyStore {
     });
 
   /**
-   * Changes the headers, all or nothing: `change` gets those in place. Key and certificate stay.
+   * Atomically replaces the headers with `change` of the current ones.
    * @throws LockedError, CertificateError
    */
   readonly updateHeaders = (change: (headers: Headers) => Headers): Promise<void> =>
@@ -200,7 +199,7 @@ export class KeyFiles implements KeyStore {
 
   #alone<T>(run: () => Promise<T>): Promise<T> {
     const mine = this.#last.then(run);
-    this.#last = mine.catch(() => undefined); // the next one runs whatever befell this one
+    this.#last = mine.catch(() => undefined); // a failure must not block the next one
     return mine;
   }
 
@@ -214,7 +213,7 @@ export class KeyFiles implements KeyStore {
     await syncDirectory(this.#directory);
   }
 
-  /** The certificate that fits the key: the one in place, or one that a crash left half renamed. */
+  /** The certificate that matches the key: the current one, or a temporary one left by a crash. */
   async #matchingCertificate(keyPem: string): Promise<string | undefined> {
     const inPlace = await readIfThere(this.#path(FILES.certificate));
     if (fits(inPlace, keyPem)) return inPlace;

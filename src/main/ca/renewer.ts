@@ -1,7 +1,6 @@
 /**
- * Keeps a node's certificate fresh: asks for a new one in time, or when told to.
- *
- * One loop waits for the next moment or a force; a failed attempt is tried again with growing pauses.
+ * Renews a node's certificate before it expires, or on demand. Failed attempts are retried with
+ * exponential backoff.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
@@ -18,36 +17,36 @@ import { type NodeIdentity, readIdentity, type SecurityContext } from './securit
 export type RenewerOptions = {
   readonly security: SecurityContext;
   /**
-   * Where attempt number `attempt` (from 1) goes. A manager asks its own control socket first, and
-   * after a failure another manager.
+   * The target of attempt number `attempt` (from 1). A manager tries its own control socket first,
+   * then another manager.
    */
   readonly approach: (attempt: number, identity: NodeIdentity) => ChannelTarget;
-  /** What the key file is to carry with a new certificate; as it is unless given. */
+  /** The key file's headers for a new certificate; unchanged by default. */
   readonly headers?: (next: NodeIdentity, kept: Headers) => Headers;
   readonly env: Env;
   readonly log: Log;
-  /** Only tests wait otherwise. */
+  /** Overridden only in tests. */
   readonly pauses?: Pauses;
 };
 
 export type Pauses = {
   readonly forcedDelayMs: number;
-  /** After so many failures in a row. */
+  /** The delay after this many consecutive failures. */
   readonly backoffMs: (failures: number) => number;
 };
 
 const PAUSES: Pauses = { forcedDelayMs: RENEWAL_LIMITS.forcedDelayMs, backoffMs: renewalRetryMs };
 
-/** Longer waits are cut into pieces, since timers hold no more than 2^31 ms. */
+/** Longer waits are split, because timers overflow at 2^31 ms. */
 const WAIT_PIECE_MS = 86_400_000;
 
 export class Renewer {
   readonly #options: RenewerOptions;
   readonly #pauses: Pauses;
   readonly #stopping = new AbortController();
-  /** Aborted to end the wait for the next moment. */
+  /** Aborted to interrupt the current wait. */
   #waking = new AbortController();
-  /** `undefined`: renew when it is time. */
+  /** Undefined unless a renewal is forced. */
   #forced: { readonly role: Role | undefined } | undefined;
   #running: Promise<void> | undefined;
 
@@ -61,8 +60,8 @@ export class Renewer {
   }
 
   /**
-   * Renews now; with `role`, until the new certificate carries that role. A role asked for before stays
-   * asked for when none is named.
+   * Renews now; with `role`, until the certificate has that role. Without `role`, a previously
+   * requested one still applies.
    */
   force(role?: Role): void {
     this.#forced = { role: role ?? this.#forced?.role };
@@ -83,7 +82,7 @@ export class Renewer {
       if (this.#stopping.signal.aborted) return;
       const forced = this.#forced;
       failures = (await this.#attempt()) ? 0 : failures + 1;
-      // Who forced meanwhile knows more than the attempt that failed.
+      // A new force request resets the backoff.
       if (this.#forced !== forced) failures = 0;
     }
   }
@@ -96,7 +95,7 @@ export class Renewer {
     }
   }
 
-  /** Waits so long, or until a stop or a force ends the wait. */
+  /** Waits for `forMs`, or until `stop` or `force`. */
   async #wait(forMs: number): Promise<void> {
     this.#waking = new AbortController();
     if (this.#stopping.signal.aborted) return;

@@ -1,4 +1,4 @@
-/** Who this node is at the moment: root, certificate and key, and what follows from them. */
+/** This node's current identity: root CA, certificate and key. */
 import { NodeRole, type NodeTLSInfo } from '../../shared/wire/gen/types.ts';
 import { type Identity, Role } from '../rpc/authorise.ts';
 import type { Credentials } from '../rpc/listener.ts';
@@ -14,30 +14,30 @@ import type { Headers } from './encrypted-headers.ts';
 import type { KeyStore } from './key-files.ts';
 import { RootCa } from './root.ts';
 
-/** Everything that a node's certificate says, with the certificate. */
+/** A node's certificate and its parsed fields. */
 export type NodeIdentity = Identity & {
   readonly role: Role;
   readonly credentials: Credentials;
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
-  /** What a node tells about its trust in its description. */
+  /** The TLS information for the node's description. */
   readonly tlsInfo: NodeTLSInfo;
 };
 
 const isRole = (text: string): text is Role => text === Role.MANAGER || text === Role.WORKER;
 
-/** The certificate's role as the store writes it. */
+/** Converts a certificate's role to the store's. */
 export const nodeRoleOf = (role: Role): NodeRole =>
   role === Role.MANAGER ? NodeRole.MANAGER : NodeRole.WORKER;
 
-/** The store's role as certificates write it. */
+/** Converts the store's role to a certificate's. */
 export const roleOf = (role: NodeRole): Role =>
   role === NodeRole.MANAGER ? Role.MANAGER : Role.WORKER;
 
 /**
- * Reads a node's certificate, which must verify against `rootPem` and fit the key.
+ * Parses a node's certificate, which must verify against `rootPem` and match the key.
  *
- * @throws CertificateError saying what is wrong.
+ * @throws CertificateError
  */
 export function readIdentity(credentials: Credentials, nowMs: number): NodeIdentity {
   const root = RootCa.parse(credentials.rootPem);
@@ -88,16 +88,16 @@ export class SecurityContext {
     return this.#identity.credentials;
   }
 
-  /** Hears every new identity from now on. Returns the function that stops it. */
+  /** Calls `listener` with every later identity. Returns a function that unsubscribes. */
   watch(listener: (identity: NodeIdentity) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
   /**
-   * Adopts a new certificate and key, on disk first, with what else the key file is to carry then.
+   * Saves a new certificate and key, with updated headers, and then uses them.
    *
-   * @throws CertificateError when it is not a certificate of this cluster and this node.
+   * @throws CertificateError if the certificate is not for this cluster and this node.
    */
   async renew(
     { certificatePem, keyPem }: Omit<Credentials, 'rootPem'>,
@@ -131,7 +131,7 @@ export class SecurityContext {
   }
 }
 
-/** The node's certificate is past its time: a manager renews it only for a join token. */
+/** The node's certificate has expired, so renewing it requires a join token. */
 export class ExpiredError extends CertificateError {
   readonly identity: NodeIdentity;
 
@@ -148,13 +148,13 @@ export class ExpiredError extends CertificateError {
 }
 
 /**
- * The identity that `store` keeps; `undefined` when this node has none yet.
+ * Loads the identity from `store`; `undefined` if this node has none yet.
  *
- * A manager whose certificate has expired goes on with it: it is renewed over the manager's own
- * control socket, which no certificate guards. (SwarmKit does not start then.)
+ * A manager starts even with an expired certificate, and renews it over its own control socket,
+ * which needs none. (SwarmKit refuses to start.)
  *
- * @throws LockedError; ExpiredError on a worker; CertificateError when the files are damaged or do
- * not belong together.
+ * @throws LockedError; ExpiredError on a worker; CertificateError if the files are corrupt or do
+ * not match.
  */
 export async function loadSecurityContext(
   store: KeyStore,

@@ -1,7 +1,7 @@
 /**
- * One search for nodes for the tasks of one shape: what the branches of a pool need to know while it
- * lasts. It gathers what the service has on each node and which nodes are tainted for the shape, and
- * says how good a node is (`order.ts`) and whether it may be given one more task.
+ * The state of one search for nodes for a shape's tasks, shared by a pool's branches. It has the
+ * service's task count on each node and the nodes tainted for the shape. It ranks nodes
+ * (`order.ts`) and checks whether they can take another task.
  */
 import { grownInt32 } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
@@ -11,10 +11,10 @@ import type { NodeTable } from './node-table.ts';
 import { evenRank } from './order.ts';
 import type { Tally } from './tally.ts';
 
-/** What it costs to come to a node along the ladder, in the time in which one is listed and sorted. */
+/** The cost of visiting a node along the ladder, relative to listing and sorting one. */
 const PASSING_COST = 3;
 
-/** Above every number of replicas. */
+/** An exclusive upper bound on replica counts. */
 const REPLICAS_MAX = 2 ** 31;
 
 export class Choice {
@@ -22,23 +22,23 @@ export class Choice {
   readonly #tally: Tally;
   #service = -1;
   #profile: CompiledProfile | undefined;
-  /** Nodes for which all columns have room. */
+  /** The capacity of the columns, in nodes. */
   #room = 0;
-  /** For each node the active tasks of the service, during the search, otherwise 0; and the tally's entry of them. */
+  /** Two words per node: the service's active tasks (0 outside a search) and their tally entry. */
   #counted = new Int32Array(0);
   /** Failures on each tainted node, during the search; otherwise 0. */
   #taint = new Int32Array(0);
   #links = new Int32Array(0);
-  /** How many eligible nodes without taint have, or had in this search, so many replicas. */
+  /** By replica count: the eligible, untainted nodes that have it or had it in this search. */
   #levels = new Int32Array(16);
-  /** Above every number of replicas that is counted there. */
+  /** An exclusive upper bound on the levels in use. */
   #levelsEnd = 0;
-  /** How many nodes the level has that was found last. */
+  /** The node count of the last level found. */
   #levelNodes = 0;
-  /** Nodes that may be chosen at all, and tasks that are still to be placed: about. */
+  /** Estimates of the eligible nodes and the tasks left to place. */
   #eligible = 0;
   #left = 0;
-  /** A node is marked once at most. */
+  /** Each node is marked at most once. */
   #marked = new Int32Array(0);
   #markedCount = 0;
   /** How many of them had tasks of the service when the search began. */
@@ -59,12 +59,12 @@ export class Choice {
     return this.#profile;
   }
 
-  /** For each node the next one on its list; the lists are their owners'. */
+  /** The next-node links for the leaves' lists. */
   get links(): Int32Array {
     return this.#links;
   }
 
-  /** @param of how many nodes are eligible, and how many tasks want one */
+  /** @param of the number of eligible nodes, and of tasks to place */
   begin(
     service: number,
     profile: CompiledProfile,
@@ -81,7 +81,7 @@ export class Choice {
     this.#tally.list(service, this.#marked, this.#counted);
   }
 
-  /** Goes on with the search that was not ended, for so many tasks more. */
+  /** Continues the current search for more tasks. */
   goOn(tasks: number): void {
     this.#left = tasks;
   }
@@ -145,14 +145,15 @@ export class Choice {
   }
 
   /**
-   * Counts the levels as they were before the search; to be called once, while it has given plain nodes only.
+   * Counts the levels as of the search's start. Call it once, while only nodes without replicas or
+   * taint have been chosen.
    *
-   * @returns how many eligible nodes without taint have replicas
+   * @returns how many eligible, untainted nodes have replicas
    */
   countLevels(filing: Pick<Filing, 'isEligible'>): number {
     const marked = this.#marked;
     let counted = 0;
-    // Most are of one level: it is counted once for all that come in a row.
+    // Most nodes have the same level, so count them in runs.
     let level = 0;
     let inRow = 0;
     for (let i = 0; i < this.#before; i++) {
@@ -171,7 +172,7 @@ export class Choice {
     return counted;
   }
 
-  /** So many nodes more have so many replicas. They stay counted where they were: that level is done with. */
+  /** Adds nodes to a level. Their old level is finished, so it is not decremented. */
   countLevel(replicas: number, nodes: number): void {
     if (replicas >= this.#levelsEnd) {
       this.#levelsEnd = replicas + 1;
@@ -181,8 +182,8 @@ export class Choice {
   }
 
   /**
-   * The least number of replicas, from the given one on, that an eligible node without taint has; or -1.
-   * The levels are counted, with all nodes that were given.
+   * The lowest replica count, from `from` up, of an eligible, untainted node; or -1. The levels
+   * must be counted, including the nodes chosen so far.
    */
   nextLevel(from: number): number {
     for (let replicas = from; replicas < this.#levelsEnd; replicas++) {
@@ -192,14 +193,14 @@ export class Choice {
     return -1;
   }
 
-  /** How many nodes the level has that `nextLevel` found. */
+  /** The node count of the level that `nextLevel` found. */
   get levelNodes(): number {
     return this.#levelNodes;
   }
 
   /**
-   * Whether to look for the nodes of the level that `nextLevel` found among all: that costs a step for
-   * each node passed until all tasks have one, while a list costs a step for each node on it.
+   * Whether scanning the ladder for that level is cheaper than listing it. A scan costs a step per
+   * node passed until all tasks are placed; a list costs a step per node on it.
    */
   get isDense(): boolean {
     const nodes = this.#levelNodes;

@@ -1,4 +1,6 @@
-/** A profile made ready for asking: constraints parsed, rooms computed, requests summed by kind. */
+/**
+ * A profile prepared for filtering: constraints parsed, rooms computed, requests summed by kind.
+ */
 import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/placement.ts';
 import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
 import type { Plugin } from '../../../shared/model/plugins.ts';
@@ -20,11 +22,11 @@ export type CompiledProfile = {
   readonly outlastsDrain?: true;
   readonly networkLimits?: readonly NetworkLimit[];
   readonly host?: HostNeeds | undefined;
-  /** What it prefers, outermost first. */
+  /** Its preferences, outermost first. */
   readonly levels: readonly Level[];
-  /** Whether its tasks keep together, after all that. */
+  /** Whether its tasks are packed together within those preferences. */
   readonly isPacked: boolean;
-  /** Whether all branches, and nodes, are equal to the first task of a service but for what is on them. */
+  /** Whether a service's first task ranks branches and nodes only by their load. */
   readonly isEven: boolean;
   readonly prefersNothing: boolean;
   readonly nanoCpus: number;
@@ -32,18 +34,18 @@ export type CompiledProfile = {
   readonly generic: readonly GenericRequest[];
   readonly rooms: RoomMask;
   readonly hostPorts: readonly number[];
-  /** Whether it takes more from a node than processor time and memory. */
+  /** Whether it needs generic resources or host ports. */
   readonly takesMore: boolean;
   /** Infinity for no limit. */
   readonly replicasMax: number;
   /** Equal for profiles that find the same nodes eligible and prefer the same. */
   readonly poolKey: string;
-  /** Equal for profiles that, besides, ask for the same resources and host ports. */
+  /** Equal for profiles that also request the same resources and host ports. */
   readonly narrowKey: string;
-  /** The same keys without what is preferred. */
+  /** The same keys without the preferences. */
   readonly flatKey: string;
   readonly flatNarrowKey: string;
-  /** How often a walk came to a node that had too little left; kept by the walks. */
+  /** How often a walk reached a node without enough room; updated by the walks. */
   wasted: number;
   /** Journal position at which no node could take a task of any service, -1 before. */
   exhaustedAt: number;

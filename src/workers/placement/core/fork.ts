@@ -1,9 +1,9 @@
 /**
- * A level of a pool's tree: the branches into which one preference parts the nodes. The next task goes to
- * the branch that comes first (`branchRank`) among those that can take one; between equal branches, to the
- * one whose best node is better.
+ * An inner level of a pool's tree, where one preference splits the nodes into branches. The next
+ * task goes to the best branch (`branchRank`) that can take it; ties go to the one with the better
+ * node.
  *
- * During a search the branches stand in a binary heap. Only the best of them ever changes, by getting a task.
+ * During a search the branches form a binary heap. Only its top changes, by getting a task.
  */
 import type { Choice } from './choice.ts';
 import type { Level } from './compiled-profile.ts';
@@ -17,11 +17,11 @@ export class Fork {
   readonly parent: Fork | undefined;
   readonly branches = new Map<string, Branch>();
   count = 0;
-  /** How good the best node is, in the terms of the choice. */
+  /** The grade and rank of the best node. */
   grade = 0;
   rank = 0;
   readonly #by: Level['by'];
-  /** All branches, with the values that they are for, and how good each is: branch rank, grade and rank. */
+  /** Parallel arrays: each branch, its value, and its branch rank, grade and rank. */
   #open: Branch[] = [];
   #values: string[] = [];
   #places = new Int32Array(0);
@@ -66,7 +66,7 @@ export class Fork {
     return node;
   }
 
-  /** Goes on after the node last peeked was given a task. */
+  /** Advances after the last peeked node was given a task. */
   advance(): void {
     const best = this.#heap[0] ?? 0;
     this.count++;
@@ -75,7 +75,7 @@ export class Fork {
     this.#siftDown(0);
   }
 
-  /** All branches, with room for what is known of each. */
+  /** Returns all branches, resizing the parallel arrays if needed. */
   #sized(): readonly Branch[] {
     if (this.#open.length !== this.branches.size) {
       this.#open = [...this.branches.values()];
@@ -88,7 +88,7 @@ export class Fork {
     return this.#open;
   }
 
-  /** Takes in how good a branch is; false if it can take no task. */
+  /** Records a branch's ranks; false if it can take no task. */
   #check(index: number): boolean {
     const branch = this.#open[index];
     if (branch === undefined || branch.peek() < 0) return false;
@@ -113,7 +113,7 @@ export class Fork {
     heap[at] = moving;
   }
 
-  /** Whether a branch is to get a task before another; both were looked at. */
+  /** Whether a branch ranks before another; both must have been checked. */
   #isBefore(index: number, other: number): boolean {
     const place = (this.#places[index] ?? 0) - (this.#places[other] ?? 0);
     if (place !== 0) return place < 0;

@@ -7,8 +7,8 @@ import { NumberSet, type SparePages } from './number-set.ts';
 import { highestRoom, type RoomMask, ROOMS } from './room.ts';
 
 /**
- * Where a walk is: the rung, the room in it, and the least node number not yet seen there. `set` is the
- * one of that rung and room once the walk took a node from it, and undefined or empty otherwise.
+ * A walk's position: the rung, its room, and the lowest node number not yet seen there. `set` is
+ * that room's set once the walk has taken a node from it, and otherwise undefined or empty.
  */
 export type Cursor = { rung: number; room: number; from: number; set: NumberSet | undefined };
 
@@ -25,7 +25,7 @@ export type Filing = {
   readonly refile: (node: number, leaf: Filed) => boolean;
 };
 
-/** The place of a walk that has not been started. */
+/** A cursor for a walk that has not started. */
 export function newCursor(): Cursor {
   return { rung: 0, room: 0, from: 0, set: undefined };
 }
@@ -85,7 +85,7 @@ export class Ladder {
    * end. Between two steps nodes may be unfiled anywhere, and filed anywhere behind the place.
    */
   next(place: Cursor, within: RoomMask): number {
-    // Mostly it is where the one before was.
+    // Usually it is in the same set as the previous one.
     const node = place.set?.next(place.from) ?? -1;
     if (node < 0) return this.#nextElsewhere(place, within);
     place.from = node + 1;

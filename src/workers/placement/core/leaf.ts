@@ -1,11 +1,11 @@
 /**
- * A leaf of a pool: the nodes that are alike in all that is preferred, in the node order.
+ * A leaf of a pool: the nodes that are equal in all preferences, in node order.
  *
- * A search goes level by level: first the nodes on which the service has nothing, then those with one
- * task, and so on; what happens to a node moves it to a later level. A level is walked in one of two
- * ways. *Along the ladder*, which holds all nodes in order, passing over those of other levels: where
- * most nodes are of the level, or few are needed. Or *along a list* of the nodes of the level, sorted
- * when its turn comes. So a search costs about one step a task, however many tasks and nodes there are.
+ * A search proceeds by level: first the nodes without a task of the service, then those with one,
+ * and so on. Placing a task moves a node to a later level. A level is walked *along the ladder*,
+ * which has all nodes in order, skipping other levels; that suits a level with most nodes, or when
+ * few are needed. Otherwise it is walked *along a list* of its nodes, sorted on demand. A search
+ * thus costs about one step per task, regardless of the number of tasks and nodes.
  */
 import { grownFloat64, grownInt32, Int32List } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
@@ -17,37 +17,37 @@ export type Counted = { count: number; readonly parent: Counted | undefined };
 
 const NOBODY = -1;
 
-/** So many nodes are counted in the time in which a walk passes over one. */
+/** This many nodes can be counted in the time that a walk takes to skip one. */
 const COUNTED_WHILE_PASSING = 8;
 
 export class Leaf {
   readonly parent: Counted | undefined;
-  /** Which leaf of its pool it is. */
+  /** The leaf's index in its pool. */
   readonly index: number;
   readonly ladder = new Ladder();
-  /** How many nodes are in the ladder; its filer counts them. */
+  /** The number of nodes in the ladder, maintained by `Filing`. */
   filed = 0;
   count = 0;
-  /** How good the node is that was last peeked, in the terms of the choice. */
+  /** The grade and rank of the last peeked node. */
   grade = 0;
   rank = 0;
   readonly #filing: Filing;
   #choice: Choice | undefined;
   readonly #place = newCursor();
-  /** The number of replicas of the nodes that are walked now. */
+  /** The replica count of the level being walked. */
   #level = 0;
   #isOnLadder = false;
-  /** How many nodes of the level the walk along the ladder may still come to: at most, until it is counted. */
+  /** The level's nodes that the ladder walk has yet to reach; an upper bound until counted. */
   #unseen = 0;
   #isCounted = false;
   /** How many nodes of the level were given a task. */
   #given = 0;
-  /** How many nodes of other levels the walk came to before. */
+  /** How many nodes of other levels the walk has skipped. */
   #passed = 0;
   /** Whether nodes of later levels are on the lists; else they are found along the ladder. */
   #isListing = false;
   readonly #lists = new NodeLists();
-  /** The list being walked: its nodes in order, their ranks, and how far. */
+  /** The list being walked: its sorted nodes, their ranks, its length and the position. */
   #nodes = new Int32Array(0);
   #ranks = new Float64Array(0);
   #listed = 0;
@@ -75,7 +75,7 @@ export class Leaf {
     this.#isCounted = this.parent !== undefined;
     this.#passed = 0;
     this.#given = 0;
-    // Levels are counted for the whole pool: a leaf that is only part of it keeps lists of its own.
+    // Levels are counted per pool, so a leaf that is only part of one keeps its own lists.
     this.#isListing = this.parent !== undefined;
     this.#lists.clear();
     this.#listed = 0;
@@ -86,8 +86,8 @@ export class Leaf {
   }
 
   /**
-   * Adds an eligible node on which the service has a task, or which is tainted. The only leaf of a pool is
-   * told of none where none is tainted: mostly its walk is over before their number matters.
+   * Adds an eligible node that has a task of the service or is tainted. Without taints, this is
+   * skipped for a pool's only leaf, whose walk usually ends before the count matters.
    */
   addMarked(node: number, choice: Choice): void {
     this.#unseen--;
@@ -117,7 +117,7 @@ export class Leaf {
     return node;
   }
 
-  /** Goes on after the node last peeked was given a task. */
+  /** Advances after the last peeked node was given a task. */
   advance(): void {
     this.#placed = this.#candidate;
     this.#candidate = NOBODY;
@@ -145,7 +145,7 @@ export class Leaf {
     return NOBODY;
   }
 
-  /** The walk came to a node that has tasks of the service. */
+  /** Called when the walk skips a node of another level. */
   #pass(choice: Choice): void {
     this.#passed++;
     if (this.#passed * COUNTED_WHILE_PASSING > choice.markedCount) this.#count(choice);
@@ -187,11 +187,11 @@ export class Leaf {
     return this.#nextList(choice, this.#level + 1) || this.#nextTainted(choice);
   }
 
-  /** From here on the levels are lists. */
+  /** Switches to lists for the remaining levels. */
   #makeLists(choice: Choice): void {
     this.#isListing = true;
     const { marked, links } = choice;
-    // The service's oldest node stands last: lists made from there are mostly in order.
+    // The service's oldest node is last, so going backwards gives mostly sorted lists.
     for (let i = choice.markedCount - 1; i >= 0; i--) {
       const node = marked[i] ?? 0;
       if (choice.taint(node) > 0 || !this.#filing.isEligible(node)) continue;
@@ -251,9 +251,9 @@ export class Leaf {
 
 /** Lists of nodes by number of replicas, each in the order of adding; a node is on one at most. */
 class NodeLists {
-  /** First and last node of each list, one too high; 0 for none. */
+  /** The first and last node of each list, plus one; 0 for none. */
   #ends = new Int32Array(16);
-  /** Above every number of replicas with a list. */
+  /** An exclusive upper bound on the replica counts with a list. */
   #size = 0;
 
   clear(): void {

@@ -1,19 +1,19 @@
 /**
- * Which node gets the next task, of those that can take one. All that makes one better than another stands here.
+ * The complete order in which eligible nodes get tasks.
  *
- * 1. The preferences of the service, outermost first: each parts the nodes into branches, and `branchRank` says which
- *    branch is served. Between equal branches the one with the better node is.
- * 2. Within a branch the nodes with the fewest failures, where any has many (`Choice.taint`).
- * 3. Then `evenRank`, after the number of the service's own tasks on each node: tasks keep apart. Or `packedRank`: they
- *    keep together.
+ * 1. The service's preferences, outermost first. Each splits the nodes into branches, and
+ *    `branchRank` picks one. Ties go to the branch with the better node.
+ * 2. Within a branch, the nodes with the fewest failures, if any is tainted (`Choice.taint`).
+ * 3. The service's task count on the node and then `evenRank`, to spread tasks; or `packedRank`, to
+ *    pack them.
  *
- * Nothing is left to chance: the lower number decides in the end. Ranks are compared as numbers, and lower is better.
+ * The order is deterministic: the lower node number breaks ties. Lower ranks are better.
  */
 import type { Level } from './compiled-profile.ts';
 import { NODES_MAX, type NodeTable } from './node-table.ts';
 import { ROOMS } from './room.ts';
 
-/** More active tasks than this on a node make no difference to `packedRank`: the rest fits into a number beside it. */
+/** `packedRank` caps the active tasks at this, so that the rank fits in one number. */
 const TASKS_MAX = 2 ** 20;
 
 /** Fewer active tasks of all services, then more room. A ladder holds nodes in this order. */
@@ -35,6 +35,9 @@ export const nodeOfRank = (rank: number): number => rank - Math.floor(rank / NOD
 export const LIKED = 'liked';
 export const OTHER = 'other';
 
-/** Evenly over labels; with an affinity all to the nodes that are liked. @param tasks of the service in the branch */
+/**
+ * Spreads over label values, or prefers an affinity's matching branch.
+ * @param tasks the service's tasks in the branch
+ */
 export const branchRank = (by: Level['by'], value: string, tasks: number): number =>
   by === 'label' ? tasks : Number(value !== LIKED);

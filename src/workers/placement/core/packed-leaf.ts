@@ -1,6 +1,6 @@
 /**
- * A leaf of a pool whose tasks keep together: one node is filled after the other. The node that gets a task only becomes
- * better by it, so it stays the first of a heap until it can take no more.
+ * A leaf for packed tasks, which fill one node after another. A task only improves its node's rank,
+ * so that node stays on top of the heap until it is full.
  */
 import type { Choice } from './choice.ts';
 import { type Filing, Ladder, newCursor } from './ladder.ts';
@@ -10,19 +10,19 @@ import { ALL_ROOMS } from './room.ts';
 
 export class PackedLeaf {
   readonly parent: Counted | undefined;
-  /** Which leaf of its pool it is. */
+  /** The leaf's index in its pool. */
   readonly index: number;
   readonly ladder = new Ladder();
-  /** How many nodes are in the ladder; its filer counts them. */
+  /** The number of nodes in the ladder, maintained by `Filing`. */
   filed = 0;
   count = 0;
-  /** How good the node is that was last peeked: its failures, then the order of nodes. */
+  /** The failure count and rank of the last peeked node. */
   grade = 0;
   rank = 0;
   readonly #filing: Filing;
   readonly #place = newCursor();
   #choice: Choice | undefined;
-  /** The nodes that may still be given tasks, the best first; made when the first is wanted. */
+  /** A heap of the nodes that can still take tasks, built on the first `peek`. */
   #heap = new Int32Array(0);
   #size = 0;
   #isMade = false;
@@ -39,7 +39,7 @@ export class PackedLeaf {
     this.#isMade = false;
   }
 
-  /** All nodes are looked at anyway. */
+  /** Not needed, because all nodes are examined anyway. */
   addMarked(): void {}
 
   /** The best node that may be given a task, or -1. */
@@ -54,7 +54,7 @@ export class PackedLeaf {
         this.rank = packedRank(choice.nodes, node);
         return node;
       }
-      // What is full of one service may have room for others.
+      // A node at one service's replica limit may have room for others.
       if (choice.replicas(node) >= choice.profile.replicasMax) continue;
       choice.profile.wasted++;
       this.#filing.refuse(node, this);
@@ -62,7 +62,7 @@ export class PackedLeaf {
     return -1;
   }
 
-  /** Goes on after the node last peeked was given a task. */
+  /** Advances after the last peeked node was given a task. */
   advance(): void {
     this.count++;
   }

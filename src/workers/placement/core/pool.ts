@@ -1,14 +1,13 @@
 /**
- * The nodes that a profile finds eligible by their facts, arranged for choosing: a tree with a level
- * for each preference, and a ladder of nodes at each leaf. Profiles that differ only in what they
- * reserve share a pool.
+ * The nodes whose facts make them eligible for a profile, as a tree with one level per preference
+ * and a ladder of nodes at each leaf. Profiles that differ only in their reservations share a pool.
  *
- * A *narrow* pool is for profiles that take the same from a node, and leaves out the nodes that have
- * too little of it left: where many are full, walks need not pass them again and again.
+ * A *narrow* pool serves profiles with equal reservations, and omits nodes without enough room, so
+ * that walks do not skip the same full nodes repeatedly.
  *
- * A pool lags behind on purpose. Nodes that got fuller are found out when a walk comes to them and
- * are filed again then; nodes that changed otherwise are read from the journal when the pool is
- * next used. So a placement costs nothing in the pools that do not take part.
+ * A pool is updated lazily. A node that got fuller is refiled when a walk reaches it, and other
+ * changes are read from the journal on the pool's next use. A placement thus costs nothing in other
+ * pools.
  */
 import assert from 'node:assert/strict';
 import {
@@ -26,14 +25,14 @@ import type { NodeTable } from './node-table.ts';
 import { LIKED, OTHER } from './order.ts';
 import { PackedLeaf } from './packed-leaf.ts';
 
-/** What a node's leaf is when the node is unknown. */
+/** The leaf of an unknown node. */
 const NOWHERE = -1;
-/** What a node's rung is when the node is in no ladder. */
+/** The rung of a node that is in no ladder. */
 const UNFILED = -1;
 
 export type PoolKind = {
   readonly isNarrow: boolean;
-  /** What is preferred, outermost first. */
+  /** The preferences, outermost first. */
   readonly levels: readonly Level[];
   readonly isPacked: boolean;
 };
@@ -52,7 +51,7 @@ export class Pool {
   #root: Branch;
   #leaves: (Leaf | PackedLeaf)[] = [];
   #eligible = 0;
-  /** The facts that verdict and leaf were made of. */
+  /** The version of the facts that each verdict and leaf were computed from. */
   #factsAge = new Int32Array(0);
   /** Journal position up to which the pool has read; -1 before the first time. */
   #readTo = -1;
@@ -79,7 +78,7 @@ export class Pool {
     return this.#root;
   }
 
-  /** Takes in all that changed since the pool was last used. */
+  /** Applies all changes since the pool was last used. */
   sync(): void {
     const { journal } = this.#nodes;
     if (this.#readTo === journal.head) return;
@@ -104,7 +103,7 @@ export class Pool {
     return (this.#rung[node] ?? UNFILED) !== UNFILED;
   }
 
-  /** Files a node again if it is not where it belongs by now; true if it moved. */
+  /** Refiles a node whose position is stale; true if it moved. */
   refile(node: number, leaf: Filed): boolean {
     const rung = this.#rung[node] ?? UNFILED;
     const room = this.#room[node] ?? 0;
@@ -118,7 +117,7 @@ export class Pool {
     return true;
   }
 
-  /** A narrow pool leaves out a node that has too little left, until it changes. */
+  /** A narrow pool omits a node without enough room, until the node changes. */
   refuse(node: number, leaf: Filed): void {
     if (!this.#kind.isNarrow) return;
     this.#unfile(node, leaf, this.#rung[node] ?? UNFILED);
@@ -150,7 +149,7 @@ export class Pool {
     }
   }
 
-  /** Puts a node where it belongs, wherever it was. */
+  /** Recomputes a node's leaf and position. */
   #take(node: number): void {
     const rung = this.#rung[node] ?? UNFILED;
     const before = this.leafOf(node);

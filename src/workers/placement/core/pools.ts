@@ -1,7 +1,7 @@
 /**
- * The pools in use, by what their profiles find eligible; those unused longest are given up. A profile
- * whose walks have wasted as many steps as there are nodes gets a narrow pool: its making costs no
- * more than was wasted. A flat pool is without all that is preferred.
+ * An LRU cache of pools, keyed by eligibility. A profile whose walks have wasted as many steps as
+ * there are nodes gets a narrow pool, which costs no more than that to build. A flat pool ignores
+ * preferences.
  */
 import type { CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
@@ -18,9 +18,9 @@ type Kept = {
   readonly key: string;
   readonly pool: Pool;
   readonly isNarrow: boolean;
-  /** When it was last used, as a count of uses of any. */
+  /** The logical time of its last use. */
   usedAt: number;
-  /** False once the pool was given up. */
+  /** False once the pool was evicted. */
   isKept: boolean;
 };
 
@@ -50,7 +50,7 @@ export class Pools {
     return this.#use(kept);
   }
 
-  /** The pool of a profile as if it preferred nothing, up to date. */
+  /** The up-to-date pool of a profile, ignoring its preferences. */
   flat(profile: CompiledProfile): Pool {
     const isNarrow = this.#isNarrow(profile);
     let kept = this.#flats.get(profile);
