@@ -5,7 +5,7 @@ import { MountType } from '../../shared/wire/gen/types.ts';
 import { Channel } from '../rpc/client.ts';
 import { clusterOver } from '../rpc/cluster.ts';
 import { deployWarnings, unlessGone } from '../../shared/client/deploy/warnings.ts';
-import { warningLines } from './present/plan.ts';
+import { warningsOf } from './present/plan.ts';
 
 test('the checks after a stored change warn when the manager is gone, and do not fail', async () => {
   using channel = new Channel({ to: 'socket', path: `${import.meta.dirname}/absent.sock` });
@@ -14,15 +14,12 @@ test('the checks after a stored change warn when the manager is gone, and do not
   const spec = ServiceSpec.create({ task: { runtime: { case: 'container', value: { mounts } } } });
   const warnings = deployWarnings(cluster, { services: [spec] });
   assert.match(
-    warningLines(await warnings.afterApply(['id'])),
+    warningsOf(await warnings.afterApply(['id'])),
     /is stored, but its ports .* not checked/,
   );
   assert.match(
-    warningLines(await warnings.afterRollout()),
+    warningsOf(await warnings.afterRollout()),
     /is stored, but its volumes were not checked/,
   );
-  await assert.rejects(
-    unlessGone('ports', () => Promise.reject(new Error('a bug'))),
-    /a bug/,
-  );
+  await assert.rejects(unlessGone('ports', Promise.reject(new Error('a bug'))), /a bug/);
 });

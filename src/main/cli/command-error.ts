@@ -1,6 +1,7 @@
 /** How commands fail: what is wrong, where, and what to do, with an exit code that scripts can use. */
 import { type Message, messageText } from '../../shared/kit/message-lines.ts';
 import { ClientError, type ClientErrorCode } from '../../shared/client/errors.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 
 /** Exit codes besides 0, which means done. */
 export const ExitCode = {
@@ -54,4 +55,13 @@ export function asCommandError(error: unknown): CommandError | undefined {
 export function combined(failures: readonly CommandError[]): CommandError {
   const text = failures.map(({ message }) => message).join('\nError: ');
   return new CommandError(text.split('\n'), failures[0]?.exitCode);
+}
+
+/** Runs `read`, and reports its failure as `cannot read WHAT: cause`. */
+export function reading<T>(what: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new CommandError(`cannot read ${what}: ${whyOf(error)}`);
+  }
 }

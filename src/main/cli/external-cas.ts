@@ -1,9 +1,10 @@
 /** Certificate authorities outside the cluster as commands take them: `protocol=cfssl,url=https://…,cacert=FILE`. */
+import { readFileSync } from 'node:fs';
 import { ExternalCA } from '../../shared/wire/gen/types.ts';
-import { flagFile } from './flag-file.ts';
 import { forFlag } from './flag-map.ts';
 import { readFields } from '../../shared/spec/syntax/fields.ts';
 import { SyntaxProblem, wordOf } from '../../shared/spec/syntax/problem.ts';
+import { reading } from './command-error.ts';
 
 const EXAMPLE = 'protocol=cfssl,url=https://10.0.0.5:8888/api/v1/cfssl/sign';
 const PROTOCOLS = { cfssl: 0 } as const;
@@ -29,7 +30,8 @@ function externalCaOf(text: string): ExternalCA {
       isNamed = true;
     },
     url: (url: string): void => void (ca = { ...ca, url }),
-    cacert: (path: string): void => void (ca = { ...ca, caCert: flagFile('external-ca', path) }),
+    cacert: (path: string): void =>
+      void (ca = { ...ca, caCert: reading(`--external-ca ${path}`, () => readFileSync(path)) }),
   };
   readFields(text, readers, { example: EXAMPLE });
   if (isNamed && ca.url !== '') return ca;

@@ -1,10 +1,10 @@
 /** What `secret` and `config` commands share: their data comes from a file or from standard input. */
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { Args, Flags } from '@oclif/core';
 import { firstProblem, type Problems } from '../../shared/model/checks/problem.ts';
 import { argument } from './arguments.ts';
 import { ClientCommand, listFlags } from './client-command.ts';
-import { CommandError, ExitCode } from './command-error.ts';
+import { CommandError, ExitCode, reading } from './command-error.ts';
 import type { Control } from '../../shared/client/cluster.ts';
 import { withCluster } from './connection.ts';
 import { filtersOf, nameFilters } from './filters.ts';
@@ -15,7 +15,6 @@ import type { Meta } from '../../shared/wire/gen/objects.ts';
 import type { Annotations, Driver } from '../../shared/wire/gen/types.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { realEnv } from '../env.ts';
-import { whyOf } from '../../shared/kit/why.ts';
 import { byAlphabet } from '../../shared/kit/alphabet.ts';
 
 export const payloadArguments = {
@@ -95,21 +94,13 @@ export abstract class PayloadCreateCommand extends ClientCommand {
 
   async #dataOf(file: string, driver: string | undefined): Promise<Uint8Array> {
     if (driver === undefined) {
-      return file === '-' ? await this.terminal.read() : await contentsOf(file);
+      return file === '-' ? await this.terminal.read() : reading(file, () => readFileSync(file));
     }
     if (file === '-') return new Uint8Array();
     throw new CommandError(
       `cannot use both a file and --driver ${driver}, which provides the data; remove ${file}`,
       ExitCode.USAGE,
     );
-  }
-}
-
-async function contentsOf(path: string): Promise<Uint8Array> {
-  try {
-    return await readFile(path);
-  } catch (error) {
-    throw new CommandError(`cannot read ${path}: ${whyOf(error)}`);
   }
 }
 

@@ -9,9 +9,8 @@ import { machine } from './machine.ts';
 import type { RelativeBinds } from '../../shared/stack/outside.ts';
 import { ConfigError, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
-import { CommandError, ExitCode } from './command-error.ts';
+import { CommandError, ExitCode, reading } from './command-error.ts';
 import type { Terminal } from './terminal.ts';
-import { whyOf } from '../../shared/kit/why.ts';
 
 const STANDARD_INPUT = '-';
 
@@ -61,12 +60,7 @@ export async function stackSources(
     paths.map(async (path): Promise<Source> => {
       if (path === STANDARD_INPUT)
         return { path: 'stdin', bytes: await terminal.read(FILE_BYTES_MAX) };
-      try {
-        return { path, bytes: machine.readFile(path) };
-      } catch (error) {
-        const why = whyOf(error);
-        throw new CommandError(`cannot read the Compose file ${path}: ${why}`);
-      }
+      return { path, bytes: reading(`the Compose file ${path}`, () => machine.readFile(path)) };
     }),
   );
   if (first === undefined)

@@ -7,7 +7,7 @@ import type { Build } from '../../shared/stack/build.ts';
 import type { RelativeBinds } from '../../shared/stack/outside.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
-import { warningsOf, warningLines } from './present/plan.ts';
+import { warningsOf } from './present/plan.ts';
 import { planBinds } from './remote/files.ts';
 import { type Resolving, withDigests } from './service/image-digests.ts';
 import type { Terminal } from './terminal.ts';
@@ -50,7 +50,7 @@ export async function planStack(
   const desired = { ...written, services };
   const plan = await planDeploy(cluster, desired, { prune: flags.prune });
   requireAccepted(plan);
-  terminal.err(warningsOf(warnings));
-  terminal.err(warningLines(await deployWarnings(cluster, desired).beforeApply(plan)));
+  const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
+  terminal.err(warningsOf([...warnings, ...cautions]));
   return { desired, plan: { ...plan, changes: describe(plan.changes) } };
 }

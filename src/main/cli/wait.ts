@@ -5,8 +5,7 @@ import {
   type RolloutEvent,
   type RolloutTarget,
 } from '../../shared/client/rollout.ts';
-import { durationMs } from '../../shared/model/time.ts';
-import { durationOf } from '../../shared/spec/syntax/quantities.ts';
+import { durationMsOf } from '../../shared/spec/syntax/quantities.ts';
 import { asCommandError, CommandError } from './command-error.ts';
 import { forFlag } from './flag-map.ts';
 import { hintLine, lastLinesText } from './present/diagnoses.ts';
@@ -23,7 +22,7 @@ export type WaitOptions = {
 
 /** Milliseconds of `--timeout`. */
 export function timeoutMsOf(text: string): number {
-  return forFlag('timeout', () => durationMs(durationOf(text)));
+  return forFlag('timeout', () => durationMsOf(text));
 }
 
 type Failure = Extract<RolloutEvent, { type: 'failed' }>;

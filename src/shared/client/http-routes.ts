@@ -5,9 +5,7 @@ import type { Service } from '../wire/gen/objects.ts';
 import type { Cluster } from './cluster.ts';
 import { ClientError } from './errors.ts';
 import { findService } from './lookup.ts';
-import { isOutOfSequence } from '../rpc/errors.ts';
-
-const UPDATE_ATTEMPTS_MAX = 10;
+import { retryingConflicts } from '../rpc/errors.ts';
 
 export type ServiceRoute = {
   readonly service: Service;
@@ -44,7 +42,7 @@ async function setWeight(
   name: string,
   weight: number,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt += 1) {
+  await retryingConflicts(async () => {
     const { spec: stored, meta } = await findService(control, serviceId);
     const routes = labelledRoutes(stored.annotations.labels);
     if (routes.some((route) => routeName(route) === name && route.weight === weight)) return;
@@ -52,13 +50,8 @@ async function setWeight(
       stored,
       routes.map((route) => (routeName(route) === name ? { ...route, weight } : route)),
     );
-    try {
-      await control.UpdateService({ serviceId, serviceVersion: meta.version, spec });
-      return;
-    } catch (error) {
-      if (!isOutOfSequence(error) || attempt === UPDATE_ATTEMPTS_MAX) throw error;
-    }
-  }
+    await control.UpdateService({ serviceId, serviceVersion: meta.version, spec });
+  });
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Asks the cluster for another role of a node, and waits until the node has it or says what it waits for. */
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeRole } from '../wire/gen/types.ts';
-import { Code, RpcError, DialError, isOutOfSequence } from '../rpc/errors.ts';
+import { Code, RpcError, DialError, retryingConflicts } from '../rpc/errors.ts';
 import type { Cluster, Control } from './cluster.ts';
 import { judgeRoleChange, type RoleChange } from './role-change.ts';
 import { Changes, POLL_MS } from './changes.ts';
@@ -10,8 +10,6 @@ import { ClientError } from './errors.ts';
 /** What happens within this time is not worth a line. */
 const QUIET_MS = 1500;
 const CALL = { timeoutMs: 5000 } as const;
-/** A node's object changes for other reasons too: then the update is made anew. */
-const UPDATES_MAX = 10;
 
 /** 0 waits for ever. */
 export type Wait = { readonly timeoutMs: number; readonly signal: AbortSignal };
@@ -36,7 +34,7 @@ export async function askForRole(
   { reference, node: { id }, role }: Subject,
   report: (line: string) => void,
 ): Promise<void> {
-  for (let attempt = 1; ; attempt += 1) {
+  await retryingConflicts(async () => {
     const { nodes } = await control.ListNodes({ filters: { idPrefixes: [id] } }, CALL);
     const [node] = nodes;
     if (node === undefined) throw new ClientError('not-found', `node ${reference} not found`);
@@ -47,13 +45,8 @@ export async function askForRole(
       return;
     }
     const spec = { ...node.spec, desiredRole: role };
-    try {
-      await control.UpdateNode({ nodeId: id, nodeVersion: node.meta.version, spec }, CALL);
-      return;
-    } catch (error) {
-      if (!isOutOfSequence(error) || attempt >= UPDATES_MAX) throw error;
-    }
-  }
+    await control.UpdateNode({ nodeId: id, nodeVersion: node.meta.version, spec }, CALL);
+  });
 }
 
 /** @throws ClientError when the node will not have the role, or not in time */

@@ -1,43 +1,31 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TaskState } from '../wire/gen/types.ts';
 import { awaitsService, missingVolumeOf, taskCause } from './task-cause.ts';
-
-const { PENDING, READY, FAILED, REJECTED } = TaskState;
 
 // Written out on purpose: released versions and Docker Engines have stored and sent these texts.
 test('the errors of every version keep their causes', () => {
-  for (const [state, err, cause] of [
-    [READY, 'waits for db to start', 'dependency-pending'],
-    [READY, 'waits for db to start, but there is no service db', 'dependency-blocked'],
+  for (const [err, cause] of [
+    ['waits for db to start', 'dependency-pending'],
+    ['waits for db to start, but there is no service db', 'dependency-blocked'],
     [
-      READY,
       'waits for db to start, but it failed: task: non-zero exit (137): out of memory',
       'dependency-failed',
     ],
-    [READY, 'waits for db to be healthy, but it has ended', 'dependency-failed'],
-    [
-      READY,
-      'waits for db to complete, but it is started again whenever it ends',
-      'dependency-failed',
-    ],
-    [
-      PENDING,
-      'waiting for volume data, which is moving from a: waiting for its turn',
-      'volume-operation',
-    ],
-    [PENDING, 'waiting for volume data, which is moving to b: copying, disk full', 'volume-wait'],
-    [PENDING, 'waiting for directory /srv (a bind mount), which is on node a', 'directory-wait'],
-    [PENDING, 'no suitable node (insufficient resources on 1 node)', 'insufficient-resources'],
-    [PENDING, 'no suitable node (host-mode port already in use on 1 node)', 'host-port-in-use'],
-    [PENDING, 'no suitable node (max replicas per node limit exceed)', 'max-replicas'],
-    [REJECTED, 'No such image: missing:1', 'image-unavailable'],
-    [FAILED, 'task: non-zero exit (137): out of memory', 'out-of-memory'],
-    [FAILED, 'task: non-zero exit (1): dockerexec: unhealthy container', 'unhealthy'],
-    [FAILED, 'process: unhealthy: No such image', 'unhealthy'],
-    [FAILED, 'task: non-zero exit (1)', undefined],
+    ['waits for db to be healthy, but it has ended', 'dependency-failed'],
+    ['waits for db to complete, but it is started again whenever it ends', 'dependency-failed'],
+    ['waiting for volume data, which is moving from a: waiting for its turn', 'volume-operation'],
+    ['waiting for volume data, which is moving to b: copying, disk full', 'volume-wait'],
+    ['waiting for directory /srv (a bind mount), which is on node a', 'directory-wait'],
+    ['no suitable node (insufficient resources on 1 node)', 'insufficient-resources'],
+    ['no suitable node (host-mode port already in use on 1 node)', 'host-port-in-use'],
+    ['no suitable node (max replicas per node limit exceed)', 'max-replicas'],
+    ['No such image: missing:1', 'image-unavailable'],
+    ['task: non-zero exit (137): out of memory', 'out-of-memory'],
+    ['task: non-zero exit (1): dockerexec: unhealthy container', 'unhealthy'],
+    ['process: unhealthy: No such image', 'unhealthy'],
+    ['task: non-zero exit (1)', undefined],
   ] as const) {
-    assert.equal(taskCause({ state, err }), cause, err);
+    assert.equal(taskCause({ err }), cause, err);
   }
   assert.equal(missingVolumeOf('volume data is missing on node a, so the task'), 'data');
   const waits = 'waits for db to start; and for cache to be healthy';

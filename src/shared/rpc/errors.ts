@@ -77,6 +77,17 @@ export class DialError extends RpcError {
 export const isOutOfSequence = (error: unknown): boolean =>
   error instanceof RpcError && error.message.includes('update out of sequence');
 
+/** Repeats `update`, which reads an object and writes it, if the leader or another client wrote it in between. */
+export async function retryingConflicts(update: (attempt: number) => Promise<void>): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await update(attempt);
+    } catch (error) {
+      if (!isOutOfSequence(error) || attempt === 10) throw error;
+    }
+  }
+}
+
 /** True when `error` is a status with this code. */
 export function hasCode(error: unknown, code: Code): error is RpcError {
   return error instanceof RpcError && error.code === code;

@@ -12,6 +12,7 @@ import { isLost, placeNotes } from '../volume/notes.ts';
 import { type Selected, selectBackups } from './lookup.ts';
 import { chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
 import { choosePause, hasData, type History } from './same-pause.ts';
+import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 
 export type Choice = {
   readonly id: string | undefined;
@@ -203,7 +204,7 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
   const wanted: Selected[] = [];
   for (const volume of all) {
     if (!isLost(volume) && volume.record?.leftBehind !== true) {
-      for (const line of placeNotes(volume)) choice.note(line);
+      for (const text of placeNotes(volume)) choice.note(escapeNewlines(`Warning: ${text}`));
       continue;
     }
     const cause = whyNotLost(volume, upNodeIds);

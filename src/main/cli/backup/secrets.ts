@@ -1,8 +1,7 @@
 /** The files with a backup target's passphrase and credentials. */
 import { Flags } from '@oclif/core';
-import { whyOf } from '../../../shared/kit/why.ts';
 import { type Credentials, parseCredentials } from '../../../shared/model/backups.ts';
-import { CommandError } from '../command-error.ts';
+import { reading } from '../command-error.ts';
 import { secretFile } from '../secret-file.ts';
 
 export const credentialsFlag = {
@@ -19,9 +18,5 @@ export const targetPassphraseOf = async (path: string): Promise<string> =>
 export async function credentialsOf(path: string | undefined): Promise<Credentials> {
   if (path === undefined) return {};
   const text = await secretFile('credentials-file', path);
-  try {
-    return parseCredentials(text);
-  } catch (error) {
-    throw new CommandError(`cannot read --credentials-file ${path}: ${whyOf(error)}`);
-  }
+  return reading(`--credentials-file ${path}`, () => parseCredentials(text));
 }

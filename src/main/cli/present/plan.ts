@@ -1,7 +1,7 @@
 /** What a deploy changes, for people. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
-import type { Warning } from '../../../shared/client/deploy/warnings.ts';
+import type { Warning } from '../../../shared/client/deploy/volume-warnings.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
@@ -15,11 +15,10 @@ export const planOf = (changes: readonly Change[]): string =>
     action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,
   );
 
-export const warningLines = (warnings: readonly Warning[]): string =>
-  printedLines(warnings.map(({ level, text }) => `${level}: ${text}`));
-
-export const warningsOf = (warnings: readonly string[] = []): string =>
-  printedLines(warnings.map((text) => `Warning: ${text}`));
+export const warningsOf = (warnings: readonly Warning[] = []): string =>
+  printedLines(
+    warnings.map((each) => (typeof each === 'string' ? `Warning: ${each}` : `Note: ${each.note}`)),
+  );
 
 function textOf(changes: readonly Change[], title: (change: Change) => string): string {
   const shown = changes.filter(({ action }) => action !== 'unchanged');

@@ -11,7 +11,7 @@ import { withCluster } from '../connection.ts';
 import { progressOn } from '../progress.ts';
 import { timeoutMsOf, waitForServices, type WaitOptions } from '../wait.ts';
 import { waitFlags } from './flags.ts';
-import { discardNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
 import { warningsOf } from '../present/plan.ts';
 
 export abstract class ServiceActionCommand extends ClientCommand {
@@ -59,7 +59,8 @@ export abstract class ServiceActionCommand extends ClientCommand {
     const ids = new Set<string>();
     for (const reference of references) {
       const { id, spec } = await findService(cluster.control, reference);
-      this.terminal.err(warningsOf(await discardNotes(cluster, [spec], [this.preview(spec)])));
+      if (discardsVolumes(spec, this.preview(spec)))
+        this.terminal.err(warningsOf(await dataWarnings(cluster, [spec], 'discard')));
       ids.add(id);
     }
     return ids;

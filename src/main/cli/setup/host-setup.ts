@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Flags, type Interfaces } from '@oclif/core';
 import manifest from '../../../../package.json' with { type: 'json' };
 import type { Control } from '../../../shared/client/cluster.ts';
-import { RpcError, isOutOfSequence } from '../../../shared/rpc/errors.ts';
+import { RpcError, retryingConflicts } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
@@ -306,19 +306,15 @@ export class HostSetup {
   /** Adds the labels of `--label`. A new node's record still changes, so a version conflict is retried. */
   async label(control: Control, nodeId: string): Promise<void> {
     const wanted = Object.entries(this.#labels);
-    for (let attempt = 1; wanted.length > 0; attempt += 1) {
+    if (wanted.length === 0) return;
+    await retryingConflicts(async () => {
       const node = await nodeById(control, nodeId);
       if (node === undefined) throw new CommandError(`cannot label node ${nodeId}: it was removed`);
       const { annotations } = node.spec;
       if (wanted.every(([key, value]) => annotations.labels[key] === value)) return;
       const labels = { ...annotations.labels, ...this.#labels };
       const spec = { ...node.spec, annotations: { ...annotations, labels } };
-      try {
-        await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, CALL);
-        return;
-      } catch (error) {
-        if (!isOutOfSequence(error) || attempt === 5) throw error;
-      }
-    }
+      await control.UpdateNode({ nodeId, nodeVersion: node.meta.version, spec }, CALL);
+    });
   }
 }

@@ -6,7 +6,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { type NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
-import { RpcError, isOutOfSequence } from '../../../shared/rpc/errors.ts';
+import { RpcError, retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { askForRole, untilRole, type Wait } from '../../../shared/client/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -17,21 +17,9 @@ const POLL_MS = 300;
 const CALL = { timeoutMs: 5000 } as const;
 /** What happens within this time is not worth a line. */
 const QUIET_MS = 2000;
-/** Another client may change the cluster at the same time. */
-const UPDATES_MAX = 10;
 
 export const nameOf = ({ id, description }: Node): string => description?.hostname || id;
 const leads = ({ managerStatus }: Node): boolean => managerStatus?.leader === true;
-
-export async function retryingConflicts(update: () => Promise<void>): Promise<void> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await update();
-    } catch (error) {
-      if (!isOutOfSequence(error) || attempt >= UPDATES_MAX) throw error;
-    }
-  }
-}
 
 export type JourneyOptions = {
   /** Of a manager of Skein's, which stays one for the whole way there. */

@@ -13,14 +13,14 @@ import {
   localManagerOf,
   withHandingBack,
 } from '../../../shared/model/local-manager.ts';
-import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { Code, RpcError, retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { withTask } from '../../../shared/spec/edit.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { CommandError } from '../command-error.ts';
 import { isKeptOnManagers } from './core/service-findings.ts';
 import { isRunning, type Workload } from './core/stopped-tasks.ts';
-import { type Journey, nameOf, retryingConflicts } from './journey.ts';
+import { type Journey, nameOf } from './journey.ts';
 import { someOf, workloadOf } from './tasks.ts';
 
 /** A cluster label with the IDs of the services that are still to be restarted, so that the command can resume. */

@@ -13,7 +13,7 @@ import type { Cluster, Control, WithUploads } from '../../../shared/client/clust
 import { findEngine } from '../engine.ts';
 import type { BuildFlags } from '../images/flags.ts';
 import { withBuiltImages } from '../images/with-built-images.ts';
-import { summaryOf, warningLines } from '../present/plan.ts';
+import { summaryOf, warningsOf } from '../present/plan.ts';
 import { progressOn } from '../progress.ts';
 import { unservedPorts } from '../../../shared/client/published-ports.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
@@ -60,7 +60,7 @@ export async function bringUp(
   const plan = await planDeploy(clients, desired, { prune: true });
   requireAccepted(plan);
   const warnings = deployWarnings(clients, desired);
-  warn(warningLines(await warnings.beforeApply(plan)));
+  warn(warningsOf(await warnings.beforeApply(plan)));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {
     for (const line of createBindSources(sources)) warn(`${line}\n`);
@@ -78,8 +78,8 @@ export async function bringUp(
     missing.push(...error.lines.map(needIn));
   }
   const ids = applied.services.map(({ id }) => id);
-  warn(warningLines(await warnings.afterApply(ids, { skipPorts: true })));
-  warn(warningLines(await warnings.afterRollout()));
+  warn(warningsOf(await warnings.afterApply(ids, { skipPorts: true })));
+  warn(warningsOf(await warnings.afterRollout()));
   const closed = await closedPorts(clients, ids, signal);
   if (isWhole && closed.length > 0) throw new CommandError(closed);
   const changes = await removeKeptNetworks(clients, desired, applied);

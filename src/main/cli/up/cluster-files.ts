@@ -9,9 +9,8 @@ import type { Source } from '../../../shared/stack/compose/project.ts';
 import { machine } from '../machine.ts';
 import { ConfigError } from '../../../shared/stack/problems.ts';
 import { readDesired } from '../../../shared/stack/read.ts';
-import { CommandError } from '../command-error.ts';
+import { CommandError, reading } from '../command-error.ts';
 import { type ClusterRecord, readRecord, stateDirFor } from './state.ts';
-import { whyOf } from '../../../shared/kit/why.ts';
 
 /** The default files of Docker Compose. */
 export const COMPOSE_NAMES = [
@@ -56,12 +55,7 @@ export async function clusterFiles(
 }
 
 function sourceAt(path: string): Source {
-  try {
-    return { path, bytes: machine.readFile(path) };
-  } catch (error) {
-    const why = whyOf(error);
-    throw new CommandError(`cannot read the cluster file ${path}: ${why}`);
-  }
+  return { path, bytes: reading(`the cluster file ${path}`, () => machine.readFile(path)) };
 }
 
 /** What stands beside a Compose file that nobody named goes over it. */

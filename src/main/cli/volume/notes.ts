@@ -1,24 +1,17 @@
-/** Warnings and hints about volumes, for the commands that scale, list and drain (VAPI14). */
-import { escapeNewlines, printedLines } from '../../../shared/kit/message-lines.ts';
+/** Warnings and hints about volumes, for the commands that list and drain (VAPI14). */
 import { operationText } from '../../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { isSticky, modeName } from '../../../shared/model/volumes.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
-import { leftDataNotes, scaledDataNotes } from '../../../shared/client/deploy/data-warnings.ts';
 import {
   allVolumes,
   boundServices,
-  leftBehind,
-  scaledPastOne,
-  volumeNotes,
-  volumesOf,
+  type Warning,
 } from '../../../shared/client/deploy/volume-warnings.ts';
-import { leveled, unlessGone } from '../../../shared/client/deploy/warnings.ts';
-import { warningLines, warningsOf } from '../present/plan.ts';
+import { warningsOf } from '../present/plan.ts';
 
 const { MISSING, NODE_DOWN, NODE_REMOVED } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
@@ -31,44 +24,24 @@ export function placeNotes(volume: NamedVolume): readonly string[] {
   const unconfirmed = unconfirmedDoubt(record, isLost(volume));
   const diverged = divergedDoubt(record);
   return [
-    ...(unconfirmed
-      ? [`Warning: no task starts on volume ${name}: ${doubtText(unconfirmed)}`]
-      : []),
-    ...(diverged ? [`Warning: volume ${name}: ${doubtText(diverged)}`] : []),
-  ].map(escapeNewlines);
+    ...(unconfirmed ? [`no task starts on volume ${name}: ${doubtText(unconfirmed)}`] : []),
+    ...(diverged ? [`volume ${name}: ${doubtText(diverged)}`] : []),
+  ];
 }
 
 /** What a table's cell has no room for. */
-export function workNotes({ name, record, progress }: NamedVolume): readonly string[] {
+export function workNotes({ name, record, progress }: NamedVolume): readonly Warning[] {
   if (record === undefined) return [];
   const { operation, outcome, copyFailure } = record;
   const isStuck = operation === undefined && outcome?.gaveUp === true;
   return [
     ...(operation === undefined
       ? []
-      : [`Note: volume ${name} is ${operationText(record, progress)}`]),
-    ...(isStuck ? [`Warning: cannot move volume ${name}: ${outcome.error}`] : []),
-    ...(copyFailure === undefined
-      ? []
-      : [`Warning: cannot copy volume ${name}: ${copyFailure.error}`]),
-  ].map(escapeNewlines);
+      : [{ note: `volume ${name} is ${operationText(record, progress)}` }]),
+    ...(isStuck ? [`cannot move volume ${name}: ${outcome.error}`] : []),
+    ...(copyFailure === undefined ? [] : [`cannot copy volume ${name}: ${copyFailure.error}`]),
+  ];
 }
-
-export async function scaleNotes(cluster: Cluster, specs: readonly ServiceSpec[]): Promise<string> {
-  const read = async () =>
-    leveled('Warning', [
-      ...volumeNotes(await volumesOf(cluster, specs), specs, scaledPastOne),
-      ...(await scaledDataNotes(cluster, specs)),
-    ]);
-  return warningLines(await unlessGone('volumes', read));
-}
-
-/** Beside a list of tasks. */
-export const taskNotes = async (cluster: Cluster, specs: readonly ServiceSpec[]): Promise<string> =>
-  warningsOf([
-    ...volumeNotes(await volumesOf(cluster, specs), specs, leftBehind),
-    ...(await leftDataNotes(cluster, specs)),
-  ]);
 
 /** What draining this node does to the services whose data only it has. */
 export async function drainNotes(clients: Cluster, nodeId: string): Promise<string> {
@@ -79,7 +52,7 @@ export async function drainNotes(clients: Cluster, nodeId: string): Promise<stri
       ({ engine, features }) =>
         engine || features.length === 0 || features.includes('volume-moves'),
     );
-  return printedLines(
+  return warningsOf(
     volumes
       .filter(
         (volume) =>
@@ -87,18 +60,19 @@ export async function drainNotes(clients: Cluster, nodeId: string): Promise<stri
           (volume.nodeIds.length === 1 || volume.status === NamedVolumeStatus.NODE_DRAINED),
       )
       .flatMap((volume) =>
-        boundServices(volume).map((service) => {
+        boundServices(volume).map((service): Warning => {
           const { name, hostname, mode, record } = volume;
           if (canMove && mode === VolumeMode.FOLLOW && record?.staysDuringDrain !== true) {
-            return (
-              `Note: service ${service} moves to another node with volume ${name}. If the volume cannot move, ` +
-              `the service stops and waits until node ${hostname} is active again`
-            );
+            return {
+              note:
+                `service ${service} moves to another node with volume ${name}. If the volume cannot move, ` +
+                `the service stops and waits until node ${hostname} is active again`,
+            };
           }
           const effect = isSticky(mode)
             ? `stops and waits until node ${hostname} is active again`
             : 'moves to another node without its data';
-          return `Warning: service ${service} ${effect}: volume ${name} is on this node (mode ${modeName(mode)})`;
+          return `service ${service} ${effect}: volume ${name} is on this node (mode ${modeName(mode)})`;
         }),
       ),
   );

@@ -1,4 +1,5 @@
 /** `skein cluster ca`: the root certificate, and another in its place. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
@@ -6,11 +7,10 @@ import type { CAConfig } from '../../../shared/wire/gen/types.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { isOf, issuerOf } from '../../ca/rotation.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
-import { CommandError, ExitCode } from '../../cli/command-error.ts';
+import { CommandError, ExitCode, reading } from '../../cli/command-error.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { EXTERNAL_CA, externalCasOf } from '../../cli/external-cas.ts';
-import { flagFile } from '../../cli/flag-file.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
@@ -63,7 +63,10 @@ export class ClusterCaCommand extends ClientCommand {
     const { 'ca-cert': cert, 'ca-key': key } = flags;
     const given = {
       // Byte for byte, because join tokens contain its digest.
-      signingCaCert: cert === undefined ? new Uint8Array() : flagFile('ca-cert', cert),
+      signingCaCert:
+        cert === undefined
+          ? new Uint8Array()
+          : reading(`--ca-cert ${cert}`, () => readFileSync(cert)),
       signingCaKey: Buffer.from(key === undefined ? '' : await pemFile('ca-key', key)),
       ...(flags['external-ca'] && { externalCas: externalCasOf(flags['external-ca']) }),
     };

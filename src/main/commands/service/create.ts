@@ -13,8 +13,8 @@ import { refuseCommandless } from '../../../shared/client/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { realEnv } from '../../env.ts';
-import { warningLines } from '../../cli/present/plan.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 const SUFFIX_LETTERS = 5;
 
@@ -55,7 +55,7 @@ export class ServiceCreateCommand extends ClientCommand {
       name: flags.name ?? nameFor(image),
       image,
       args,
-      environmentFiles: await environmentFilesOf(flags['env-file']),
+      environmentFiles: environmentFilesOf(flags['env-file']),
     });
     const warn = (text: string): void => this.terminal.err(text);
     const spec = flags['with-registry-auth'] ? withLogin(described, warn) : described;
@@ -71,14 +71,14 @@ export class ServiceCreateCommand extends ClientCommand {
       const id = service?.id ?? '';
       this.print(id);
       const warnings = deployWarnings(cluster, { services: [spec] });
-      this.terminal.err(warningLines(await warnings.afterApply([id])));
+      this.terminal.err(warningsOf(await warnings.afterApply([id])));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
       await waitForServices(cluster, [{ id, name: spec.annotations.name }], {
         timeoutMs,
         progress,
       });
-      this.terminal.err(warningLines(await warnings.afterRollout()));
+      this.terminal.err(warningsOf(await warnings.afterRollout()));
     });
   }
 }

@@ -11,11 +11,12 @@ import { TASK_FILTERS } from '../../cli/task-filters.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
 import { scheduleText } from '../../cli/present/schedule.ts';
 import { filtersOf } from '../../cli/filters.ts';
-import { taskNotes } from '../../cli/volume/notes.ts';
 import { realEnv } from '../../env.ts';
 import { noteLines, updateNote } from '../../cli/present/diagnoses.ts';
 import { diagnoseReach } from '../../../shared/client/diagnose.ts';
 import { diagnoseVirtualIps } from '../../../shared/client/diagnose-virtual-ips.ts';
+import { volumeWarnings } from '../../../shared/client/deploy/volume-warnings.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 export class ServicePsCommand extends TasksCommand {
   static override summary = 'List the tasks of services';
@@ -45,12 +46,8 @@ export class ServicePsCommand extends TasksCommand {
       const services = await Promise.all(argv.map((word) => findService(control, String(word))));
       const serviceIds = services.map(({ id }) => id);
       const rows = await this.showTasks(control, flags, { filters, serviceIds, all: flags.all });
-      this.terminal.err(
-        await taskNotes(
-          cluster,
-          services.map(({ spec }) => spec),
-        ),
-      );
+      const specs = services.map(({ spec }) => spec);
+      this.terminal.err(warningsOf(await volumeWarnings(cluster, specs, 'tasks')));
       for (const mixed of rows.length < 2 ? [] : await listMixedImages(cluster, serviceIds)) {
         const name = services.find(({ id }) => id === mixed.serviceId)?.spec.annotations.name;
         this.terminal.err(printedLines([`${name}: ${mixedImageText(mixed)}`]));

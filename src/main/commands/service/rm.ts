@@ -2,7 +2,7 @@
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { removedDataNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { dataWarnings } from '../../../shared/client/deploy/data-warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
 export class ServiceRmCommand extends RemovalCommand {
@@ -13,7 +13,7 @@ export class ServiceRmCommand extends RemovalCommand {
 
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
     const { id, spec } = await findService(cluster.control, reference);
-    this.terminal.err(warningsOf(await removedDataNotes(cluster, [spec])));
+    this.terminal.err(warningsOf(await dataWarnings(cluster, [spec], 'remove')));
     await cluster.control.RemoveService({ serviceId: id });
   }
 }

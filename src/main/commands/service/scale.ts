@@ -8,8 +8,10 @@ import { waitFlags } from '../../cli/service/flags.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VALUES } from '../../../shared/spec/values.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
-import { scaleNotes } from '../../cli/volume/notes.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
+import { volumeWarnings } from '../../../shared/client/deploy/volume-warnings.ts';
+import { unlessGone } from '../../../shared/client/deploy/warnings.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 type ScaleRequest = { readonly reference: string; readonly replicas: string };
 
@@ -51,7 +53,8 @@ export class ServiceScaleCommand extends ClientCommand {
           spec: wanted,
         });
         this.print(`${name} scaled to ${replicas}`);
-        this.terminal.err(await scaleNotes(cluster, [wanted]));
+        const warnings = volumeWarnings(cluster, [wanted], 'scale');
+        this.terminal.err(warningsOf(await unlessGone('volumes', warnings)));
         waited.push({ id, name });
       }
       if (flags.detach) return;

@@ -20,9 +20,9 @@ import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { driverChangeNotes } from '../../../shared/client/deploy/driver-changes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
-import { warningLines, warningsOf } from '../../cli/present/plan.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
-import { discardNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
 
 export class ServiceUpdateCommand extends ClientCommand {
   static override summary = 'Update a service';
@@ -45,7 +45,7 @@ export class ServiceUpdateCommand extends ClientCommand {
     const { args, flags } = await this.parse(ServiceUpdateCommand);
     if (flags.rollback) refuseChanges(flags);
     const timeoutMs = timeoutMsOf(flags.timeout);
-    const environmentFiles = await environmentFilesOf(flags['env-file']);
+    const environmentFiles = environmentFilesOf(flags['env-file']);
     await withCluster(flags.socket, async (cluster) => {
       const { control } = cluster;
       const service = await findService(control, args.service);
@@ -74,7 +74,8 @@ export class ServiceUpdateCommand extends ClientCommand {
       const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
       const { id } = service;
       const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
-      this.terminal.err(warningsOf(await discardNotes(cluster, [service.spec], [next])));
+      if (discardsVolumes(service.spec, next))
+        warn(warningsOf(await dataWarnings(cluster, [next], 'discard')));
       await control.UpdateService({
         serviceId: id,
         serviceVersion: service.meta.version,
@@ -84,10 +85,10 @@ export class ServiceUpdateCommand extends ClientCommand {
       this.print(id);
       const warnings = deployWarnings(cluster, { services: [spec] });
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
-        this.terminal.err(warningLines(await warnings.afterApply([id])));
+        this.terminal.err(warningsOf(await warnings.afterApply([id])));
       }
-      this.terminal.err(warningsOf(driverChangeNotes([service.spec], [spec])));
-      if (!flags.rollback) this.terminal.err(warningLines(await warnings.afterRollout()));
+      this.terminal.err(warningsOf(driverChangeNotes([[service.spec, spec]])));
+      if (!flags.rollback) this.terminal.err(warningsOf(await warnings.afterRollout()));
       if (flags.detach) return;
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;

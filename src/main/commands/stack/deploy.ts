@@ -5,7 +5,7 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
-import { planOf, summaryOf, warningLines } from '../../cli/present/plan.ts';
+import { planOf, summaryOf, warningsOf } from '../../cli/present/plan.ts';
 import { planStack } from '../../cli/stack-plan.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
@@ -65,12 +65,12 @@ export class StackDeployCommand extends ClientCommand {
       const applied = await apply(cluster, plan);
       const ids = applied.services.map(({ id }) => id);
       const warnings = deployWarnings(cluster, desired);
-      warn(warningLines(await warnings.afterApply(ids)));
+      warn(warningsOf(await warnings.afterApply(ids)));
       if (!flags.detach) {
         const progress = progressOn(this.terminal, flags.quiet);
         await waitForServices(cluster, applied.services, { timeoutMs, progress });
       }
-      warn(warningLines(await warnings.afterRollout()));
+      warn(warningsOf(await warnings.afterRollout()));
       if (flags.detach) return printRouteAddresses(cluster, ids, flags, this.terminal);
       const changes = await removeKeptNetworks(cluster, desired, applied);
       if (changes.length > 0) this.terminal.err(summaryOf(changes));

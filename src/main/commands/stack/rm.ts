@@ -3,7 +3,7 @@ import { RemovalCommand } from '../../cli/removal-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
-import { removedDataNotes } from '../../../shared/client/deploy/data-warnings.ts';
+import { dataWarnings } from '../../../shared/client/deploy/data-warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
 export class StackRmCommand extends RemovalCommand {
@@ -17,7 +17,7 @@ export class StackRmCommand extends RemovalCommand {
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
     const { services } = await cluster.control.ListServices({});
     const specs = ofStack(reference, services).map(({ spec }) => spec);
-    this.terminal.err(warningsOf(await removedDataNotes(cluster, specs)));
+    this.terminal.err(warningsOf(await dataWarnings(cluster, specs, 'remove')));
     await removeStack(cluster, reference);
   }
 }

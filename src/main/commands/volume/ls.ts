@@ -15,7 +15,7 @@ import {
   volumeJson,
 } from '../../cli/volume/present.ts';
 import { looseHint, protectionNotes } from '../../../shared/client/deploy/volume-warnings.ts';
-import { printedLines } from '../../../shared/kit/message-lines.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
   name: ({ name }, value) => name.startsWith(value),
@@ -52,15 +52,8 @@ export class VolumeLsCommand extends ClientCommand {
       json: volumeJson,
     });
     if (flags.quiet || flags.format !== 'table') return;
-    for (const hint of new Set(
-      rows.flatMap((row) => [
-        looseHint(row) && `Note: ${looseHint(row)}`,
-        ...placeNotes(row),
-        ...workNotes(row),
-        ...protectionNotes(row).map((text) => `Warning: ${text}`),
-      ]),
-    )) {
-      if (hint !== undefined) this.terminal.err(printedLines([hint]));
-    }
+    const notes = [looseHint, placeNotes, workNotes, protectionNotes];
+    const found = rows.flatMap((row) => notes.flatMap((note) => note(row) ?? []));
+    this.terminal.err([...new Set(found.map((each) => warningsOf([each])))].join(''));
   }
 }

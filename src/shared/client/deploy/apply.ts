@@ -1,5 +1,5 @@
 /** Executes a plan. */
-import { Code, hasCode, RpcError, isOutOfSequence } from '../../rpc/errors.ts';
+import { Code, hasCode, RpcError, retryingConflicts } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Cluster } from '../cluster.ts';
@@ -101,9 +101,6 @@ const specVersionOf = (service: Service | undefined): number | undefined =>
 
 const outdated = (name: string): ClientError =>
   new ClientError('refused', `service ${name} has changed since the plan was made; deploy again`);
-
-/** The leader writes a service's status and addresses at any time, and each write outdates its version. */
-const UPDATE_ATTEMPTS_MAX = 10;
 
 /** A secret's digest has a random salt, so it is not part of a plan. */
 function withDigest(spec: SecretSpec): SecretSpec {
@@ -217,19 +214,13 @@ class Execution {
     const { control } = this.#cluster;
     const spec = this.#serviceSpec(text);
     const known = this.#services.get(serviceId);
-    let serviceVersion = known?.meta.version;
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        const { service } = await control.UpdateService({ serviceId, serviceVersion, spec });
-        if (service !== undefined) this.#services.set(serviceId, service);
-        return;
-      } catch (error) {
-        if (!isOutOfSequence(error) || attempt === UPDATE_ATTEMPTS_MAX) throw error;
-      }
-      const { service } = await control.GetService({ serviceId });
-      if (specVersionOf(service) !== specVersionOf(known)) throw outdated(name);
-      serviceVersion = service?.meta.version;
-    }
+    await retryingConflicts(async (attempt) => {
+      const latest = attempt === 1 ? known : (await control.GetService({ serviceId })).service;
+      if (specVersionOf(latest) !== specVersionOf(known)) throw outdated(name);
+      const serviceVersion = latest?.meta.version;
+      const { service } = await control.UpdateService({ serviceId, serviceVersion, spec });
+      if (service !== undefined) this.#services.set(serviceId, service);
+    });
   }
 
   async #remove({ kind, id, name }: StepOf<'remove'>): Promise<void> {

@@ -1,6 +1,5 @@
 /** Warnings about data outside named volumes: in bind mounts and in anonymous volumes (BIND7, ANON4). */
 import type { Cluster } from '../cluster.ts';
-import { decodeSpec, type Plan } from './steps.ts';
 import { skeinCommand } from '../diagnosis.ts';
 import { replacesRunningTasks } from '../../model/dirty.ts';
 import {
@@ -13,33 +12,14 @@ import {
 import { isStopped } from '../../model/stopped.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import type { AnonymousVolume, ServiceData } from '../../wire/gen/mounts.ts';
-import { ServiceSpec } from '../../wire/gen/specs.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 
 type Clients = Pick<Cluster, 'mounts'>;
 
 /** Undefined if the manager keeps no such records. */
-export async function listServiceData({
-  mounts,
-}: Clients): Promise<readonly ServiceData[] | undefined> {
-  return (await unless(Code.UNIMPLEMENTED, mounts.ListServiceData({})))?.services;
-}
-
-async function notesOn(
-  clients: Clients,
-  specs: readonly ServiceSpec[],
-  notesOf: (data: ServiceData, spec: ServiceSpec) => readonly string[],
-  withoutRecords: (spec: ServiceSpec) => readonly string[] = () => [],
-): Promise<readonly string[]> {
-  if (specs.length === 0) return [];
-  const all = await listServiceData(clients);
-  const byName = new Map(all?.map((data) => [data.service, data]));
-  return specs.flatMap((spec) => {
-    const data = byName.get(spec.annotations.name);
-    if (data !== undefined) return notesOf(data, spec);
-    return all === undefined ? withoutRecords(spec) : [];
-  });
-}
+export const listServiceData = async ({ mounts }: Clients) =>
+  (await unless(Code.UNIMPLEMENTED, mounts.ListServiceData({})))?.services;
 
 function whereKept({ service }: ServiceData, { target, inside }: AnonymousVolume): string {
   const outer = inside.startsWith('/') ? `the bind mount ${inside}` : `volume ${inside}`;
@@ -97,100 +77,53 @@ function untrackedNotes(spec: ServiceSpec): readonly string[] {
     );
 }
 
-/** After services were created or updated. */
-export const deployedDataNotes = (
-  clients: Clients,
-  specs: readonly ServiceSpec[],
-): Promise<readonly string[]> =>
-  notesOn(
-    clients,
-    specs,
-    (data, spec) => [
-      ...leftBehindNotes(data),
-      ...directoryNotes(data, spec),
-      ...anonymousNotes(
-        data,
-        'That data is not backed up, and is lost when the service is updated, stopped or removed, or starts on another node, as during a reboot',
-      ),
-    ],
-    untrackedNotes,
-  );
-
 const hasNoReplicas = ({ mode }: ServiceSpec): boolean =>
   mode?.case === 'replicated' && mode.value.replicas === 0n;
 
 const DISCARDED = 'This change discards that data';
+const AT_RISK =
+  'That data is not backed up, and is lost when the service is updated, stopped or removed, or starts on another node, as during a reboot';
 
-export const scaledDataNotes = (
+const lossNotes = (data: ServiceData, fate: string): readonly string[] =>
+  data.nodeIds.length === 0 ? [] : anonymousNotes(data, fate);
+
+const NOTES = {
+  /** After services were created or updated. */
+  deploy: (data, spec) => [
+    ...leftBehindNotes(data),
+    ...directoryNotes(data, spec),
+    ...anonymousNotes(data, AT_RISK),
+  ],
+  scale: (data, spec) =>
+    hasNoReplicas(spec) ? anonymousNotes(data, DISCARDED) : directoryNotes(data, spec),
+  /** Beside a list of tasks. */
+  tasks: leftBehindNotes,
+  discard: (data) => lossNotes(data, DISCARDED),
+  remove: (data) => lossNotes(data, 'Removing the service deletes that data'),
+} satisfies Record<string, (data: ServiceData, spec: ServiceSpec) => readonly string[]>;
+
+export async function dataWarnings(
   clients: Clients,
   specs: readonly ServiceSpec[],
-): Promise<readonly string[]> =>
-  notesOn(
-    clients,
-    specs.filter((spec) => hasNoReplicas(spec) || dataBindsOf(spec.task).length > 0),
-    (data, spec) =>
-      hasNoReplicas(spec) ? anonymousNotes(data, DISCARDED) : directoryNotes(data, spec),
-  );
+  occasion: keyof typeof NOTES,
+): Promise<readonly string[]> {
+  const mayHaveData = (spec: ServiceSpec) =>
+    dataBindsOf(spec.task).length > 0 || hasNoReplicas(spec);
+  // Most services have no bind mounts, so these frequent commands rarely need the call.
+  const isFrequent = occasion === 'scale' || occasion === 'tasks';
+  if (specs.length === 0 || (isFrequent && !specs.some(mayHaveData))) return [];
+  const all = await listServiceData(clients);
+  if (all === undefined) return occasion === 'deploy' ? specs.flatMap(untrackedNotes) : [];
+  const byName = new Map(all.map((data) => [data.service, data]));
+  return specs.flatMap((spec) => {
+    const data = byName.get(spec.annotations.name);
+    return data === undefined ? [] : NOTES[occasion](data, spec);
+  });
+}
 
-/** Before the services are removed. */
-export const removedDataNotes = (
-  clients: Clients,
-  specs: readonly ServiceSpec[],
-): Promise<readonly string[]> =>
-  notesOn(clients, specs, (data) =>
-    data.nodeIds.length === 0 ? [] : anonymousNotes(data, 'Removing the service deletes that data'),
-  );
-
-/** Beside a list of tasks. */
-export const leftDataNotes = (
-  clients: Clients,
-  specs: readonly ServiceSpec[],
-): Promise<readonly string[]> =>
-  notesOn(
-    clients,
-    specs.filter(({ task }) => dataBindsOf(task).length > 0),
-    leftBehindNotes,
-  );
-
-const discardsVolumes = (from: ServiceSpec, to: ServiceSpec): boolean =>
+/** Whether the update starts its tasks with new anonymous volumes. */
+export const discardsVolumes = (from: ServiceSpec, to: ServiceSpec): boolean =>
   !isSameContainer(from.task, to.task) ||
   isStopped(to) ||
   hasNoReplicas(to) ||
   (to.update?.order === UpdateConfigUpdateOrder.START_FIRST && replacesRunningTasks(from, to));
-
-/** Before these specs replace the stored ones. */
-export function discardNotes(
-  clients: Clients,
-  stored: readonly ServiceSpec[],
-  specs: readonly ServiceSpec[],
-): Promise<readonly string[]> {
-  const byName = new Map(stored.map((spec) => [spec.annotations.name, spec]));
-  const replaced = specs.filter((spec) => {
-    const old = byName.get(spec.annotations.name);
-    return old !== undefined && discardsVolumes(old, spec);
-  });
-  return notesOn(clients, replaced, (data) =>
-    data.nodeIds.length === 0 ? [] : anonymousNotes(data, DISCARDED),
-  );
-}
-
-/** The same for a plan, whose steps have the specs as they will be stored. */
-export async function plannedDiscardNotes(
-  cluster: Cluster,
-  { steps }: Plan,
-): Promise<readonly string[]> {
-  const specs = steps.flatMap((step) =>
-    step.op === 'update' ? [decodeSpec(ServiceSpec, step.spec)] : [],
-  );
-  const removedIds = steps.flatMap((step) =>
-    step.op === 'remove' && step.kind === 'service' ? step.id : [],
-  );
-  if (specs.length + removedIds.length === 0) return [];
-  const { services } = await cluster.control.ListServices({});
-  const stored = services.map(({ spec }) => spec);
-  const removed = services.filter(({ id }) => removedIds.includes(id)).map(({ spec }) => spec);
-  return [
-    ...(await discardNotes(cluster, stored, specs)),
-    ...(await removedDataNotes(cluster, removed)),
-  ];
-}

@@ -7,9 +7,16 @@ import { MountType, UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
+import { dataWarnings } from './data-warnings.ts';
 
-type Clients = Pick<Cluster, 'volumes'>;
-type Note = (volume: NamedVolume, spec: ServiceSpec) => string | undefined;
+/** A note is a hint, about something that may be intended. Texts can contain names from users, so escape them. */
+export type Warning = string | { readonly note: string };
+
+export const warningText = (warning: Warning): string =>
+  typeof warning === 'string' ? warning : warning.note;
+
+type Clients = Pick<Cluster, 'volumes' | 'mounts'>;
+type Note = (volume: NamedVolume, spec: ServiceSpec) => Warning | undefined;
 
 /** None under a leader that keeps no records. */
 export const allVolumes = async ({ volumes }: Clients): Promise<readonly NamedVolume[]> =>
@@ -19,21 +26,7 @@ export const allVolumes = async ({ volumes }: Clients): Promise<readonly NamedVo
 export const boundServices = ({ record, usedBy }: NamedVolume): readonly string[] =>
   usedBy.filter((name) => record?.users.some(({ service }) => service === name));
 
-/** What the `notes` find for each service and each volume that it is bound to, without repetitions. */
-export function volumeNotes(
-  volumes: readonly NamedVolume[],
-  specs: readonly ServiceSpec[],
-  ...notes: readonly Note[]
-): readonly string[] {
-  const texts = specs.flatMap((spec) =>
-    volumes
-      .filter((volume) => boundServices(volume).includes(spec.annotations.name))
-      .flatMap((volume) => notes.flatMap((note) => note(volume, spec) ?? [])),
-  );
-  return [...new Set(texts)];
-}
-
-export const leftBehind: Note = ({ name, hostname, record }, { annotations }) => {
+const leftBehind: Note = ({ name, hostname, record }, { annotations }) => {
   const former = record?.formerHomes[0]?.hostname;
   if (record?.leftBehind !== true || former === undefined) return undefined;
   return (
@@ -43,16 +36,19 @@ export const leftBehind: Note = ({ name, hostname, record }, { annotations }) =>
 };
 
 /** For a volume that is loose by default, and not because the user said so. */
-export const looseHint = ({ name, mode, writtenMode }: NamedVolume): string | undefined =>
+export const looseHint = ({ name, mode, writtenMode }: NamedVolume): Warning | undefined =>
   mode === VolumeMode.LOOSE && writtenMode !== VolumeMode.LOOSE
-    ? `volume ${name} has mode loose, so its task may start on another node without the data. ` +
-      `To keep the task with its data: skein volume update --mode follow ${name}`
+    ? {
+        note:
+          `volume ${name} has mode loose, so its task may start on another node without the data. ` +
+          `To keep the task with its data: skein volume update --mode follow ${name}`,
+      }
     : undefined;
 
 const writes = ({ task }: ServiceSpec, volume: string | undefined): boolean =>
   localVolumesOf(task).some(({ source, readonly }) => source === volume && !readonly);
 
-export const scaledPastOne: Note = ({ name, hostname, mode, writtenMode, record }, spec) => {
+const scaledPastOne: Note = ({ name, hostname, mode, writtenMode, record }, spec) => {
   const replicas = spec.mode?.case === 'replicated' ? spec.mode.value.replicas : 1;
   // A template gives each slot a volume of its own, and all readers stay with the data.
   if (
@@ -70,7 +66,7 @@ export const scaledPastOne: Note = ({ name, hostname, mode, writtenMode, record 
   );
 };
 
-export const startFirst: Note = ({ name, record }, spec) => {
+const startFirst: Note = ({ name, record }, spec) => {
   const { annotations, update, rollback } = spec;
   const overlaps = [update, rollback].some(
     (config) => config?.order === UpdateConfigUpdateOrder.START_FIRST,
@@ -86,20 +82,35 @@ export const startFirst: Note = ({ name, record }, spec) => {
 export const protectionNotes = ({ name, protectionWarnings }: NamedVolume): readonly string[] =>
   protectionWarnings.map((text) => `volume ${name}: ${text}`);
 
-/** The volumes that these services mount, and those with the `configured` names. */
-export async function volumesOf(
+const NOTES = {
+  deploy: [leftBehind, looseHint, scaledPastOne, startFirst],
+  scale: [scaledPastOne],
+  tasks: [leftBehind],
+};
+
+/** About named volumes first, then other data. @param configured the volumes whose settings a deploy has set */
+export async function volumeWarnings(
   clients: Clients,
   specs: readonly ServiceSpec[],
-  configured: readonly string[] = [],
-): Promise<readonly NamedVolume[]> {
+  occasion: keyof typeof NOTES,
+  configured: readonly { readonly name: string }[] = [],
+): Promise<readonly Warning[]> {
   const mounts = specs.flatMap((spec) => containerOf(spec).mounts);
   const names = new Set([
-    ...configured,
+    ...configured.map(({ name }) => name),
     ...mounts.filter(({ type }) => type === MountType.VOLUME).map(({ source }) => source),
   ]);
-  if (names.size === 0) return [];
   const services = new Set(specs.map(({ annotations }) => annotations.name));
-  return (await allVolumes(clients)).filter(
+  const volumes = (names.size === 0 ? [] : await allVolumes(clients)).filter(
     ({ name, usedBy }) => names.has(name) || usedBy.some((service) => services.has(service)),
   );
+  const found = specs.flatMap((spec) =>
+    volumes
+      .filter((volume) => boundServices(volume).includes(spec.annotations.name))
+      .flatMap((volume) => NOTES[occasion].flatMap((note) => note(volume, spec) ?? [])),
+  );
+  const others = await dataWarnings(clients, specs, occasion);
+  const protections = occasion === 'deploy' ? volumes.flatMap(protectionNotes) : [];
+  const all = [...found, ...others, ...protections];
+  return [...new Map(all.map((warning) => [warningText(warning), warning])).values()];
 }

@@ -52,7 +52,7 @@ export function combined(a: Blockage, b: Blockage): Blockage {
 
 /** What the update waits for, and what the operator can do about it. */
 export function stallReason({ cause, lacks }: Blockage, isRollback: boolean): string {
-  const code = taskCause({ state: TaskState.PENDING, err: cause });
+  const code = taskCause({ err: cause });
   // The cause names its own remedy, and no other node would help.
   if (code === 'volume-wait' || code === 'directory-wait')
     return `cannot schedule a new task: ${cause}`;

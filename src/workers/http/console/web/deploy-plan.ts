@@ -12,6 +12,7 @@ import { requireAccess, requireWholeCluster } from './session.ts';
 import { SingleUse } from './single-use.ts';
 import { readInThread } from './upload-thread.ts';
 import { deployWarnings } from '../../../../shared/client/deploy/warnings.ts';
+import { warningText } from '../../../../shared/client/deploy/volume-warnings.ts';
 
 const plans = new SingleUse<Planned>(600_000, 4);
 
@@ -38,7 +39,7 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
     return {
       id,
       errors,
-      warnings: [...warnings, ...cautions.map(({ text }) => text)],
+      warnings: [...warnings, ...cautions.map(warningText)],
       changes: plan.changes.map(changeRow),
     };
   } catch (error) {

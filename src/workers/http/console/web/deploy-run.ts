@@ -15,7 +15,8 @@ import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../../shared/client/features.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { deployWarnings, type Warning } from '../../../../shared/client/deploy/warnings.ts';
+import { deployWarnings } from '../../../../shared/client/deploy/warnings.ts';
+import { type Warning, warningText } from '../../../../shared/client/deploy/volume-warnings.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
@@ -107,7 +108,7 @@ export class DeployRun implements FrameSource {
   }
 
   #warn(key: string, warnings: readonly Warning[]): void {
-    const texts = warnings.map(({ text }) => text);
+    const texts = warnings.map(warningText);
     if (texts.length > 0) this.#set(key, frame({ type: 'warnings', texts }));
   }
 
