@@ -55,6 +55,7 @@ import { containerAddress, containerPorts, ingressBindings } from './reach.ts';
 import { socketLinks, withManagerSocket } from './socket-mounts.ts';
 import { tar } from './tar.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 
 /** What all containers of one engine share. */
 export type DockerParts = {
@@ -485,7 +486,7 @@ export class DockerController implements Controller {
   async #failIfUnhealthy(state: Inspected['State'], cancellation: Cancellation): Promise<void> {
     if (!state.Running || state.Health?.Status !== 'unhealthy') return;
     await this.#stop(cancellation);
-    throw new FatalError('dockerexec: unhealthy container');
+    throw new FatalError(`${CAUSE_WORDS.unhealthyContainer} container`);
   }
 
   async #stop(cancellation?: Cancellation): Promise<void> {
@@ -523,7 +524,7 @@ export class DockerController implements Controller {
 }
 
 function exitError({ ExitCode, OOMKilled, Error: reason }: Inspected['State']): ExitError {
-  return new ExitError(ExitCode, OOMKilled ? 'out of memory' : reason);
+  return new ExitError(ExitCode, OOMKilled ? CAUSE_WORDS.outOfMemory : reason);
 }
 
 function isNotFound(error: unknown): boolean {
