@@ -102,13 +102,14 @@ const NOTES = {
   remove: (data) => lossNotes(data, 'Removing the service deletes that data'),
 } satisfies Record<string, (data: ServiceData, spec: ServiceSpec) => readonly string[]>;
 
+const mayHaveData = (spec: ServiceSpec): boolean =>
+  dataBindsOf(spec.task).length > 0 || hasNoReplicas(spec);
+
 export async function dataWarnings(
   clients: Clients,
   specs: readonly ServiceSpec[],
   occasion: keyof typeof NOTES,
 ): Promise<readonly string[]> {
-  const mayHaveData = (spec: ServiceSpec) =>
-    dataBindsOf(spec.task).length > 0 || hasNoReplicas(spec);
   // Most services have no bind mounts, so these frequent commands rarely need the call.
   const isFrequent = occasion === 'scale' || occasion === 'tasks';
   if (specs.length === 0 || (isFrequent && !specs.some(mayHaveData))) return [];
