@@ -45,9 +45,7 @@ type ExecutorSettings =
       readonly seed: number;
       readonly nanoCpus?: number;
       readonly memoryBytes?: number;
-      /**
-       * Delays in milliseconds, as `[min, max]`, and shares from 0 to 1: see the executor's plan.
-       */
+      /** Delays in ms, as `[min, max]`, and shares from 0 to 1: see the executor's plan. */
       readonly plan?: Readonly<Record<string, number | readonly [number, number]>>;
     };
 

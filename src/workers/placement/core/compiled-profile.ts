@@ -1,6 +1,4 @@
-/**
- * A profile prepared for filtering: constraints parsed, rooms computed, requests summed by kind.
- */
+/** A prepared profile: constraints parsed, rooms computed, requests summed by kind. */
 import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/placement.ts';
 import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
 import type { Plugin } from '../../../shared/model/plugins.ts';
