@@ -95,7 +95,7 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
       stream.onOpen?.();
       for (;;) {
         // A stream that was ended while it gathered must not read the state of a later term.
-        if (isCurrent()) for (const message of stream.next()) await sink.write(message);
+        for (const message of isCurrent() ? stream.next() : []) await sink.write(message);
         await flag.next(signal);
         if (this.#gatherMs) await sleep(this.#gatherMs(this.#open.size), undefined, { signal });
       }
