@@ -3,9 +3,8 @@
  * whole. It holds the key of the cluster's root and every secret, so it is for its user alone.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { type FileHandle, link, open, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
-import { syncDirectory } from '../../shared/host/files.ts';
+import { type FileHandle } from 'node:fs/promises';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import {
   BackupEnd,
   BackupHeader,
@@ -65,24 +64,10 @@ export async function writeBackup(
   content: BackupContent,
   { overwrite = false, ...encryption }: WriteOptions = {},
 ): Promise<number> {
-  const temporary = `${path}.${process.pid}.part`;
-  try {
-    const file = await open(temporary, 'wx', 0o600);
-    let bytes: number;
-    try {
-      bytes = await writeContent(file, content, encryption);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    // A link, other than a rename, never replaces anything.
-    if (overwrite) await rename(temporary, path);
-    else await link(temporary, path);
-    await syncDirectory(dirname(path));
-    return bytes;
-  } finally {
-    await rm(temporary, { force: true });
-  }
+  let bytes = 0;
+  const write = async (file: FileHandle) => (bytes = await writeContent(file, content, encryption));
+  await writeFileAtomic(path, write, { uniqueSuffix: `.${process.pid}.part`, overwrite });
+  return bytes;
 }
 
 async function writeContent(

@@ -7,6 +7,7 @@ import { type IncomingMessage, request as httpRequest, type RequestOptions } fro
 import { isIP } from 'node:net';
 import tls from 'node:tls';
 import * as v from 'valibot';
+import { readResponse } from '../../shared/host/http.ts';
 import type { Credentials } from '../rpc/listener.ts';
 import { checkServer } from '../rpc/peer-certificate.ts';
 import { shownChain } from '../rpc/shown-chain.ts';
@@ -140,20 +141,9 @@ async function post(
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       httpRequest(url, options, resolve).on('error', reject).end(body);
     });
-    return { status: response.statusCode, text: await textOf(response) };
+    const read = await readResponse(response, ANSWER_BYTES_MAX, 'the response is too large');
+    return { status: read.status, text: read.body.toString() };
   } finally {
     socket.destroy();
   }
-}
-
-async function textOf(response: IncomingMessage): Promise<string> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of response) {
-    if (!Buffer.isBuffer(chunk)) continue;
-    size += chunk.length;
-    if (size > ANSWER_BYTES_MAX) throw new Error('the response is too large');
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks).toString();
 }

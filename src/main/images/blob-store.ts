@@ -1,8 +1,8 @@
 /** The blobs on this manager's disk. */
 import { mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { syncDirectory } from '../../shared/host/files.ts';
-import { whyOf } from '../../shared/kit/why.ts';
+import { ifExists, syncDirectory } from '../../shared/host/files.ts';
+import { codeOf, whyOf } from '../../shared/kit/why.ts';
 import { type Blob, PARTIAL } from '../../shared/lanes/images.ts';
 import { IMAGE_STORE } from '../../shared/model/stored-images.ts';
 import type { Log } from '../log.ts';
@@ -11,9 +11,6 @@ import { ImagesThread, isCorrupt, TransferError } from './thread.ts';
 
 /** How long a blob of an unfinished push is kept. */
 export const LEASE_MS = 60 * 60_000;
-
-const isAbsent = (error: unknown): boolean =>
-  error instanceof Error && 'code' in error && error.code === 'ENOENT';
 
 export type BlobStoreOptions = {
   readonly directory: string;
@@ -45,10 +42,7 @@ export class BlobStore {
 
   /** Leases every blob: a push that a restart has interrupted may resume. */
   async open(): Promise<void> {
-    const names = await readdir(this.directory).catch((error: unknown) => {
-      if (isAbsent(error)) return [];
-      throw error;
-    });
+    const names = (await ifExists(readdir(this.directory))) ?? [];
     for (const name of names) {
       const blob = blobOfFileName(name);
       if (blob !== undefined) this.#blobs.set(blob.digest, blob);
@@ -91,7 +85,7 @@ export class BlobStore {
   /** The compressed bytes. */
   async *read(blob: Blob): AsyncGenerator<Uint8Array> {
     await using file = await open(this.#pathOf(blob), 'r').catch((error: unknown) => {
-      if (isAbsent(error) && this.#blobs.delete(blob.digest)) this.#options.onLost();
+      if (codeOf(error) === 'ENOENT' && this.#blobs.delete(blob.digest)) this.#options.onLost();
       throw error;
     });
     for (;;) {

@@ -1,7 +1,7 @@
 /** An encrypted file in the state directory that follows something in memory. The node works without it. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeFileAtomic } from '../../shared/host/files.ts';
+import { ifExists, writeFileAtomic } from '../../shared/host/files.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { Log } from '../log.ts';
 import { Cipher } from '../raft/log/cipher.ts';
@@ -36,12 +36,8 @@ export class CacheFile {
 
   /** Undefined if there is no file. Rejects if it cannot be read or decrypted. */
   async read(): Promise<Buffer | undefined> {
-    try {
-      return this.#cipher.open(this.#options.name, await readFile(this.path));
-    } catch (error) {
-      if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-      throw error;
-    }
+    const bytes = await ifExists(readFile(this.path));
+    return bytes && this.#cipher.open(this.#options.name, bytes);
   }
 
   /** An urgent change is written at once, and any other after the pause. */

@@ -1,8 +1,7 @@
 /** The managers that a node knows, on its disk: `state.json` (NODE4). */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { writeFileAtomic } from '../../shared/host/files.ts';
+import { readText, writeFileAtomic } from '../../shared/host/files.ts';
 import { Peer } from '../../shared/wire/gen/types.ts';
 
 const FILE = 'state.json';
@@ -11,13 +10,8 @@ const Peers = v.array(v.object({ node_id: v.string(), addr: v.string() }));
 /** @throws with the file's path when it can't be understood */
 export async function readPeers(stateDir: string): Promise<Peer[]> {
   const path = join(stateDir, FILE);
-  let text: string;
-  try {
-    text = await readFile(path, 'utf8');
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return [];
-    throw error;
-  }
+  const text = await readText(path);
+  if (text === undefined) return [];
   try {
     const peers = v.parse(Peers, JSON.parse(text));
     return peers.map((peer) => Peer.create({ nodeId: peer.node_id, addr: peer.addr }));

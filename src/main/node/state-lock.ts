@@ -9,6 +9,7 @@ import net from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { codeOf } from '../../shared/kit/why.ts';
 import { diskError } from '../kit/disk-error.ts';
 import type { Log } from '../log.ts';
 
@@ -30,9 +31,6 @@ export class StateInUseError extends Error {
     );
   }
 }
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 /** What a listener says of itself; `held` also when it says nothing. Undefined when nobody listens. */
 async function ask(path: string): Promise<{ isHeld: boolean; pid: string } | undefined> {

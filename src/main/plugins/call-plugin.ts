@@ -1,7 +1,7 @@
 /** One call of a plugin, as Docker Engines make it: JSON by POST, and `Err` when it went wrong. */
 import { type IncomingMessage, request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
-import { buffer } from 'node:stream/consumers';
+import { readResponse } from '../../shared/host/http.ts';
 import { type PluginAddress, PluginError } from './find-plugin.ts';
 
 const ACCEPT = 'application/vnd.docker.plugins.v1.2+json';
@@ -25,14 +25,10 @@ function post(address: PluginAddress, path: string, body: string): Promise<Incom
 }
 
 async function textOf(answer: IncomingMessage): Promise<string> {
-  const length = Number(answer.headers['content-length'] ?? 0);
-  let left: number = LIMITS.answerBytes;
-  answer.on('data', (chunk: Buffer) => {
-    left -= chunk.length;
-    if (left < 0) answer.destroy(new PluginError('the response is too large'));
-  });
-  if (length > left) answer.destroy(new PluginError('the response is too large'));
-  return (await buffer(answer)).toString();
+  const tooLarge = 'the response is too large';
+  if (Number(answer.headers['content-length']) > LIMITS.answerBytes)
+    answer.destroy(new Error(tooLarge));
+  return (await readResponse(answer, LIMITS.answerBytes, tooLarge)).body.toString();
 }
 
 /** What the plugin answers. @throws PluginError in words of the plugin or about it */

@@ -3,8 +3,9 @@
  * The thread starts with the first task, or at once if it has run before and left logs or a usage history.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeFileAtomic } from '../../shared/host/files.ts';
 import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
 import type {
   FromRecords,
@@ -192,8 +193,7 @@ export class Records {
   async #saveKeep(keepMs: number): Promise<void> {
     try {
       await mkdir(this.#options.directory, { recursive: true, mode: 0o700 });
-      await writeFile(`${this.#keepFile}.new`, String(keepMs), { mode: 0o600, flush: true });
-      await rename(`${this.#keepFile}.new`, this.#keepFile);
+      await writeFileAtomic(this.#keepFile, String(keepMs));
     } catch (error) {
       this.#options.log.warn({ error }, 'cannot save the retention time of task logs');
     }

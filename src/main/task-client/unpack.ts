@@ -27,6 +27,7 @@ import { dirname, join } from 'node:path';
 import { PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import tar, { type Header } from 'tar-stream';
+import { ifExists } from '../../shared/host/files.ts';
 import { linkRefusal } from '../../shared/model/task-access.ts';
 
 /** tar-stream keeps extended headers in memory, whatever size they claim. */
@@ -179,10 +180,7 @@ class Extraction {
 }
 
 const statOf = (path: string): Promise<BigIntStats | undefined> =>
-  lstat(path, { bigint: true }).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
+  ifExists(lstat(path, { bigint: true }));
 
 async function writeNew(
   path: string,

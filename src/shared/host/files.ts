@@ -1,6 +1,17 @@
-/** File operations that survive a crash or a power failure. */
-import { type FileHandle, open, rename, rm } from 'node:fs/promises';
+/** Reads of files that may be missing, and writes that survive a crash or a power failure. */
+import { type FileHandle, link, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { codeOf } from '../kit/why.ts';
+
+/** Undefined if the file does not exist. */
+export const ifExists = <T>(read: Promise<T>): Promise<T | undefined> =>
+  read.catch((error: unknown) => {
+    if (codeOf(error) === 'ENOENT') return undefined;
+    throw error;
+  });
+
+export const readText = (path: string): Promise<string | undefined> =>
+  ifExists(readFile(path, 'utf8'));
 
 /** Makes the creations, renames and removals in a directory durable. */
 export async function syncDirectory(path: string): Promise<void> {
@@ -13,13 +24,15 @@ type WriteOptions = {
   readonly mode?: number;
   /** A unique suffix for the temporary file, if there may be several writers. Otherwise it is `PATH.new`. */
   readonly uniqueSuffix?: string;
+  /** If false, an existing file is an error with the code EEXIST. */
+  readonly overwrite?: boolean;
 };
 
 /** Creates or replaces a file. A crash leaves the old content or the new, and an error leaves no temporary file. */
 export async function writeFileAtomic(
   path: string,
   content: string | Uint8Array | ((file: FileHandle) => Promise<unknown>),
-  { mode = 0o600, uniqueSuffix }: WriteOptions = {},
+  { mode = 0o600, uniqueSuffix, overwrite = true }: WriteOptions = {},
 ): Promise<void> {
   const temporary = `${path}${uniqueSuffix ?? '.new'}`;
   await using file = await open(temporary, uniqueSuffix === undefined ? 'w' : 'wx', mode);
@@ -27,7 +40,7 @@ export async function writeFileAtomic(
     await (typeof content === 'function' ? content(file) : file.writeFile(content));
     await file.sync();
     await file.close();
-    await rename(temporary, path);
+    await (overwrite ? rename(temporary, path) : link(temporary, path).then(() => rm(temporary)));
   } catch (error) {
     await rm(temporary, { force: true });
     throw error;

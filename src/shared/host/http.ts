@@ -35,26 +35,26 @@ export const isLoopback = ({ hostname }: URL): boolean =>
 
 const MIB = 1 << 20;
 
-function tooLarge(bytes: number): Error {
+function tooLarge(bytes: number): string {
   const text = bytes % MIB === 0 ? `is larger than ${bytes / MIB} MiB` : `exceeds ${bytes} bytes`;
-  return new Error(`the response ${text}`);
+  return `the response ${text}`;
 }
 
-async function read(
+/** @throws Error with the message if the body exceeds the limit */
+export async function readResponse(
   response: http.IncomingMessage,
   bytesMax: number | 'unread',
+  message?: string,
 ): Promise<HttpResponse> {
+  const { statusCode: status = 0, headers } = response;
+  if (bytesMax === 'unread') return { status, headers, body: Buffer.alloc(0) };
   const chunks: Buffer[] = [];
   let bytes = 0;
-  if (bytesMax === 'unread') response.destroy();
-  else {
-    for await (const chunk of response as AsyncIterable<Buffer>) {
-      bytes += chunk.length;
-      if (bytes > bytesMax) throw tooLarge(bytesMax);
-      chunks.push(chunk);
-    }
+  for await (const chunk of response as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > bytesMax) throw new Error(message ?? tooLarge(bytesMax));
+    chunks.push(chunk);
   }
-  const { statusCode: status = 0, headers } = response;
   return { status, headers, body: Buffer.concat(chunks) };
 }
 
@@ -83,7 +83,7 @@ export async function httpRequest(
     request = client
       .request(url, { method, headers, agent })
       .on('error', reject)
-      .on('response', (response) => void read(response, bodyBytesMax).then(resolve, reject))
+      .on('response', (response) => void readResponse(response, bodyBytesMax).then(resolve, reject))
       .end(body);
     return await promise;
   } finally {

@@ -7,3 +7,7 @@ export function whyOf(error: unknown): string {
   const number = 'syscall' in error && 'errno' in error ? error.errno : undefined;
   return (typeof number === 'number' ? getSystemErrorMessage(number) : undefined) ?? error.message;
 }
+
+/** The code of a system error, such as `ENOENT`. */
+export const codeOf = (error: unknown): unknown =>
+  error instanceof Error && 'code' in error ? error.code : undefined;

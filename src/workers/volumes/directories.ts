@@ -5,11 +5,11 @@
 import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
-import { writeFileAtomic } from '../../shared/host/files.ts';
+import { readText, writeFileAtomic } from '../../shared/host/files.ts';
 import { DIRECTORY_LABEL } from '../../shared/model/volume-marker.ts';
 import { directoryVolumeName } from '../../shared/model/volumes.ts';
 import type { VolumeEngine } from './engine.ts';
-import { clear, readText } from './files.ts';
+import { clear } from './files.ts';
 
 const STATE_FILE = 'skein-copy.json';
 

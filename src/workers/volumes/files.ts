@@ -1,21 +1,9 @@
 /** Small operations on the files and directories of volumes. */
-import { mkdir, opendir, readFile } from 'node:fs/promises';
-import { codeOf, runChecked } from './programs.ts';
+import { mkdir, opendir } from 'node:fs/promises';
+import { ifExists } from '../../shared/host/files.ts';
+import { runChecked } from './programs.ts';
 
 const CLEAR_TIMEOUT_MS = 24 * 60 * 60_000;
-
-/** Undefined if the file does not exist. */
-export async function ifExists<T>(read: Promise<T>): Promise<T | undefined> {
-  try {
-    return await read;
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
-}
-
-export const readText = (path: string): Promise<string | undefined> =>
-  ifExists(readFile(path, 'utf8'));
 
 /** Also true if the directory does not exist. */
 export async function isEmpty(path: string): Promise<boolean> {

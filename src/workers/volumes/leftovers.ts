@@ -1,8 +1,8 @@
 /** Notes of what a capture must undo. If any remain after a crash, the node starts the thread to undo them. */
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ifExists } from '../../shared/host/files.ts';
 import { LEFTOVERS_DIRECTORY } from '../../shared/lanes/volume-thread.ts';
-import { ifExists } from './files.ts';
 
 /** A paused container by its id, or a capture's engine volume by its name. */
 type Kind = 'paused' | 'capture';

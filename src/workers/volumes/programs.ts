@@ -1,7 +1,7 @@
 /** Runs rsync and the other programs that work on a volume's files. */
 import { spawn } from 'node:child_process';
 import { Duplex } from 'node:stream';
-import { whyOf } from '../../shared/kit/why.ts';
+import { codeOf, whyOf } from '../../shared/kit/why.ts';
 
 /** A process that waits for a failed disk cannot be killed. */
 const KILL_WAIT_MS = 10_000;
@@ -74,9 +74,6 @@ function killGroup(pid: number | undefined, name: NodeJS.Signals): void {
     if (codeOf(error) !== 'ESRCH') throw error;
   }
 }
-
-export const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 export function failureOf(program: string, { code, errors }: Exit): Error {
   if (errors.includes('No space left on device')) return new Error('no space left on device');

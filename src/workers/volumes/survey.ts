@@ -5,7 +5,8 @@
 import { createHash } from 'node:crypto';
 import { type BigIntStats, lstatSync, readdirSync, readlinkSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { codeOf, syncFileSystem } from './programs.ts';
+import { codeOf } from '../../shared/kit/why.ts';
+import { syncFileSystem } from './programs.ts';
 
 /** Some file systems store whole seconds, and the kernel's file clock lags by a tick. */
 const CTIME_SLACK_MS = 1100;

@@ -2,12 +2,12 @@
 import { mkdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
+import { ifExists, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
 import { readMarker } from '../tasks/executors/docker/volume-files.ts';
 import { Directory, directoryName } from './directories.ts';
 import type { EngineVolume, VolumeEngine } from './engine.ts';
-import { ifExists, isEmpty } from './files.ts';
+import { isEmpty } from './files.ts';
 import { markNow, survey } from './survey.ts';
 import type { VolumeRef } from './tools.ts';
 

@@ -1,7 +1,7 @@
 /** Reads the source of a relative bind mount on this machine. */
 import { readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { join, posix, sep } from 'node:path';
-import { whyOf } from '../../../shared/kit/why.ts';
+import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 
 /** A file is stored as one secret and mounted by itself. The first two limits are for a whole stack. */
 const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as const;
@@ -20,9 +20,6 @@ export type LocalEntry = {
 
 /** The source cannot be sent. The message is the cause, without a fix. */
 export class Unsendable extends Error {}
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
 
 function reading<T>(name: string, read: () => T): T {
   try {

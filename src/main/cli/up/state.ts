@@ -5,7 +5,7 @@ import { access, constants, mkdir, readFile, rm, writeFile } from 'node:fs/promi
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { writeFileAtomic } from '../../../shared/host/files.ts';
+import { readText, writeFileAtomic } from '../../../shared/host/files.ts';
 import { CommandError } from '../command-error.ts';
 
 const PROCESS = v.object({
@@ -59,13 +59,8 @@ const recordPath = (stateDir: string): string => join(stateDir, 'cluster.json');
 
 /** The record of a cluster that was started here; undefined when there is none. */
 export async function readRecord(stateDir: string): Promise<ClusterRecord | undefined> {
-  let text: string;
-  try {
-    text = await readFile(recordPath(stateDir), 'utf8');
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
+  const text = await readText(recordPath(stateDir));
+  if (text === undefined) return undefined;
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), RECORD), text);
   if (parsed.success) return parsed.output;
   throw new CommandError(

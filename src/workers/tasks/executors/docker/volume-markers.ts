@@ -3,9 +3,10 @@
  * both it notices a volume that was deleted and then created again, empty, by something else (VAPI15).
  */
 import { randomUUID } from 'node:crypto';
-import { mkdir, readFile, stat } from 'node:fs/promises';
+import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { writeFileAtomic } from '../../../../shared/host/files.ts';
+import { readText, writeFileAtomic } from '../../../../shared/host/files.ts';
+import { codeOf } from '../../../../shared/kit/why.ts';
 import {
   MARKER_FILE,
   markerText,
@@ -24,16 +25,9 @@ const OUT_OF_REACH: ReadonlySet<unknown> = new Set([
   'EROFS',
 ]);
 
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error && 'code' in error ? error.code : undefined;
-
 async function read(path: string): Promise<VolumeMarker | undefined> {
-  try {
-    return parseMarker(await readFile(path, 'utf8'));
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
+  const text = await readText(path);
+  return text === undefined ? undefined : parseMarker(text);
 }
 
 /** Several threads and workers may write the same file at once. */
