@@ -6,6 +6,7 @@
  * - Declare a closed union of messages for each direction in `src/shared/lanes/<boundary>.ts`, and
  *   type both ends: `Lane<ToPlacement, FromPlacement>` on the main thread and
  *   `Lane<FromPlacement, ToPlacement>` in the thread.
+ * - For a request with a response, use calls.ts. For log lines and the node's identity, use common.ts.
  * - The main thread gets its lane from `src/main/threads/thread-pool.ts`, the thread from serve.ts.
  *   Neither constructs one.
  * - `send` encodes the message immediately and never blocks the main thread. One turn's messages
