@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { hostname } from 'node:os';
 import { Repository } from '../../shared/restic/repository.ts';
 import type { BackupRepository } from '../../shared/wire/gen/backups.ts';
@@ -6,7 +5,7 @@ import { programStatus } from '../kit/programs/status.ts';
 
 /** The repository, for restic on this machine. */
 export const localRepository = (access: BackupRepository, signal: AbortSignal): Repository =>
-  new Repository({ spawn, env: process.env }, access, signal);
+  new Repository({ env: process.env }, access, signal);
 
 /** @throws Error if this machine does not see the target, or cannot use its restic */
 export async function openRepository(

@@ -6,9 +6,9 @@
  * `load` picks that one. The key file also has headers, which hold the raft log's data key.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { chmod, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
+import { chmod, mkdir, open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { syncDirectory } from '../../shared/host/files.ts';
+import { readText, syncDirectory } from '../../shared/host/files.ts';
 import { formatPem, parsePem } from '../x509/core/pem.ts';
 import { CertificateError } from '../x509/certificates.ts';
 import { decryptHeaders, encryptHeaders, type Headers } from './encrypted-headers.ts';
@@ -49,15 +49,6 @@ const FILES = {
   key: 'swarm-node.key',
 } as const;
 const MODES = { public: 0o644, secret: 0o600, directory: 0o755 } as const;
-
-async function readIfThere(path: string): Promise<string | undefined> {
-  try {
-    return await readFile(path, 'utf8');
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
-}
 
 async function writeDurably(path: string, text: string, mode: number): Promise<void> {
   await using file = await open(path, 'w', mode);
@@ -153,7 +144,7 @@ export class KeyFiles implements KeyStore {
     });
   }
 
-  readonly loadRoot = (): Promise<string | undefined> => readIfThere(this.#path(FILES.root));
+  readonly loadRoot = (): Promise<string | undefined> => readText(this.#path(FILES.root));
 
   readonly saveRoot = async (rootPem: string): Promise<void> => {
     await this.#prepare();
@@ -165,7 +156,7 @@ export class KeyFiles implements KeyStore {
   readonly load = (): Promise<StoredIdentity | undefined> => this.#alone(() => this.#load());
 
   async #load(): Promise<StoredIdentity | undefined> {
-    const keyText = await readIfThere(this.#path(FILES.key));
+    const keyText = await readText(this.#path(FILES.key));
     if (keyText === undefined) return undefined;
     const keyPem = unlock(keyText, this.#unlockKey);
     const certificatePem = await this.#matchingCertificate(keyPem);
@@ -215,9 +206,9 @@ export class KeyFiles implements KeyStore {
 
   /** The certificate that matches the key: the current one, or a temporary one left by a crash. */
   async #matchingCertificate(keyPem: string): Promise<string | undefined> {
-    const inPlace = await readIfThere(this.#path(FILES.certificate));
+    const inPlace = await readText(this.#path(FILES.certificate));
     if (fits(inPlace, keyPem)) return inPlace;
-    const left = await readIfThere(this.#temporary(FILES.certificate));
+    const left = await readText(this.#temporary(FILES.certificate));
     if (fits(left, keyPem)) {
       await rename(this.#temporary(FILES.certificate), this.#path(FILES.certificate));
       await rm(this.#temporary(FILES.key), { force: true });
@@ -228,7 +219,7 @@ export class KeyFiles implements KeyStore {
   }
 
   async #headers(): Promise<Headers> {
-    return this.#headersIn((await readIfThere(this.#path(FILES.key))) ?? '');
+    return this.#headersIn((await readText(this.#path(FILES.key))) ?? '');
   }
 
   #headersIn(keyText: string): Headers {

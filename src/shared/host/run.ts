@@ -1,5 +1,6 @@
-/** Runs an outside program to its end, with a timeout. */
+/** Runs an outside program to its end, with a timeout or an abort signal. */
 import { spawn, spawnSync } from 'node:child_process';
+import type { Readable } from 'node:stream';
 import { whyOf } from '../kit/why.ts';
 
 const OUTPUT_BYTES_MAX = 256 << 20;
@@ -129,4 +130,63 @@ export function runSync(
     return status === 0 ? stdout : exitError(program, signal, { exitCode: status, stdout, stderr });
   const isLate = 'code' in error && error.code === 'ETIMEDOUT';
   return isLate ? timeoutError(program, timeoutMs) : startError(program, error);
+}
+
+type LineOptions = {
+  readonly env: Record<string, string | undefined>;
+  readonly cwd?: string | undefined;
+  readonly signal: AbortSignal;
+  readonly onOutput: (line: string) => void;
+  readonly onError: (line: string) => void;
+};
+
+/** After SIGINT restic removes its lock, unless the storage does not respond. */
+const KILL_AFTER_MS = 5000;
+
+async function readLines(output: Readable, onLine: (line: string) => void): Promise<void> {
+  let rest = '';
+  for await (const chunk of output.setEncoding('utf8')) {
+    const lines = (rest + String(chunk)).split('\n');
+    rest = lines.pop() ?? '';
+    for (const line of lines) onLine(line);
+  }
+  if (rest !== '') onLine(rest);
+}
+
+/**
+ * For restic, whose transfers have no fixed duration: the caller aborts when it stops printing.
+ * Resolves with the exit code, or with the name of the signal that killed the program.
+ * @throws the signal's reason, once the program has ended or been killed
+ */
+export async function runByLines(
+  [program = '', ...args]: readonly string[],
+  { env, cwd = '/', signal, onOutput, onError }: LineOptions,
+): Promise<number | string> {
+  signal.throwIfAborted();
+  const child = spawn(program, args, { env, cwd });
+  const ended = Promise.withResolvers<number | string>();
+  // A process that waits for a dead NFS server may never end.
+  const killed = Promise.withResolvers<never>();
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const stop = (): void => {
+    child.kill('SIGINT');
+    timer = setTimeout(() => {
+      child.kill('SIGKILL');
+      killed.reject(signal.reason);
+    }, KILL_AFTER_MS);
+  };
+  signal.addEventListener('abort', stop);
+  child.once('error', (cause) =>
+    ended.reject(new Error(`cannot run ${program}: ${whyOf(cause)}`, { cause })),
+  );
+  child.once('close', (code, name) => ended.resolve(code ?? name ?? 'a signal'));
+  try {
+    const reads = [readLines(child.stdout, onOutput), readLines(child.stderr, onError)];
+    const [exit] = await Promise.race([Promise.all([ended.promise, ...reads]), killed.promise]);
+    signal.throwIfAborted();
+    return exit;
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', stop);
+  }
 }

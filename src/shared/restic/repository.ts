@@ -1,4 +1,5 @@
 /** One restic repository, with restic 0.14 or newer. Secrets reach restic through its environment. */
+import { runByLines } from '../host/run.ts';
 import { isS3, shortBackupId, TARGET_ID_FILE } from '../model/backups.ts';
 import { notInstalled, restoresHoles, versionIn, versionProblem } from '../model/programs.ts';
 import { splitCredentials } from '../model/s3-options.ts';
@@ -16,12 +17,10 @@ import {
   ResticError,
   textIn,
 } from './output.ts';
-import { runProgram, type Spawn } from './program.ts';
 import { UnreadFiles } from './unread-files.ts';
 
 /** The machine on which restic runs. */
 export type ResticHost = {
-  readonly spawn: Spawn;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Where this process sees a path of the host. */
   readonly hostPath?: (path: string) => string;
@@ -347,7 +346,7 @@ export class Repository {
         messages.getOrInsert(cause, text);
     };
     try {
-      const exit = await runProgram(this.#host.spawn, [...command, ...args], {
+      const exit = await runByLines([...command, ...args], {
         env: this.#environment(),
         cwd,
         signal: AbortSignal.any([this.#signal, given.signal]),

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { writeFileAtomic } from '../../../shared/host/files.ts';
-import { whyOf } from '../../../shared/kit/why.ts';
+import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import type { Context, Contexts } from './contexts-format.ts';
 
@@ -18,9 +18,6 @@ export function contextsFile(environment: Environment = process.env): string {
   const home = environment['HOME'] ?? homedir();
   return join(config.startsWith('/') ? config : join(home, '.config'), 'skein', 'contexts.yaml');
 }
-
-const codeOf = (error: unknown): unknown =>
-  error instanceof Error ? Reflect.get(error, 'code') : undefined;
 
 /** @throws CommandError for a file that exists and is not valid: its current context may be the one that is meant */
 export async function readContexts(path = contextsFile()): Promise<Contexts> {

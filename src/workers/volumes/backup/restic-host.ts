@@ -1,4 +1,3 @@
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { Repository } from '../../../shared/restic/repository.ts';
 import type { BackupRepository } from '../../../shared/wire/gen/backups.ts';
@@ -14,7 +13,6 @@ export async function openRepository(
   signal: AbortSignal,
 ): Promise<Repository> {
   const host = {
-    spawn,
     env: process.env,
     hostPath: (path: string) => tools.hostPath(path),
     cacheDirectory: join(tools.directory, 'restic-cache'),

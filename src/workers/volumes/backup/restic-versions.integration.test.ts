@@ -1,6 +1,6 @@
 /** What differs between versions of restic: errors, holes, and versions that are too old. */
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ function site(t: TestContext, credentials: Record<string, string> = {}) {
     password: 'p',
     credentials,
   });
-  const repository = new Repository({ spawn, env: process.env }, access, t.signal);
+  const repository = new Repository({ env: process.env }, access, t.signal);
   return {
     repository,
     sh: (script: string) =>
