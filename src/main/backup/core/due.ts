@@ -19,10 +19,13 @@ export function scheduleText(settings: VolumeBackupSettings | undefined): string
   return schedule === '' || timezone === '' ? schedule : `CRON_TZ=${timezone} ${schedule}`;
 }
 
+/** Parsing is slow, and the schedule of a failed backup is read at every poll. */
+const parsed = new Map<string, Times>();
+
 /** Another version may have stored a schedule that this one cannot read. Like an empty one, it has no times. */
 function timesIn(schedule: string): Times {
   try {
-    return timesOf(schedule);
+    return parsed.getOrInsertComputed(schedule, timesOf);
   } catch (error) {
     if (error instanceof ScheduleError) return () => undefined;
     throw error;
