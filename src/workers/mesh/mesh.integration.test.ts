@@ -17,6 +17,7 @@ import {
   taskCalled,
   TestMesh,
 } from '../../../test/support/mesh.ts';
+import { PEER } from './peer-limits.ts';
 
 describe('mesh', () => {
   let cluster: TestCluster;
@@ -182,7 +183,10 @@ describe('mesh', () => {
     for (const [at, text] of texts.entries()) assert.ok(all[at] === `one:${text}`, `text ${at}`);
   });
 
-  test('[MSH2] a node that accepts and then says nothing is passed over', async () => {
+  test('[MSH2] a node that accepts and then says nothing is passed over', async (t) => {
+    // With these limits out of reach, only the check for silence can end the attempt.
+    for (const limit of ['answerMs', 'checkMs'])
+      t.mock.property(PEER as Record<string, number>, limit, 3_600_000);
     await using mesh = new TestMesh(['127.0.0.1']);
     await mesh.identify(cluster, 'entry');
     const silent = createServer((socket) => socket.on('error', () => undefined));
@@ -201,10 +205,8 @@ describe('mesh', () => {
       ],
     });
     await served(mesh, port);
-    const beganMs = performance.now();
     const answers = await Promise.all(Array.from({ length: 12 }, () => ask(port, 'x')));
     assert.deepEqual(new Set(answers), new Set(['here:x']));
-    assert.ok(performance.now() - beganMs < 4000, 'long before its connection would fail');
   });
 
   test('[MSH7] tasks of another node answer, and a removed node is turned away', async () => {
