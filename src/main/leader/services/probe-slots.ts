@@ -19,7 +19,7 @@ export class ProbeSlots {
 
   /** Whether the service has probe slots, and the last task of each failed to prepare. */
   fail(view: View, { id, spec: { mode } }: Service, { isFresh }: Rules): boolean {
-    if (mode?.case !== 'replicated' || mode.value.replicas <= RESTART.canariesAbove) return false;
+    if (mode?.case !== 'replicated' || mode.value.replicas <= RESTART.probesAbove) return false;
     for (let slot = 1; slot <= RESTART.probeSlots; slot += 1) {
       const last = newestFirst(view.tasks.bySlot(id, slot)).find(isPastPreparing);
       if (last === undefined || !couldNotPrepare(last)) return false;

@@ -87,10 +87,10 @@ export class Slots {
   ): Part {
     let service: Service | undefined = first;
     let batch = new Batch(this.leading, service);
-    let canariesFail = this.#canariesFail(service);
+    let probesFail = this.#probesFail(service);
     let checked = 0;
     for (const slot of slots) {
-      const plan = this.#plan(service, slot, asked, canariesFail);
+      const plan = this.#plan(service, slot, asked, probesFail);
       if (plan.againMs !== undefined) enqueue(slotKey(service.id, slot), plan.againMs);
       batch.add(slot, plan.steps);
       checked += 1;
@@ -100,13 +100,13 @@ export class Slots {
       service = this.current(service);
       if (service === undefined) return;
       batch = new Batch(this.leading, service);
-      canariesFail = this.#canariesFail(service);
+      probesFail = this.#probesFail(service);
     }
     this.#enqueueRollout(service, enqueue);
     if (!batch.isEmpty) yield batch.take();
   }
 
-  #canariesFail(service: Service): boolean {
+  #probesFail(service: Service): boolean {
     return this.leading.store.head((view) =>
       this.probeSlots.fail(view, service, this.rulesOf(service)),
     );
@@ -132,7 +132,7 @@ export class Slots {
     if (!batch.isEmpty) yield batch.take();
   }
 
-  #plan(service: Service, slot: SlotKey, asked: Asked, canariesFail: boolean): SlotPlan {
+  #plan(service: Service, slot: SlotKey, asked: Asked, probesFail: boolean): SlotPlan {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
@@ -144,7 +144,7 @@ export class Slots {
       const mayBegin = asked.mayBegin === true;
       const volumes = this.startGate.ofSlot(view, service, slot, () => slotKey(service.id, slot));
       const plan = planSlot(
-        { rows, gate, nodeOf, obstacle, volumes, canariesFail, ledSinceMs: this.ledSinceMs },
+        { rows, gate, nodeOf, obstacle, volumes, probesFail, ledSinceMs: this.ledSinceMs },
         rules,
         env.nowMs(),
         mayBegin,

@@ -43,7 +43,7 @@ export type Slot = {
   /** The dependency that new tasks wait for: empty if none, undefined if the service has none. */
   readonly obstacle?: string | undefined;
   /** Whether the last task of every probe slot failed to prepare. */
-  readonly canariesFail?: boolean | undefined;
+  readonly probesFail?: boolean | undefined;
   readonly volumes?: SlotVolumes | undefined;
   /** When this leader's term began. */
   readonly ledSinceMs: number;
@@ -155,7 +155,7 @@ function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number)
     gate: slot.gate,
     nodeOf: slot.nodeOf,
     obstacle: slot.obstacle,
-    canariesFail: slot.canariesFail,
+    probesFail: slot.probesFail,
     volumes: slot.volumes,
     ledSinceMs: slot.ledSinceMs,
     rules,
@@ -200,7 +200,7 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const next = restartOf(
     rows.filter((row) => row !== old),
     rules,
-    sorted.canariesFail,
+    sorted.probesFail,
   );
   if (!next.again && isDue) return { ...STILL, steps: ended, isDue };
   if (!next.again) return { ...STILL, steps: [...ended, ...reportEnd(newest, next)], isOver: true };

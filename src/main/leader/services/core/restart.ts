@@ -15,7 +15,7 @@ export const RESTART = {
   /** While none of this many first slots can prepare, the others wait `retryMaxMs` at once. */
   probeSlots: 10,
   /** Probe slots apply only to services with more replicas than this. */
-  canariesAbove: 100,
+  probesAbove: 100,
 } as const;
 
 export type Next = {
@@ -46,12 +46,12 @@ const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
  * Decides the restart of a slot from its newest task.
  *
  * @param rows the slot's tasks, newest first, without those being removed
- * @param canariesFail whether the last task of every probe slot failed to prepare
+ * @param probesFail whether the last task of every probe slot failed to prepare
  */
 export function restartOf(
   rows: readonly TaskRow[],
   { isGlobal, isJob }: Pick<Rules, 'isGlobal' | 'isJob'>,
-  canariesFail = false,
+  probesFail = false,
 ): Next {
   const [newest] = rows;
   if (newest === undefined) return AT_ONCE;
@@ -73,7 +73,7 @@ export function restartOf(
   if (newest.state === TaskState.REJECTED) {
     const ownMs = pauseMs(rows, delayMs);
     // With limited attempts the probe slots would give up, and the others would wait in vain.
-    const follows = canariesFail && newest.slot > RESTART.probeSlots && maxAttempts === 0;
+    const follows = probesFail && newest.slot > RESTART.probeSlots && maxAttempts === 0;
     const awaitsProbeSlot = follows && ownMs < RESTART.retryMaxMs;
     const atMs = endMs + (awaitsProbeSlot ? RESTART.retryMaxMs : ownMs);
     return { again, createAtMs: atMs, startAtMs: atMs, awaitsProbeSlot };
