@@ -2,7 +2,7 @@
 import { mkdir, open, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ifExists, syncDirectory } from '../../shared/host/files.ts';
-import { codeOf, whyOf } from '../../shared/kit/why.ts';
+import { codeOf, whyOf, isDiskFull } from '../../shared/kit/why.ts';
 import { type Blob, PARTIAL } from '../../shared/lanes/images.ts';
 import { IMAGE_STORE } from '../../shared/model/stored-images.ts';
 import type { Log } from '../log.ts';
@@ -142,7 +142,7 @@ export class BlobStore {
       await syncDirectory(dirname(dirname(this.directory)));
     } catch (error) {
       this.#created = undefined;
-      throw new TransferError({ kind: 'disk', text: whyOf(error) });
+      throw new TransferError({ kind: isDiskFull(error) ? 'full' : 'disk', text: whyOf(error) });
     }
   }
 

@@ -198,14 +198,13 @@ export class Replicas {
   #refusal({ digest }: Blob, cause: TransferError): RpcError {
     const { nameOf, nodeId } = this.#context;
     const text = `cannot store blob ${digest}`;
-    if (cause.kind !== 'disk') {
+    if (cause.kind === 'corrupt' || cause.kind === 'aborted') {
       const code = cause.kind === 'corrupt' ? Code.INVALID_ARGUMENT : Code.UNAVAILABLE;
       return new RpcError(code, `${text}: ${cause.message}`, { cause });
     }
     const where = `in ${this.#blobs.directory} on manager ${nameOf(nodeId)}`;
-    const fix = /full|space|quota/.test(cause.message)
-      ? '; free space there, for example with "skein image prune"'
-      : '';
+    const fix =
+      cause.kind === 'full' ? '; free space there, for example with "skein image prune"' : '';
     return new RpcError(Code.RESOURCE_EXHAUSTED, `${text} ${where}: ${cause.message}${fix}`);
   }
 }

@@ -1,48 +1,60 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { errorWithCode } from '../../shared/kit/why.ts';
+import { Code, DialError, RpcError } from '../../shared/rpc/errors.ts';
+import { testCluster } from '../ca/testing/identities.ts';
+import { Role } from '../rpc/authorise.ts';
+import { dial } from '../rpc/connection.ts';
+import { X509Certificate } from 'node:crypto';
+import { verifyChain } from '../x509/chains.ts';
 import { unreached } from './unreached.ts';
 
+const AT = '10.0.0.3:2377';
+const dialError = (cause: unknown) => new DialError([{ place: AT, reason: 'any text' }], cause);
+
 test('why a manager did not answer, in words', () => {
-  const at = '10.0.0.3:2377';
   const rows = [
+    [dialError(errorWithCode('EHOSTUNREACH', '')), 'is unreachable: no route to host'],
+    [dialError(errorWithCode('ENOTFOUND', '')), 'is unreachable: cannot resolve its name'],
+    [dialError(errorWithCode('ETIMEDOUT', '')), 'did not respond in time'],
+    [new RpcError(Code.DEADLINE_EXCEEDED, 'Deadline exceeded'), 'did not respond in time'],
+    [new RpcError(Code.UNIMPLEMENTED, 'unknown service'), 'is not a manager'],
     [
-      Code.UNAVAILABLE,
-      `cannot connect to ${at}: connect ECONNREFUSED ${at}`,
-      'refused the connection',
+      new RpcError(Code.FAILED_PRECONDITION, 'not yet'),
+      'is running, but has not joined the raft group yet',
     ],
     [
-      Code.UNAVAILABLE,
-      `cannot connect to ${at}: connect EHOSTUNREACH ${at}`,
-      'is unreachable: no route to host',
-    ],
-    [
-      Code.UNAVAILABLE,
-      `cannot connect to ${at}: getaddrinfo ENOTFOUND m3`,
-      'is unreachable: cannot resolve its name',
-    ],
-    [Code.UNAVAILABLE, `cannot connect to ${at}: no answer within 10 s`, 'did not respond in time'],
-    [
-      Code.UNAVAILABLE,
-      `cannot connect to ${at}: certificate signed by unknown authority`,
-      'belongs to another cluster',
-    ],
-    [
-      Code.UNAVAILABLE,
-      `cannot connect to ${at}: certificate (Jan 1 - Apr 1) is not valid at 2030-05-01T00:00:00.000Z`,
-      'presented an expired certificate, or a clock is wrong',
-    ],
-    [Code.UNAVAILABLE, 'the connection was closed', 'closed the connection'],
-    [Code.DEADLINE_EXCEEDED, 'Deadline exceeded', 'did not respond in time'],
-    [Code.UNIMPLEMENTED, 'unknown service', 'is not a manager'],
-    [Code.FAILED_PRECONDITION, 'not yet', 'is running, but has not joined the raft group yet'],
-    [
-      Code.PERMISSION_DENIED,
-      'node n1 was removed from swarm',
+      new RpcError(Code.PERMISSION_DENIED, 'node n1 was removed from swarm'),
       'does not respond: node n1 was removed from swarm',
     ],
   ] as const;
-  for (const [code, text, words] of rows) {
-    assert.equal(unreached(at, new RpcError(code, text)), `${at} ${words}`);
+  for (const [error, words] of rows) assert.equal(unreached(AT, error), `${AT} ${words}`);
+});
+
+test('a connection that is closed or refused', async () => {
+  const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const bound = server.address();
+  assert.ok(typeof bound === 'object' && bound !== null);
+  const target = { to: 'anyone', address: `127.0.0.1:${bound.port}` } as const;
+  const why = () =>
+    dial(target, new AbortController().signal).catch((error: unknown) => unreached(AT, error));
+  assert.equal(await why(), `${AT} closed the connection`);
+  await once(server.close(), 'close');
+  assert.equal(await why(), `${AT} refused the connection`);
+});
+
+test('a certificate of another cluster, or of another time', async () => {
+  const { certificatePem } = await (await testCluster()).member('m', Role.MANAGER);
+  for (const [nowMs, words] of [
+    [Date.now(), 'belongs to another cluster'],
+    [0, 'presented an expired certificate, or a clock is wrong'],
+  ] as const) {
+    assert.throws(
+      () => verifyChain([new X509Certificate(certificatePem)], [], nowMs),
+      (error) => unreached(AT, dialError(error)) === `${AT} ${words}`,
+    );
   }
 });

@@ -9,6 +9,7 @@ import {
 } from 'node:http2';
 import { Code, RpcError, rpcError } from '../../shared/rpc/errors.ts';
 import { frame, FrameReader } from './frames.ts';
+import { errorWithCode } from '../../shared/kit/why.ts';
 
 /** Messages buffered for a slow reader before the stream is paused. */
 const QUEUE_MAX = 16;
@@ -45,7 +46,7 @@ export class ChannelCall {
   readonly #reader: FrameReader;
   readonly #queue: Buffer[] = [];
   #status: RpcError | 'ok' | undefined;
-  #problem: string | undefined;
+  #problem: Error | undefined;
   #connectionLost = false;
   /** Set once, when everything has arrived or failed. */
   #outcome: RpcError | 'ok' | undefined;
@@ -60,7 +61,7 @@ export class ChannelCall {
     stream.on('response', (headers) => this.#onHeaders(headers));
     stream.on('trailers', (headers) => (this.#status ??= statusIn(headers)));
     stream.on('data', (chunk: Buffer) => this.#onData(chunk));
-    stream.on('error', (error) => (this.#problem ??= error.message));
+    stream.on('error', (error) => (this.#problem ??= error));
     stream.on('end', () => this.#status && this.#finish(this.#status));
     stream.on('close', () => this.#finish(this.#status ?? this.#lost()));
   }
@@ -152,10 +153,11 @@ export class ChannelCall {
   #lost(): RpcError {
     if (this.#session?.destroyed !== false) {
       this.#connectionLost = true;
-      return new RpcError(Code.UNAVAILABLE, this.#problem ?? 'the connection was closed');
+      const cause = this.#problem ?? errorWithCode('ECONNRESET', 'the connection was closed');
+      return new RpcError(Code.UNAVAILABLE, cause.message, { cause });
     }
     const code = CODE_OF_RESET[this.#stream.rstCode ?? 0] ?? Code.INTERNAL;
-    return new RpcError(code, this.#problem ?? 'the server ended the call');
+    return new RpcError(code, this.#problem?.message ?? 'the server ended the call');
   }
 
   #finish(outcome: RpcError | 'ok'): void {

@@ -20,6 +20,7 @@ import { Code, RpcError, DialError } from '../../shared/rpc/errors.ts';
 import type { Records } from './authorise.ts';
 import { checkServer } from './peer-certificate.ts';
 import { shownChain } from './shown-chain.ts';
+import { errorWithCode } from '../../shared/kit/why.ts';
 
 /** The server names in a manager's certificate. */
 export const SERVER_NAMES = { MANAGER: 'swarm-manager', CA: 'swarm-ca' } as const;
@@ -209,24 +210,26 @@ export function dial(target: DialTarget, signal: AbortSignal): Promise<tls.TLSSo
       socket.setNoDelay(true);
       resolve(socket);
     });
-    const fail = (text: string, cause?: unknown): void => {
+    const fail = (cause: Error): void => {
       socket.destroy();
-      reject(new DialError([{ place: placeOf(target), reason: text }], cause));
+      reject(new DialError([{ place: placeOf(target), reason: cause.message }], cause));
     };
-    const onAbort = (): void => fail('the connection was closed');
+    const onAbort = (): void => fail(errorWithCode('ECONNRESET', 'the connection was closed'));
     const settle = (): void => {
       clearTimeout(timer);
       signal.removeEventListener('abort', onAbort);
     };
     const timer = setTimeout(() => {
-      fail(`no answer within ${CONNECTION_LIMITS.dialTimeoutMs / 1000} s`);
+      fail(
+        errorWithCode('ETIMEDOUT', `no answer within ${CONNECTION_LIMITS.dialTimeoutMs / 1000} s`),
+      );
     }, CONNECTION_LIMITS.dialTimeoutMs);
     signal.addEventListener('abort', onAbort, { once: true });
     // Never removed, because a late socket error without a listener would end the process.
-    socket.on('error', (error) => fail(error.message, error));
+    socket.on('error', fail);
     socket.once('close', () => {
       settle();
-      fail('the other side closed the connection');
+      fail(errorWithCode('ECONNRESET', 'the other side closed the connection'));
     });
   });
 }

@@ -22,6 +22,15 @@ import { formatPem, parsePem } from './core/pem.ts';
 /** What somebody gave us is not the certificate, key or request it should be. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError';
+  readonly code: 'CERT_UNTRUSTED' | 'CERT_NOT_CURRENT' | undefined;
+
+  constructor(
+    message: string,
+    options: ErrorOptions & { readonly code?: CertificateError['code'] } = {},
+  ) {
+    super(message, options);
+    this.code = options.code;
+  }
 }
 
 export const OID = {

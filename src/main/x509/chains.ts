@@ -110,6 +110,7 @@ export function verifyChain(
   if (!isCurrent(leaf, nowMs)) {
     throw new CertificateError(
       `certificate (${leaf.validFrom} - ${leaf.validTo}) is not valid at ${iso(nowMs)}`,
+      { code: 'CERT_NOT_CURRENT' },
     );
   }
   if (purpose !== undefined) checkHolder(leaf, purpose);
@@ -127,5 +128,5 @@ export function verifyChain(
       links.push({ certificate: one, between: between + 1, signer: signer ?? one });
     }
   }
-  throw new CertificateError('certificate signed by unknown authority');
+  throw new CertificateError('certificate signed by unknown authority', { code: 'CERT_UNTRUSTED' });
 }

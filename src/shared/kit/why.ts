@@ -11,3 +11,17 @@ export function whyOf(error: unknown): string {
 /** The code of a system error, such as `ENOENT`. */
 export const codeOf = (error: unknown): unknown =>
   error instanceof Error && 'code' in error ? error.code : undefined;
+
+/** An error whose kind callers can tell by a code like the system's, such as `ETIMEDOUT`. */
+export const errorWithCode = (code: string, message: string): Error =>
+  Object.assign(new Error(message), { code });
+
+/** The innermost such code of an error and its causes. */
+export function causeCodeOf(error: unknown): string | undefined {
+  if (!(error instanceof Error)) return undefined;
+  const code = codeOf(error);
+  return causeCodeOf(error.cause) ?? (typeof code === 'string' ? code : undefined);
+}
+
+export const isDiskFull = (error: unknown): boolean =>
+  codeOf(error) === 'ENOSPC' || codeOf(error) === 'EDQUOT';

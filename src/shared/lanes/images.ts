@@ -16,7 +16,7 @@ export type Destination =
 
 /** `corrupt`: the bytes are not the blob. `disk`: the file cannot be written. */
 export type TransferFailure = {
-  readonly kind: 'corrupt' | 'disk' | 'aborted';
+  readonly kind: 'corrupt' | 'disk' | 'full' | 'aborted';
   readonly text: string;
 };
 

@@ -6,6 +6,7 @@ import { writeFileAtomic } from '../../shared/host/files.ts';
 import { type Blob, PARTIAL } from '../../shared/lanes/images.ts';
 import { unpack } from './unpack.ts';
 import { sizeText } from '../../shared/kit/size-text.ts';
+import { errorWithCode } from '../../shared/kit/why.ts';
 
 /** Syncing in steps keeps one large flush from delaying the raft log, which is usually on the same disk. */
 const SYNC_BYTES = 8 * 2 ** 20;
@@ -17,7 +18,8 @@ async function requireRoom(directory: string, bytes: number): Promise<void> {
   const { bavail, blocks, bsize } = await statfs(directory);
   const reserve = Math.min(RESERVE.bytesMax, RESERVE.share * blocks * bsize);
   if (bavail * bsize - bytes >= reserve) return;
-  throw new Error(
+  throw errorWithCode(
+    'ENOSPC',
     `the disk is full (${sizeText(bavail * bsize, 'spaced')} free, and images leave ${sizeText(reserve, 'spaced')} for the cluster's state)`,
   );
 }

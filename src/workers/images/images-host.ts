@@ -1,5 +1,5 @@
 /** Carries out the main thread's transfers, and passes its connections and answers to the endpoint. */
-import { whyOf } from '../../shared/kit/why.ts';
+import { whyOf, isDiskFull } from '../../shared/kit/why.ts';
 import { Responder } from '../../shared/lanes/calls.ts';
 import type {
   Blob,
@@ -21,6 +21,7 @@ class Aborted extends Error {
 function failureOf(error: unknown, to: Destination): TransferFailure {
   if (error instanceof CorruptBlob) return { kind: 'corrupt', text: error.message };
   const isDisk = to.kind === 'file' && !(error instanceof Aborted);
+  if (isDisk && isDiskFull(error)) return { kind: 'full', text: whyOf(error) };
   return { kind: isDisk ? 'disk' : 'aborted', text: whyOf(error) };
 }
 
