@@ -24,3 +24,6 @@ export function runtimeName(spec: Pick<TaskSpec, 'runtime'>): string {
   if (runtime === undefined) return '';
   return runtime.case === 'generic' ? runtime.value.kind.toLowerCase() : runtime.case;
 }
+
+/** The container label that names the container's task. */
+export const TASK_ID_LABEL = 'com.docker.swarm.task.id';

@@ -4,8 +4,10 @@
  *
  *     com.skein.port.8080/tcp: "address=127.0.0.1 proxy-protocol balance=local"
  */
-import type { PortConfigProtocol } from '../wire/gen/types.ts';
+import { type PortConfigProtocol, PortConfigPublishMode } from '../wire/gen/types.ts';
 import { parseTimerMs } from './quantities.ts';
+import type { Service } from '../wire/gen/objects.ts';
+import type { RoutePort } from '../wire/gen/routes.ts';
 
 export type PortOptions = {
   /** The address of each node on which the port is published; empty for all it publishes on. */
@@ -94,4 +96,16 @@ export function portOptionsText(options: PortOptions): string {
     ...(holdSeconds === 0 ? [] : [`hold=${holdSeconds}s`]),
   ];
   return words.join(' ');
+}
+
+/** The ports that every node answers on. */
+export function routePorts({ spec, endpoint }: Service): readonly RoutePort[] {
+  return (endpoint?.ports ?? [])
+    .filter((port) => port.publishMode === PortConfigPublishMode.INGRESS && port.publishedPort > 0)
+    .map((port) => ({
+      published: port.publishedPort,
+      target: port.targetPort,
+      protocol: port.protocol,
+      ...portOptionsOf(spec.annotations.labels, port),
+    }));
 }

@@ -1,6 +1,7 @@
 /** Every route of the managers' HTTP listener. */
+import { API_ROUTE } from './console/api.ts';
 import type { Route } from './console/handler.ts';
-import { CONSOLE_ROUTES } from './console/routes.ts';
+import { WEB_ROUTES } from './console/web/routes.ts';
 import { METRICS_ROUTES } from './metrics/routes.ts';
 
-export const LISTENER_ROUTES: readonly Route[] = [...CONSOLE_ROUTES, ...METRICS_ROUTES];
+export const LISTENER_ROUTES: readonly Route[] = [API_ROUTE, ...WEB_ROUTES, ...METRICS_ROUTES];

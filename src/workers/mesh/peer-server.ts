@@ -19,8 +19,8 @@ import type { Destination } from './core/backends.ts';
 import { PEER, REQUEST_PATH } from './peer-limits.ts';
 import type { PeerRequests } from './peer-requests.ts';
 import { nodeOf } from './peers.ts';
-import type { PortHost } from './port-use.ts';
-import type { OnActivity } from './traffic.ts';
+import type { PortLimits } from './port-limits.ts';
+import type { OnActivity, Traffic } from './traffic.ts';
 import { relayToVolumes, VOLUMES_PATH } from './volume-relay.ts';
 
 /** The node's certificate with its key, and the root that all others' must stand on; PEM. */
@@ -37,7 +37,7 @@ export type PeerServerOptions = {
   readonly isRevoked: (nodeId: string) => boolean;
   readonly reach: (destination: Destination) => Promise<Duplex | undefined>;
   readonly requests: Pick<PeerRequests, 'serve'>;
-  readonly host: Pick<PortHost, 'limits' | 'traffic'>;
+  readonly host: { readonly limits: PortLimits; readonly traffic: Traffic };
   /** Where the volumes thread accepts transfers. */
   readonly transferSocket?: string | undefined;
 };

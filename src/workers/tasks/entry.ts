@@ -4,7 +4,7 @@ import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type { FromTasks, NodeCalls, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
 import type { VolumeKeeper } from './executors/docker/volume-keeper.ts';
-import type { ExecutorLog } from './executors/executor.ts';
+import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import { openExecutor, openVolumeKeeper } from './open-executor.ts';
 import { TaskHost } from './task-host.ts';
 import { Ticker } from './ticker.ts';

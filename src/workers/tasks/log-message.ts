@@ -1,6 +1,6 @@
 /** One record of a task's output as the wire carries it (SPEC.md, rule LGS6). */
 import { LogMessage, LogStream } from '../../shared/wire/gen/logbroker.ts';
-import type { LogRecord } from './executors/executor.ts';
+import type { LogRecord } from '../../shared/host/tasks/output.ts';
 
 const LINE_END = 0x0a;
 

@@ -14,7 +14,8 @@ import {
   SubscriptionMessage,
 } from '../../shared/wire/gen/logbroker.ts';
 import { FatalError } from './executors/errors.ts';
-import type { Controller, LogOptions } from './executors/executor.ts';
+import type { LogOptions } from '../../shared/host/tasks/output.ts';
+import type { Controller } from './executors/executor.ts';
 import { logMessage } from './log-message.ts';
 
 /** The part of a task's runner that logs need. */

@@ -4,13 +4,9 @@ import type { TaskThreadData } from '../../shared/lanes/tasks.ts';
 import { engineClient } from './executors/docker/client.ts';
 import { dockerExecutor, type DockerOptions, SOCKET_DEFAULT } from './executors/docker/executor.ts';
 import { VolumeKeeper } from './executors/docker/volume-keeper.ts';
-import type {
-  AskForImageEndpoint,
-  AskForSocket,
-  EndingAmong,
-  Executor,
-  ExecutorLog,
-} from './executors/executor.ts';
+import type { AskForImageEndpoint } from './executors/docker/stored-images.ts';
+import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
+import type { AskForSocket, EndingAmong, Executor } from './executors/executor.ts';
 import { processExecutor } from './executors/process/executor.ts';
 import { refusing } from './executors/refusing.ts';
 import type { Names } from './names.ts';

@@ -8,8 +8,10 @@ import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import { NOTHING_ATTACHED, type Attached, type Operation, type Outcome } from './core/decide.ts';
 import type { TaskMachine, Effect } from './core/task-machine.ts';
 import { Cancellation } from './executors/cancellation.ts';
-import { outcomeOf, TemporaryError } from './executors/errors.ts';
-import type { Controller, ExecutorLog } from './executors/executor.ts';
+import { outcomeOf } from './executors/outcome.ts';
+import { TemporaryError } from './executors/errors.ts';
+import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
+import type { Controller } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';
 
 /** What all runners of an engine share. */

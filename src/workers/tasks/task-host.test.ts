@@ -19,7 +19,8 @@ import type { Init } from '../../shared/wire/runtime.ts';
 import { Agenda } from '../../shared/kit/agenda.ts';
 import { TaskHost } from './task-host.ts';
 import { FatalError, TemporaryError } from './executors/errors.ts';
-import type { Controller, Executor, LogOptions, LogRecord } from './executors/executor.ts';
+import type { LogOptions, LogRecord } from '../../shared/host/tasks/output.ts';
+import type { Controller, Executor } from './executors/executor.ts';
 import { simulatedExecutor } from './executors/simulated/executor.ts';
 import { logOptions } from './logs.ts';
 

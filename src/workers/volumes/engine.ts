@@ -6,7 +6,7 @@ import { AccessStart } from '../../shared/wire/gen/access.ts';
 import { call, callOptional, EngineError, ignoring } from '../tasks/executors/docker/calls.ts';
 import { execIn } from '../tasks/executors/docker/exec.ts';
 import { listRunning } from '../tasks/executors/docker/list-running.ts';
-import { TASK_ID_LABEL } from '../tasks/executors/docker/settings.ts';
+import { TASK_ID_LABEL } from '../../shared/model/names.ts';
 import { Locks } from './locks.ts';
 
 const CALL_TIMEOUT_MS = 60_000;

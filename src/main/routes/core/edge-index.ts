@@ -13,7 +13,7 @@ import type {
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigProtocol, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../store/view.ts';
-import { routePorts } from './route-index.ts';
+import { routePorts } from '../../../shared/model/port-options.ts';
 
 /** In a fixed order, so that the same state makes the same message. */
 export const routedServices = (view: View): readonly Service[] =>

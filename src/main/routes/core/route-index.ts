@@ -8,7 +8,7 @@
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { companionAddress, engineAddress, meshAddress } from '../../../shared/model/engines.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
-import { portOptionsOf } from '../../../shared/model/port-options.ts';
+import { routePorts } from '../../../shared/model/port-options.ts';
 import type { Cluster, Node, Service } from '../../../shared/wire/gen/objects.ts';
 import {
   RouteChanges,
@@ -16,7 +16,7 @@ import {
   type RoutePort,
   type RouteService,
 } from '../../../shared/wire/gen/routes.ts';
-import { PortConfigPublishMode, TaskState } from '../../../shared/wire/gen/types.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 
@@ -225,16 +225,4 @@ function routeNode(node: Node, companionPort: number): RouteNode | undefined {
   const peer = meshAddress(node) ?? '';
   const engine = engineAddress(node) ?? '';
   return { id: node.id, peer, engine, companion: companionAddress(node, companionPort) };
-}
-
-/** The ports that every node answers on. */
-export function routePorts({ spec, endpoint }: Service): readonly RoutePort[] {
-  return (endpoint?.ports ?? [])
-    .filter((port) => port.publishMode === PortConfigPublishMode.INGRESS && port.publishedPort > 0)
-    .map((port) => ({
-      published: port.publishedPort,
-      target: port.targetPort,
-      protocol: port.protocol,
-      ...portOptionsOf(spec.annotations.labels, port),
-    }));
 }

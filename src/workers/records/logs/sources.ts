@@ -5,7 +5,7 @@ import type Docker from 'dockerode';
 import type { RunningContainer } from '../../../shared/lanes/records.ts';
 import { callOptional, EngineError } from '../../tasks/executors/docker/calls.ts';
 import { containerLogs } from '../../tasks/executors/docker/logs.ts';
-import type { LogRecord } from '../../tasks/executors/executor.ts';
+import type { LogRecord } from '../../../shared/host/tasks/output.ts';
 import { journalPaths, LineReader } from '../../tasks/executors/process/journal.ts';
 
 export type Reading = {

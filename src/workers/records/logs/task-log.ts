@@ -1,7 +1,7 @@
 /** Collects one task's records into blocks. Each block carries the position from which reading resumes. */
 import { lineBytes, type LogLine } from '../../../shared/model/stored-lines.ts';
 import type { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
-import type { LogRecord } from '../../tasks/executors/executor.ts';
+import type { LogRecord } from '../../../shared/host/tasks/output.ts';
 import type { Block } from './block.ts';
 import { type Line, RateLimit } from './rate-limit.ts';
 import { StreamReader } from './stream-reader.ts';

@@ -11,7 +11,8 @@ import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Dependencies } from '../core/dependencies.ts';
 import { Cancellation } from './cancellation.ts';
 import { CancelledError, ExitError } from './errors.ts';
-import type { Controller, Executor, LogOptions } from './executor.ts';
+import type { LogOptions } from '../../../shared/host/tasks/output.ts';
+import type { Controller, Executor } from './executor.ts';
 
 /** What a task of the suite does, said so that every executor can do it. */
 export type Program =

@@ -1,6 +1,4 @@
-/** How an operation of a controller fails, and what the task machine makes of each. */
-import type { Outcome } from '../core/decide.ts';
-import { DependenciesPendingError } from '../core/dependencies.ts';
+/** The ways in which an operation on a task fails. */
 
 /** The operation was cancelled, and left the task as it was. */
 export class CancelledError extends Error {
@@ -46,16 +44,4 @@ export class FatalError extends Error {
     super(message, options);
     this.exitCode = options.exitCode;
   }
-}
-
-export function outcomeOf(error: unknown): Outcome {
-  if (error instanceof CancelledError) return { kind: 'cancelled' };
-  if (error instanceof CompletedEarly) return { kind: 'completed' };
-  if (error instanceof TemporaryError || error instanceof DependenciesPendingError) {
-    return { kind: 'temporary', text: error.message };
-  }
-  const text = error instanceof Error ? error.message : String(error);
-  const exitCode =
-    error instanceof ExitError || error instanceof FatalError ? error.exitCode : undefined;
-  return { kind: 'fatal', text, exitCode };
 }

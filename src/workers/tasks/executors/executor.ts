@@ -15,20 +15,9 @@ import type {
   NodeDescription,
   PortStatus,
 } from '../../../shared/wire/gen/types.ts';
-import type { Timestamp } from '../../../shared/wire/gen/well-known.ts';
 import type { Dependencies } from '../core/dependencies.ts';
 import type { Cancellation } from './cancellation.ts';
-
-/** Where the thread's news go: it has no logger of its own. */
-export type ExecutorLog = {
-  readonly warn: (fields: Readonly<Record<string, unknown>>, text: string) => void;
-  readonly info: (fields: Readonly<Record<string, unknown>>, text: string) => void;
-};
-
-/** What an executor asks of the node: see `NodeCalls`. */
-export type EndingAmong = (taskIds: readonly string[]) => Promise<readonly string[]>;
-export type AskForSocket = (mode: ApiSocketMode) => Promise<SocketOffer>;
-export type AskForImageEndpoint = () => Promise<string>;
+import type { LogOptions, LogRecord } from '../../../shared/host/tasks/output.ts';
 
 export type Executor = {
   /** Name under which the node advertises it: plugin type `Runtime`. */
@@ -86,27 +75,6 @@ export type Controller = {
   readonly localPorts: () => Promise<readonly LocalPort[]>;
   /** The same for HTTP routes, which may name any port. Absent if the tasks serve nothing. */
   readonly address?: () => Promise<TaskAddress | undefined>;
-};
-
-export type LogOptions = {
-  /** Go on with what is written later, until the task ends. */
-  readonly follow: boolean;
-  /** How many lines from the end at first; `all` for the whole log. */
-  readonly tail: number | 'all';
-  /** Only what was written at or after this time, in milliseconds; 0 for all. */
-  readonly sinceMs: number;
-  readonly stdout: boolean;
-  readonly stderr: boolean;
-};
-
-/** A line, without its line end, or a piece of a very long one. */
-export type LogRecord = {
-  readonly stream: 'stdout' | 'stderr';
-  readonly timestamp: Timestamp;
-  /** Without its line end. */
-  readonly data: Uint8Array;
-  /** The line goes on in the next record of this stream. */
-  readonly goesOn?: boolean;
 };
 
 /** What an executor needs to know of the node it works for. */

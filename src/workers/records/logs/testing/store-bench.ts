@@ -8,7 +8,7 @@ import { unpackLines } from '../../../../shared/model/stored-lines.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { SearchLogsRequest } from '../../../../shared/wire/gen/log_store.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
-import type { LogRecord } from '../../../tasks/executors/executor.ts';
+import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
 import { LogStore, type LogStoreOptions } from '../log-store.ts';
 import type { Source } from '../sources.ts';
 

@@ -12,7 +12,8 @@ import type { Cancellation } from '../cancellation.ts';
 import { TemporaryError } from '../errors.ts';
 import { call, ignoring } from './calls.ts';
 import { listRunning } from './list-running.ts';
-import { NODE_ID_LABEL, TASK_ID_LABEL } from './settings.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { NODE_ID_LABEL } from './settings.ts';
 
 /** The volumes that a container has taken over. The engine treats them as named, and would keep them. */
 const INHERITED_LABEL = 'com.skein.anonymous-volumes';

@@ -3,9 +3,10 @@
  * before it starts a replacement on the same volume.
  */
 import type Docker from 'dockerode';
-import { CancelledError, ExitError, outcomeOf, TemporaryError } from '../errors.ts';
+import { outcomeOf } from '../outcome.ts';
+import { CancelledError, ExitError, TemporaryError } from '../errors.ts';
 import { call, EngineError } from './calls.ts';
-import { TASK_ID_LABEL } from './settings.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 
 export type TaskContainer = {
   readonly docker: Pick<Docker, 'listContainers'>;

@@ -10,7 +10,7 @@ import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../../../shared/lanes/records.ts';
 import { isSocketMount } from '../../../../shared/model/docker-socket.ts';
 import { reportedContainerId } from '../../../../shared/model/named-places.ts';
-import { taskName } from '../../../../shared/model/names.ts';
+import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import type { MountFacts } from '../../../../shared/model/node-data.ts';
 import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
 import { expandTemplate, type PayloadSources } from '../../../../shared/model/templates.ts';
@@ -32,7 +32,8 @@ import {
   FatalError,
   TemporaryError,
 } from '../errors.ts';
-import type { AskForSocket, Controller, ExecutorLog, LogOptions, LogRecord } from '../executor.ts';
+import type { ExecutorLog, LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
+import type { AskForSocket, Controller } from '../executor.ts';
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { containerAccess } from './access.ts';
@@ -50,7 +51,7 @@ import { mountFactsOf } from './mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import type { EngineNetworks } from './networks.ts';
 import { HEALTH_POLL_MS, isUnhealthyByPause } from './pause-health.ts';
-import { containerSettings, GRACE_MS, portsOf, TASK_ID_LABEL } from './settings.ts';
+import { containerSettings, GRACE_MS, portsOf } from './settings.ts';
 import { containerAddress, containerPorts, ingressBindings } from './reach.ts';
 import { socketLinks, withManagerSocket } from './socket-mounts.ts';
 import { tar } from './tar.ts';

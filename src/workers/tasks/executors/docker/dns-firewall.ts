@@ -1,5 +1,5 @@
 /** Keeps the host's firewall open for the DNS queries of this engine's bridges, also after a firewall reload. */
-import type { ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { letIn, shutOut } from './firewall.ts';
 import type { Door } from './firewall-nftables.ts';
 

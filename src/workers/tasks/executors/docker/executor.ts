@@ -16,15 +16,9 @@ import { IMAGE_ENDPOINT_PLUGIN } from '../../../../shared/model/stored-images.ts
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
 import { FatalError } from '../errors.ts';
-import type {
-  AskForImageEndpoint,
-  AskForSocket,
-  EndingAmong,
-  Controller,
-  Executor,
-  ExecutorLog,
-  ExecutorNode,
-} from '../executor.ts';
+import type { AskForImageEndpoint } from './stored-images.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
+import type { AskForSocket, EndingAmong, Controller, Executor, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
 import { removeContainer } from './anonymous-volumes.ts';
@@ -38,7 +32,8 @@ import { LogLimit } from './log-limit.ts';
 import { EngineNetworks } from './networks.ts';
 import { PulledImages } from './pulled-images.ts';
 import { hasBridgesHere } from './reach.ts';
-import { NODE_ID_LABEL, TASK_ID_LABEL } from './settings.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { NODE_ID_LABEL } from './settings.ts';
 import { tunnelPlugins } from './tunnel.ts';
 import { VolumeController } from './volume-controller.ts';
 import { VolumeMarkers } from './volume-markers.ts';

@@ -10,11 +10,11 @@ import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { CancelledError } from '../errors.ts';
-import type { AskForImageEndpoint, ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { callOptional } from './calls.ts';
 import { pull, type PullLine } from './pull.ts';
 import type { PulledImages } from './pulled-images.ts';
-import type { StoredImages } from './stored-images.ts';
+import type { StoredImages, AskForImageEndpoint } from './stored-images.ts';
 
 /** How often a pull's progress is logged. */
 const PROGRESS_MS = 5_000;

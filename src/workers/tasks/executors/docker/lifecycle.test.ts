@@ -9,7 +9,7 @@ import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../cancellation.ts';
 import { CompletedEarly, ExitError, TemporaryError } from '../errors.ts';
 import { dockerExecutor } from './executor.ts';
-import { TASK_ID_LABEL } from './settings.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 
 type State = { Running: boolean; ExitCode: number; Health?: { Status: string } };
 

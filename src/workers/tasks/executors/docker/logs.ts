@@ -5,7 +5,7 @@
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import type { Timestamp } from '../../../../shared/wire/gen/well-known.ts';
-import type { LogOptions, LogRecord } from '../executor.ts';
+import type { LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 import { call } from './calls.ts';
 
 const HEADER_BYTES = 8;

@@ -7,7 +7,7 @@ import { run } from '../../../../shared/host/run.ts';
 import { taskName } from '../../../../shared/model/names.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Cancellation } from '../cancellation.ts';
-import type { ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { callOptional } from './calls.ts';
 import { bridgeName, endpointSettings, networkSettings } from './network-settings.ts';
 

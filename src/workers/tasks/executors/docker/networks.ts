@@ -11,7 +11,7 @@ import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/object
 import type { Names } from '../../names.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { FatalError, TemporaryError } from '../errors.ts';
-import type { ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { DnsFirewall } from './dns-firewall.ts';
 import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';

@@ -3,7 +3,7 @@
  * networks, in the engine's own terms (SPEC.md, rules DOC1, DOC2, DOC4, DOC7).
  */
 import type Docker from 'dockerode';
-import { taskName } from '../../../../shared/model/names.ts';
+import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { addressesOf, portOptionsOf } from '../../../../shared/model/port-options.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
@@ -26,7 +26,6 @@ import { type FileMount, storage } from './mounts.ts';
 import { networkingConfig, networkSettings } from './network-settings.ts';
 
 const LABEL = 'com.docker.swarm';
-export const TASK_ID_LABEL = `${LABEL}.task.id`;
 export const NODE_ID_LABEL = `${LABEL}.node.id`;
 
 /** How long a task has to end by itself when its spec does not say, in milliseconds. */

@@ -3,11 +3,10 @@ import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
 import { type TestContext, test } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
-import { taskName } from '../../../../shared/model/names.ts';
+import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../cancellation.ts';
 import { dockerExecutor } from './executor.ts';
-import { TASK_ID_LABEL } from './settings.ts';
 
 const NEVER = '0001-01-01T00:00:00Z';
 const STARTED = '2020-01-01T00:00:00Z';

@@ -7,10 +7,12 @@ import {
   IMAGE_STORE,
   type StoredImageName,
 } from '../../../../shared/model/stored-images.ts';
-import type { AskForImageEndpoint, ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { call, callOptional } from './calls.ts';
 import { type EnginePlatform, ImageReader, type Manifest } from './image-archive.ts';
 import { followProgress, pull } from './pull.ts';
+
+export type AskForImageEndpoint = () => Promise<string>;
 
 type Fetch = { readonly done: Promise<void>; readonly abort: AbortController; waiting: number };
 

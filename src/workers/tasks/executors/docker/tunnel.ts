@@ -15,7 +15,7 @@ import {
 import { isEncrypted, VXLAN_LIST_OPTION } from '../../../../shared/model/networks.ts';
 import { TUNNEL_PORT, TUNNEL_PREFIX, tunnelName } from '../../../../shared/model/tunnels.ts';
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
-import type { ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { addEncryptedTunnel, canEncrypt, removeUnusedNamespace } from './encrypted-tunnel.ts';
 import { clampMss, removeMssClamp } from './mss-clamp.ts';
 

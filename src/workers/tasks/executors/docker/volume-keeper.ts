@@ -9,7 +9,7 @@ import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/vol
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { call, callOptional, EngineError } from './calls.ts';
 import type { EngineClient } from './client.ts';
-import { TASK_ID_LABEL } from './settings.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { measure, readMarker, rememberedMarker } from './volume-files.ts';
 
 const CALL_TIMEOUT_MS = 30_000;

@@ -14,7 +14,7 @@ import {
   parseMarker,
   type VolumeMarker,
 } from '../../../../shared/model/volume-marker.ts';
-import type { ExecutorLog } from '../executor.ts';
+import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 
 /** The engine has another view of the file system, or this user may not enter its directory. */
 const OUT_OF_REACH: ReadonlySet<unknown> = new Set([

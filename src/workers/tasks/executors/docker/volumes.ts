@@ -14,7 +14,8 @@ import type { Cancellation } from '../cancellation.ts';
 import { FatalError, TemporaryError } from '../errors.ts';
 import { callOptional } from './calls.ts';
 import { listRunning } from './list-running.ts';
-import { NODE_ID_LABEL, TASK_ID_LABEL } from './settings.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { NODE_ID_LABEL } from './settings.ts';
 import type { VolumeMarkers } from './volume-markers.ts';
 
 type TaskVolume = {

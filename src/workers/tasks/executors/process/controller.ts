@@ -29,7 +29,8 @@ import {
   FatalError,
   TemporaryError,
 } from '../errors.ts';
-import type { Controller, ExecutorLog, ExecutorNode, LogOptions, LogRecord } from '../executor.ts';
+import type { ExecutorLog, LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
+import type { Controller, ExecutorNode } from '../executor.ts';
 import { ingressPorts } from '../ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { processAccess } from './access.ts';

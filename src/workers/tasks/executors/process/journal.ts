@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import type { LogOptions, LogRecord } from '../executor.ts';
+import type { LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 
 /** Most bytes of each of the two files. */
 const FILE_BYTES_MAX = 5 << 20;

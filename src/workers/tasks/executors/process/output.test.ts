@@ -11,7 +11,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import type { LogOptions } from '../executor.ts';
+import type { LogOptions } from '../../../../shared/host/tasks/output.ts';
 import { Journal } from './journal.ts';
 import { Output } from './output.ts';
 

@@ -19,7 +19,7 @@ import {
   type FSWatcher,
 } from 'node:fs';
 import { join } from 'node:path';
-import type { LogRecord } from '../executor.ts';
+import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { Journal } from './journal.ts';
 
 /** From this size on a file that was read to its end is cut. */

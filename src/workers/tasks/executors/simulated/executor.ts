@@ -14,7 +14,8 @@ import { NodeDescription, TaskState } from '../../../../shared/wire/gen/types.ts
 import type { Agenda, Appointment } from '../../../../shared/kit/agenda.ts';
 import type { Cancellation } from '../cancellation.ts';
 import { CancelledError, ExitError, FatalError } from '../errors.ts';
-import type { Controller, Executor, ExecutorNode, LogRecord } from '../executor.ts';
+import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
+import type { Controller, Executor, ExecutorNode } from '../executor.ts';
 import { DEFAULT_PLAN, planFor, type SimulatedPlan, type Span } from './plan.ts';
 
 export type SimulatedOptions = {

@@ -1,0 +1,16 @@
+/** What the task machine makes of a controller's error. */
+import type { Outcome } from '../core/decide.ts';
+import { DependenciesPendingError } from '../core/dependencies.ts';
+import { CancelledError, CompletedEarly, ExitError, FatalError, TemporaryError } from './errors.ts';
+
+export function outcomeOf(error: unknown): Outcome {
+  if (error instanceof CancelledError) return { kind: 'cancelled' };
+  if (error instanceof CompletedEarly) return { kind: 'completed' };
+  if (error instanceof TemporaryError || error instanceof DependenciesPendingError) {
+    return { kind: 'temporary', text: error.message };
+  }
+  const text = error instanceof Error ? error.message : String(error);
+  const exitCode =
+    error instanceof ExitError || error instanceof FatalError ? error.exitCode : undefined;
+  return { kind: 'fatal', text, exitCode };
+}
