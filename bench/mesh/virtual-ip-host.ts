@@ -11,7 +11,7 @@ import { MachineTable } from '../../src/shared/model/machine-table.ts';
 import { attachmentTask } from '../../src/shared/model/virtual-ip-table.ts';
 import { NeighbourTask, NetworkChanges } from '../../src/shared/wire/gen/routes.ts';
 import { kernel } from '../../src/workers/mesh/bridge-device.ts';
-import { Nftables } from '../../src/workers/mesh/nftables.ts';
+import { Nftables } from '../../src/shared/host/nftables.ts';
 import { VirtualIps } from '../../src/workers/mesh/virtual-ips.ts';
 import type { Job } from './virtual-ip-client.ts';
 

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Nftables } from '../../src/workers/mesh/nftables.ts';
+import { Nftables } from '../../src/shared/host/nftables.ts';
 import type { Session } from '../kit/bench.ts';
 import type { HostOptions, HostSamples } from './virtual-ip-host.ts';
 

@@ -121,8 +121,8 @@ export type { Problem, ProblemList } from '../shared/wire/gen/problems.ts';
 export { Code, RpcError } from '../shared/rpc/errors.ts';
 export { readStack, type StackFiles } from '../shared/stack/in-memory.ts';
 export { ConfigError } from '../shared/stack/problems.ts';
-export { copyFromTask, type CopyOptions, copyToTask, readArchive } from './task-client/copy.ts';
-export { forwardPort, type ForwardOptions, type PortForward } from './task-client/port-forward.ts';
+export { copyFromTask, type CopyOptions, copyToTask, readArchive } from './exec/client/copy.ts';
+export { forwardPort, type ForwardOptions, type PortForward } from './exec/client/port-forward.ts';
 
 export type Client = Cluster & WithAccess & Disposable;
 

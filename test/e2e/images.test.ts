@@ -10,7 +10,7 @@ import { architectureName } from '../../src/shared/model/node-fit.ts';
 import { engineTagOf, parseStoredImage } from '../../src/shared/model/stored-images.ts';
 import { Code } from '../../src/shared/rpc/errors.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
-import { tar } from '../../src/workers/tasks/executors/docker/tar.ts';
+import { tar } from '../../src/shared/host/docker/tar.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
 import { run } from '../support/run.ts';

@@ -111,7 +111,7 @@ describe('the npm package', { timeout: 600_000 }, () => {
     const expected = [
       'bin/skein',
       'dist/package.json',
-      'dist/src/workers/http/console/web/console.pack',
+      'dist/src/workers/http/console/console.pack',
       'package.json',
       ...manualFiles(),
     ];
@@ -122,7 +122,7 @@ describe('the npm package', { timeout: 600_000 }, () => {
     assert.ok(files.includes('package/docs/compose.md'), 'error messages refer to this page');
     const sources = files.flatMap((file) => compiled.exec(file)?.[1] ?? []);
     assert.ok(sources.includes('bin/skein') && sources.includes('src/workers/tasks/entry'));
-    assert.ok(sources.includes('src/workers/http/console/web/upload-entry'));
+    assert.ok(sources.includes('src/workers/http/console/upload-entry'));
     assert.deepEqual(
       sources.filter((path) => !existsSync(join(ROOT, `${path}.ts`)) || path.endsWith('.test')),
       [],

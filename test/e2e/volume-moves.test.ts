@@ -15,7 +15,7 @@ import {
   SetAsideDataReason,
   type VolumeRecord,
 } from '../../src/shared/wire/gen/volume_records.ts';
-import { engineClient } from '../../src/workers/tasks/executors/docker/client.ts';
+import { engineClient } from '../../src/shared/host/docker/client.ts';
 import type { Daemon } from '../support/daemon.ts';
 import type { DockerEngine } from '../support/dockerd.ts';
 import { WAIT_MS } from '../support/hosts.ts';

@@ -11,7 +11,7 @@ import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { until } from './until.ts';
 import { Mesh } from '../../src/workers/mesh/mesh.ts';
-import { type HostLimits, hostLimits } from '../../src/workers/mesh/port-limits.ts';
+import { type HostLimits, hostLimits } from '../../src/shared/host/peers/port-limits.ts';
 
 export const TIMEOUT_MS = 20_000;
 

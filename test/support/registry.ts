@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
-import { tar } from '../../src/workers/tasks/executors/docker/tar.ts';
+import { tar } from '../../src/shared/host/docker/tar.ts';
 
 const MANIFEST_TYPE = 'application/vnd.docker.distribution.manifest.v2+json';
 const RELAY = `

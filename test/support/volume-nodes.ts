@@ -15,9 +15,9 @@ import {
   type VolumeJobStatus,
   VolumeJobStatusState,
 } from '../../src/shared/wire/gen/volume_jobs.ts';
-import { PeerServer, type ShownIdentity } from '../../src/workers/mesh/peer-server.ts';
-import { hostLimits, PortLimits } from '../../src/workers/mesh/port-limits.ts';
-import { Traffic } from '../../src/workers/mesh/traffic.ts';
+import { PeerServer, type ShownIdentity } from '../../src/shared/host/peers/peer-server.ts';
+import { hostLimits, PortLimits } from '../../src/shared/host/peers/port-limits.ts';
+import { Traffic } from '../../src/shared/host/peers/traffic.ts';
 import { VolumeHost } from '../../src/workers/volumes/host.ts';
 import { type Disk, FakeEngine } from '../../src/workers/volumes/testing/fake-engine.ts';
 

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
-import { PACK_NAME } from '../../src/workers/http/console/web/pack.ts';
+import { PACK_NAME } from '../../src/workers/http/console/pack.ts';
 import { buildConsole } from '../console/build.ts';
 import { bundleAll } from './bundle.ts';
 import { CACHED } from './carrier.ts';

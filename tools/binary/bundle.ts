@@ -163,7 +163,7 @@ export async function bundleFrequent(): Promise<Scripts> {
 const threadEntries = (): Record<string, string> => ({
   // Piscina's own start of a thread, which its package does not export.
   piscina: 'node_modules/piscina/dist/worker.js',
-  upload: 'src/workers/http/console/web/upload-entry.ts',
+  upload: 'src/workers/http/console/upload-entry.ts',
   ...Object.fromEntries(
     globSync('src/workers/*/entry.ts', { cwd: ROOT }).map((entry) => [
       `thread-${basename(dirname(entry))}`,

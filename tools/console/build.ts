@@ -6,7 +6,7 @@ import { globSync, writeFileSync } from 'node:fs';
 import { basename, extname, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { build, type Metafile, stop } from 'esbuild';
-import { type Asset, ASSETS_PATH, packAssets } from '../../src/workers/http/console/web/pack.ts';
+import { type Asset, ASSETS_PATH, packAssets } from '../../src/workers/http/console/pack.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 

@@ -10,7 +10,7 @@ import assert from 'node:assert/strict';
 import { controllerStopped } from '../../shared/lanes/access.ts';
 import { Caller, type Handlers, messageOnly, Responder } from '../../shared/lanes/calls.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
-import type { RunningContainer } from '../../shared/lanes/records.ts';
+import type { RunningContainer } from '../../shared/lanes/telemetry.ts';
 import {
   type ApiSocketMode,
   NO_MANAGER,
@@ -29,7 +29,7 @@ import {
 import { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import { Config, Secret } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
-import { threadAccess } from '../access/thread-access.ts';
+import { threadAccess } from '../exec/thread.ts';
 import type { Log } from '../log.ts';
 import { ThreadPool } from '../threads/thread-pool.ts';
 import type { OpenThreads, Outlet, ThreadIdentity, Threads } from '../threads/thread-options.ts';

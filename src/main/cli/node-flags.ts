@@ -5,7 +5,7 @@ import { Flags } from '@oclif/core';
 import type { ExecutorRequest } from '../node/executor/choice.ts';
 import { processStateDir } from '../node/executor/record.ts';
 import type { HostPort } from '../node/manager-part.ts';
-import type { MeshSettings } from '../node/node-mesh.ts';
+import type { MeshSettings } from '../mesh/node.ts';
 import type { NodeOffer } from '../node/offer.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { REFUSABLE, type Refusable } from '../../shared/model/host-refusals.ts';

@@ -15,7 +15,7 @@ import {
   readArchive,
   readFileInTask,
   writeArchive,
-} from '../task-client/copy.ts';
+} from '../exec/client/copy.ts';
 
 /** `TARGET:PATH`. A local path with a colon starts with `/` or `.`. */
 function remote(word: string): { readonly target: string; readonly path: string } | undefined {

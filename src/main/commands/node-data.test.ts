@@ -12,7 +12,7 @@ import {
   bindRecords,
   serviceMountsRecords,
   updateMountsRecord,
-} from '../volumes/node-data/records.ts';
+} from '../volumes/node-data/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
 
 async function deploy(service: string, volumes = '{}'): Promise<string> {

@@ -12,7 +12,7 @@ import {
 } from '../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
-import { settingsOf, volumeDiscards, volumeRecords } from '../volumes/records.ts';
+import { settingsOf, volumeDiscards, volumeRecords } from '../volumes/stored.ts';
 import { fails, lines, run, socket, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };

@@ -18,7 +18,7 @@ import {
   openControlSocket,
 } from '../cli/testing/control-socket.ts';
 import { implement } from '../rpc/service.ts';
-import { volumeRecords } from '../volumes/records.ts';
+import { volumeRecords } from '../volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };

@@ -48,7 +48,7 @@ import {
 } from '../../shared/rpc/refusals.ts';
 import { inWords } from './store-errors.ts';
 import { refuseRouteConflicts } from './route-conflicts.ts';
-import { noteNewBinds } from '../volumes/node-data/records.ts';
+import { noteNewBinds } from '../volumes/node-data/stored.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 

@@ -1,9 +1,9 @@
 /** Runs a companion in the foreground until it gets a signal or is removed. */
 import { flushCompileCache } from 'node:module';
 import { engineClient } from '../cli/engine-client.ts';
-import { Companion, type CompanionOptions } from '../companion/companion.ts';
-import { IN_CONTAINER, removeContainer } from '../companion/container.ts';
-import { deleteState } from '../companion/state.ts';
+import { Companion, type CompanionOptions } from '../engines/companion/companion.ts';
+import { IN_CONTAINER, removeContainer } from '../engines/companion/container.ts';
+import { deleteState } from '../engines/companion/state.ts';
 import { lockStateDir, makeStateDir } from '../node/state-lock.ts';
 import { returnFreeMemory } from './free-memory.ts';
 import { Systemd } from './systemd.ts';

@@ -12,7 +12,7 @@ import type { Delta, Dependency } from './core/assignments.ts';
 import { type Given, NOTHING_GIVEN } from './driven-secrets.ts';
 import { withNodeSocket } from './socket-mounts.ts';
 import { withVolumesFrom } from '../leader/volumes/anonymous.ts';
-import { withRegistryLogin } from '../registries/stored.ts';
+import { withRegistryLogin } from '../images/registries/stored.ts';
 import type { View } from '../store/view.ts';
 import { guardedTask } from '../volumes/guard.ts';
 

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { StoredRegistryLogin } from '../../shared/wire/gen/registries.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
-import { putLogin } from '../registries/stored.ts';
+import { putLogin } from '../images/registries/stored.ts';
 import { Bench } from './testing/bench.ts';
 
 function authOf({ spec: { runtime } }: Task): unknown {

@@ -9,7 +9,7 @@ import { type Pebble, pebbleMissing, startPebble } from '../../../test/support/p
 import { Undo } from '../../../test/support/undo.ts';
 import { until } from '../../../test/support/until.ts';
 import { renewalIdOf } from '../x509/sites.ts';
-import { renew, setExternalAccount } from './handlers.ts';
+import { renew, setExternalAccount } from './service.ts';
 import { managedCertificates } from './stored.ts';
 import { readEdgeSupply } from './supply.ts';
 import { AcmeProxy, jsonAnswer } from '../../../test/support/acme-proxy.ts';

@@ -10,7 +10,7 @@ import { RouteCertificates } from '../problems/route-certificates.ts';
 import { newKey } from '../x509/certificates.ts';
 import { constrainedRoot, siteCertificate } from '../x509/sites.ts';
 import { issueAtMs, withFailure, withRenewalWindow } from './core/schedule.ts';
-import { add, remove, renew, root } from './handlers.ts';
+import { add, remove, renew, root } from './service.ts';
 import { issueLocal } from './local-ca.ts';
 import { defaultDirectory, orderRefusal } from './settings.ts';
 import { readEdgeSupply } from './supply.ts';

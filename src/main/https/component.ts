@@ -6,7 +6,7 @@ import type { CertificatesContext } from './context.ts';
 import { CertificateController } from './controller.ts';
 import { certificateStatuses } from './status.ts';
 
-const handlers = () => import('./handlers.ts');
+const handlers = () => import('./service.ts');
 
 export const certificatesService = (context: CertificatesContext) =>
   implement('Certificates', {

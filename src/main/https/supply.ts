@@ -1,6 +1,6 @@
 /** The certificates and settings that the leader sends to entry nodes. */
 import { entryNodeTest, trustedProxiesOf } from '../../shared/model/https-settings.ts';
-import type { ReadEdgeSupply } from '../routes/edge-supply.ts';
+import type { ReadEdgeSupply } from './edge-supply.ts';
 import { certificateKey, choicesIn, storedFor } from './choices.ts';
 import { clusterSpecIn } from './settings.ts';
 import { acmeAccount } from './stored.ts';

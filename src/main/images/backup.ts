@@ -6,7 +6,7 @@ import { syncDirectory } from '../../shared/host/files.ts';
 import { PARTIAL } from '../../shared/lanes/images.ts';
 import type { View } from '../store/view.ts';
 import { blobFileName, blobOfFileName, blobsDirectory } from './files.ts';
-import { blobsOf, imageRecords, imageUsers } from './records.ts';
+import { blobsOf, imageRecords, imageUsers } from './stored.ts';
 
 /** The files of the images that specs, previous specs and live tasks name. A manager that is behind may lack some. */
 export function blobFilesInUse(view: View, directory: string): string[] {

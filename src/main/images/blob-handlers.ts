@@ -8,7 +8,7 @@ import type { Handlers, Sink } from '../rpc/service.ts';
 import type { BlobStore } from './blob-store.ts';
 import type { ImagesContext } from './context.ts';
 import { manifestsOf } from './manifests.ts';
-import { blobsOf, IMAGES, imagesOfNode } from './records.ts';
+import { blobsOf, IMAGES, imagesOfNode } from './stored.ts';
 import type { Replicas } from './replicas.ts';
 import { openBlob } from './sources.ts';
 

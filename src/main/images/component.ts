@@ -9,7 +9,7 @@ import type { Job, JobTerm } from '../store/controller.ts';
 import type { ImagesContext } from './context.ts';
 import { ImagesController } from './controller.ts';
 import type { ImageStore } from './image-store.ts';
-import { imageRecords, IMAGES } from './records.ts';
+import { imageRecords, IMAGES } from './stored.ts';
 
 /** Also notices records that arrived in a snapshot, and retries a store that could not be opened. */
 const CHECK_MS = 30_000;

@@ -4,9 +4,9 @@ import type { Handlers } from '../rpc/service.ts';
 import type { Change } from '../store/transaction.ts';
 import { imageBlobsHandlers, taskImagesHandlers } from './blob-handlers.ts';
 import { BlobStore } from './blob-store.ts';
-import { Catalog } from './catalog.ts';
+import { Catalog } from './service.ts';
 import type { ImagesContext } from './context.ts';
-import { blobsOf, digestsOf, imageRecords, IMAGES } from './records.ts';
+import { blobsOf, digestsOf, imageRecords, IMAGES } from './stored.ts';
 import { Replicas } from './replicas.ts';
 
 const EVERY_MS = { complete: 10 * 60_000, behind: 5000 } as const;

@@ -6,7 +6,7 @@ import { Code, hasCode, RpcError } from '../../shared/rpc/errors.ts';
 import type { ListCompleteImagesResponse } from '../../shared/wire/gen/images.ts';
 import type { BlobStore } from './blob-store.ts';
 import type { ImagesContext } from './context.ts';
-import { blobsOf, digestsOf, imageRecords } from './records.ts';
+import { blobsOf, digestsOf, imageRecords } from './stored.ts';
 import { type Dial, firstAnswer, openBlob, reportCorrupt } from './sources.ts';
 import { isCorrupt, TransferError } from './thread.ts';
 

@@ -10,7 +10,7 @@ import { millisOf } from '../../shared/model/time.ts';
 import type { ImageRecord } from '../../shared/wire/gen/images.ts';
 import type { Store, Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { imageRecords, IMAGES, imageUsers } from './records.ts';
+import { imageRecords, IMAGES, imageUsers } from './stored.ts';
 
 /** Time to deploy an image after its push. */
 const RECENT_MS = 60 * 60_000;

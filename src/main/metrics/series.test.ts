@@ -5,7 +5,7 @@ import { METRICS_PORT_LABEL } from '../../shared/model/metrics.ts';
 import { Code } from '../../shared/rpc/errors.ts';
 import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
-import { nodeAccess } from '../access/node-access.ts';
+import { nodeAccess } from '../exec/node.ts';
 import { linked } from '../link/testing/linked.ts';
 import { clock, open } from '../store/testing/store-kit.ts';
 import type { Store } from '../store/transaction.ts';

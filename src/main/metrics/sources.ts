@@ -6,7 +6,7 @@ import type { ProblemFeed } from '../problems/feed.ts';
 import type { RaftGroup } from '../raft/group.ts';
 import type { Listener } from '../rpc/listener.ts';
 import type { Store } from '../store/transaction.ts';
-import type { ClusterUsage } from '../usage/cluster-usage.ts';
+import type { ClusterUsage } from '../telemetry/usage/service.ts';
 
 export type MetricsSources = {
   readonly store: Pick<Store, 'view'>;

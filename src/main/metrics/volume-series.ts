@@ -4,7 +4,7 @@ import { newestCopyOf } from '../../shared/model/volume-moves.ts';
 import { stackOfVolume } from '../problems/volumes.ts';
 import type { View } from '../store/view.ts';
 import { backupStateOf } from '../volumes/backup-state.ts';
-import { volumeRecords } from '../volumes/records.ts';
+import { volumeRecords } from '../volumes/stored.ts';
 import type { Samples } from './families.ts';
 import { nodeNames } from './node-names.ts';
 

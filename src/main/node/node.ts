@@ -27,12 +27,12 @@ import {
 import { Components } from '../kit/components.ts';
 import type { Log } from '../log.ts';
 import type { Manager } from '../manager/manager.ts';
-import type { MeshThread } from './mesh.ts';
+import type { MeshThread } from '../mesh/thread.ts';
 import type { TaskThreads } from '../agent/tasks.ts';
 import { askStatus } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
-import type { Records } from '../records/records.ts';
+import type { Records } from '../telemetry/thread.ts';
 import { Channel, type ChannelTarget } from '../rpc/client.ts';
 import { StartAvailability } from './availability.ts';
 import { ClockBehindError, waitForClock } from './clock-wait.ts';
@@ -51,7 +51,7 @@ import { headersOnRenewal, ManagerFiles, type OpenLog } from './manager-files.ts
 import type { LocalManager } from './http/thread-calls.ts';
 import { untilUnlocked } from './locked-socket.ts';
 import { ManagerPart, type ManagerSettings } from './manager-part.ts';
-import type { MeshSettings } from './node-mesh.ts';
+import type { MeshSettings } from '../mesh/node.ts';
 import type { NodeOffer } from './offer.ts';
 import { readPeers, writePeers } from './peers-file.ts';
 import { lockStateDir, makeStateDir } from './state-lock.ts';

@@ -7,7 +7,7 @@ import { isDrained, newestFirst } from '../leader/services/core/tasks.ts';
 import { hasStarted } from '../leader/volumes/evidence.ts';
 import type { View } from '../store/view.ts';
 import { isSameMachine } from '../volumes/machines.ts';
-import { anonymousVolumesOf } from '../volumes/node-data/records.ts';
+import { anonymousVolumesOf } from '../volumes/node-data/stored.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
 

@@ -3,7 +3,7 @@ import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { mixedImageText } from '../../shared/client/registries.ts';
 import type { MixedImage } from '../../shared/wire/gen/registries.ts';
 import { UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
-import { allLogins } from '../registries/stored.ts';
+import { allLogins } from '../images/registries/stored.ts';
 import type { View } from '../store/view.ts';
 import type { ProblemsContext, StoreContext } from './context.ts';
 import { aboutService } from './services/describe.ts';

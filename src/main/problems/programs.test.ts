@@ -8,7 +8,7 @@ import { VolumeRecord, VolumeSettings } from '../../shared/wire/gen/volume_recor
 import { ListNamedVolumesResponse } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { LeaderLab } from '../leader/testing/lab.ts';
-import { updatePolicy, volumeRecords } from '../volumes/records.ts';
+import { updatePolicy, volumeRecords } from '../volumes/stored.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import type { ProblemSource } from './source.ts';
 import { labContext } from './testing/context.ts';

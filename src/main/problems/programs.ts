@@ -12,7 +12,7 @@ import { programStatus } from '../kit/programs/status.ts';
 import { hasEnded } from '../leader/services/core/tasks.ts';
 import type { View } from '../store/view.ts';
 import { homeNodesOf } from '../volumes/moves/wishes.ts';
-import { settingsOf, volumeRecords } from '../volumes/records.ts';
+import { settingsOf, volumeRecords } from '../volumes/stored.ts';
 import { ask } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';

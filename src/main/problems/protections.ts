@@ -1,10 +1,10 @@
 /** Backups and standby copies that settings ask for and that cannot be made, or are not what they should be. */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
-import { Gaps } from '../backup/gaps.ts';
-import { readOnlyTargets } from '../backup/hold.ts';
+import { Gaps } from '../volumes/backups/gaps.ts';
+import { readOnlyTargets } from '../volumes/backups/hold.ts';
 import type { View } from '../store/view.ts';
 import { listVolumes } from '../volumes/listing.ts';
-import { volumePolicies } from '../volumes/records.ts';
+import { volumePolicies } from '../volumes/stored.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Found } from './source.ts';
 

@@ -16,12 +16,12 @@ import {
   VolumeSettings,
 } from '../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { putTarget } from '../backup/targets.ts';
+import { putTarget } from '../volumes/backups/stored.ts';
 import { LeaderLab } from '../leader/testing/lab.ts';
 import { Samples } from '../metrics/families.ts';
 import { addVolumes } from '../metrics/volume-series.ts';
 import { changeBackupState } from '../volumes/backup-state.ts';
-import { updatePolicy, volumeRecords } from '../volumes/records.ts';
+import { updatePolicy, volumeRecords } from '../volumes/stored.ts';
 import { VolumeProblems } from './volumes.ts';
 import { labContext } from './testing/context.ts';
 

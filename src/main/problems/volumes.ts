@@ -15,14 +15,14 @@ import {
   type VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
-import { isReadOnly } from '../backup/hold.ts';
-import { targetNamed } from '../backup/targets.ts';
+import { isReadOnly } from '../volumes/backups/hold.ts';
+import { targetNamed } from '../volumes/backups/stored.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { Change } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { awaitsAfterRestore, backupHealthOf } from '../volumes/backup-state.ts';
 import { causeToMove, isLost } from '../volumes/moves/wishes.ts';
-import { settingsOf, volumeRecords } from '../volumes/records.ts';
+import { settingsOf, volumeRecords } from '../volumes/stored.ts';
 import { configuredMs } from '../volumes/untracked.ts';
 import type { StoreContext } from './context.ts';
 import { protectionProblems, stackOfServices } from './protections.ts';

@@ -3,7 +3,7 @@ import { BackupRepository } from '../../shared/wire/gen/backups.ts';
 import { CLUSTER_REPOSITORY } from '../../shared/model/backups.ts';
 import { hasFailure } from '../../shared/restic/output.ts';
 import type { Snapshot } from '../../shared/restic/repository.ts';
-import { localRepository } from '../backup/local-restic.ts';
+import { localRepository } from '../volumes/backups/local-restic.ts';
 
 export type TargetSource = Pick<BackupRepository, 'location' | 'password' | 'credentials'> & {
   /** Default: the newest. */

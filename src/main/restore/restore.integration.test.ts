@@ -18,10 +18,10 @@ import { silentLog } from '../log.ts';
 import { Node } from '../node/node.ts';
 import { Channel } from '../rpc/client.ts';
 import { StoredBackupTarget } from '../../shared/wire/gen/backups.ts';
-import { putTarget } from '../backup/targets.ts';
+import { putTarget } from '../volumes/backups/stored.ts';
 import { BackupFile, writeBackup } from '../backup/backup-file.ts';
 import { BackupError } from '../backup/records.ts';
-import { volumeRecords } from '../volumes/records.ts';
+import { volumeRecords } from '../volumes/stored.ts';
 import { restore } from './restore.ts';
 import { writeFrom } from '../backup/testing/write-from.ts';
 

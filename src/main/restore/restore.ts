@@ -33,10 +33,10 @@ import { readStore } from '../store/entry-codec.ts';
 import { entriesAfter, loneEntry } from '../store/lone-entry.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { Kind } from '../store/view.ts';
-import { volumeRecords } from '../volumes/records.ts';
+import { volumeRecords } from '../volumes/stored.ts';
 import { markUnconfirmed } from '../volumes/unconfirmed.ts';
 import type { BackupFile } from '../backup/backup-file.ts';
-import { holdBackups, isHeld, resumeBackups } from '../backup/hold.ts';
+import { holdBackups, isHeld, resumeBackups } from '../volumes/backups/hold.ts';
 import { BackupError } from '../backup/records.ts';
 
 /** There is something where the state is to go. */

@@ -9,7 +9,7 @@ import type { View } from '../store/view.ts';
 import { backupStateOf } from './backup-state.ts';
 import { type ServiceMount, serviceMounts } from './mounts.ts';
 import { mountersOf } from './operations.ts';
-import { volumeRecords } from './records.ts';
+import { volumeRecords } from './stored.ts';
 
 export type HookService = {
   /** Empty if no service mounts the volume, or if there is a problem. */

@@ -5,7 +5,7 @@ import type { VolumeFailure, VolumeRecord } from '../../shared/wire/gen/volume_r
 import { RecordKind, type Stored } from '../store/record-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { settingsOf } from './records.ts';
+import { settingsOf } from './stored.ts';
 
 export const backupStates = new RecordKind('volume-backup', VolumeBackupState, ({ name }) => name);
 

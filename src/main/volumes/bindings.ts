@@ -16,7 +16,7 @@ import { VolumeMode, type VolumeRecord } from '../../shared/wire/gen/volume_reco
 import { WeakCache } from '../kit/weak-cache.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { TaskRow, View } from '../store/view.ts';
-import { policyModeOf, volumeRecords } from './records.ts';
+import { policyModeOf, volumeRecords } from './stored.ts';
 
 /** A task, or the task that a slot is about to get. */
 export type Claimant = VolumeOwner & { readonly spec: TaskSpec };

@@ -6,7 +6,7 @@ import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { nodesOfMachine } from './machines.ts';
 import { isUp } from './moves/wishes.ts';
-import { placeOf, volumeRecords } from './records.ts';
+import { placeOf, volumeRecords } from './stored.ts';
 
 const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boolean =>
   completeCopiesOf(record).some(

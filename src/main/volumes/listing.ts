@@ -23,7 +23,7 @@ import type { JobReports } from './moves/job-board.ts';
 import { stepJobId } from './moves/jobs.ts';
 import { type ServiceMount, serviceMounts } from './mounts.ts';
 import { mountersOf } from './operations.ts';
-import { policyModeOf, settingsOf, volumePolicies, volumeRecords } from './records.ts';
+import { policyModeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
 
 type SizeOf = (nodeId: string, name: string) => VolumeSize | undefined;
 

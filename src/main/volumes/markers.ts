@@ -7,7 +7,7 @@ import type { ReportedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../store/transaction.ts';
 import { isSameMachine } from './machines.ts';
 import { stopElsewhere } from './operations.ts';
-import { placeOf, rehomed, volumeRecords } from './records.ts';
+import { placeOf, rehomed, volumeRecords } from './stored.ts';
 
 /** Whether the node was removed or has left the cluster. A node that is only down may come back. */
 export const isGone = (node: Node | undefined): boolean =>

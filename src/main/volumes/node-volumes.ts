@@ -17,7 +17,7 @@ import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';
 import type { VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
-import { volumeRecords } from './records.ts';
+import { volumeRecords } from './stored.ts';
 import { noteReport } from './unconfirmed.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */

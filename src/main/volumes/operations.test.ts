@@ -17,7 +17,7 @@ import { silentLog } from '../log.ts';
 import { Code } from '../../shared/rpc/errors.ts';
 import { NodeVolumes } from './node-volumes.ts';
 import { adopt, remove, reset, setMode } from './operations.ts';
-import { volumePolicies, volumeRecords } from './records.ts';
+import { volumePolicies, volumeRecords } from './stored.ts';
 
 const { FOLLOW, PINNED, LOOSE, PER_NODE } = VolumeMode;
 const { RUNNING, SHUTDOWN } = TaskState;

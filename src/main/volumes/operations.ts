@@ -40,7 +40,7 @@ import {
   updatePolicy,
   volumePolicies,
   volumeRecords,
-} from './records.ts';
+} from './stored.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 

@@ -36,7 +36,7 @@ import {
   reset,
   setMode,
 } from './operations.ts';
-import { placeOf, updatePolicy, volumeRecords } from './records.ts';
+import { placeOf, updatePolicy, volumeRecords } from './stored.ts';
 import { confirmPlace } from './unconfirmed.ts';
 
 export type VolumesContext = {

@@ -16,7 +16,7 @@ import type { Init } from '../../shared/wire/runtime.ts';
 import { LeaderLab } from '../leader/testing/lab.ts';
 import { believeMarkers } from './markers.ts';
 import { planMode } from './operations.ts';
-import { volumeRecords } from './records.ts';
+import { volumeRecords } from './stored.ts';
 import { markUnconfirmed, noteReport } from './unconfirmed.ts';
 
 const DRAINED = { spec: { availability: NodeSpecAvailability.DRAIN } };

@@ -25,7 +25,7 @@ import { placedTasks } from './mounts.ts';
 import { callOff, volumeOf } from './moves/begin.ts';
 import { isLost } from './moves/wishes.ts';
 import { shutDown, usersOf } from './operations.ts';
-import { placeOf, volumeRecords } from './records.ts';
+import { placeOf, volumeRecords } from './stored.ts';
 
 const { NEW, MISSING } = VolumeRecordState;
 

@@ -13,7 +13,7 @@ import type { View } from '../store/view.ts';
 import { bindingsOf, claimantOfSlot } from './bindings.ts';
 import { isSameMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
-import { placeOf, settingsOf, volumePolicies, volumeRecords } from './records.ts';
+import { placeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
 
 /** A deploy stores the settings of its volumes before its services. */
 const DEPLOY_MS = 10_000;

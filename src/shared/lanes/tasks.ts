@@ -13,7 +13,7 @@ import type { MountFacts } from '../model/node-data.ts';
 import type { AccessCalls } from './access.ts';
 import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { OpenTask } from './mesh.ts';
-import type { RunningContainer } from './records.ts';
+import type { RunningContainer } from './telemetry.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
 import type { NodeVolume, VolumeRequest } from './volumes.ts';
 

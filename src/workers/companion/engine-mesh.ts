@@ -13,15 +13,15 @@ import type {
 import { targetsOf } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
 import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
-import { Backends } from '../mesh/core/backends.ts';
-import { Dialler } from '../mesh/dial.ts';
-import { PeerRequests } from '../mesh/peer-requests.ts';
-import { PeerServer, type ShownIdentity } from '../mesh/peer-server.ts';
-import { Peers } from '../mesh/peers.ts';
-import { hostLimits, PortLimits } from '../mesh/port-limits.ts';
-import { Traffic } from '../mesh/traffic.ts';
-import { addressOf } from '../tasks/executors/docker/access.ts';
-import { call } from '../tasks/executors/docker/calls.ts';
+import { Backends } from '../../shared/host/peers/core/backends.ts';
+import { Dialler } from '../../shared/host/peers/dial.ts';
+import { PeerRequests } from '../../shared/host/peers/peer-requests.ts';
+import { PeerServer, type ShownIdentity } from '../../shared/host/peers/peer-server.ts';
+import { Peers } from '../../shared/host/peers/peers.ts';
+import { hostLimits, PortLimits } from '../../shared/host/peers/port-limits.ts';
+import { Traffic } from '../../shared/host/peers/traffic.ts';
+import { addressOf } from '../../shared/host/docker/access.ts';
+import { call } from '../../shared/host/docker/calls.ts';
 import { runningContainer } from './task-container.ts';
 
 /** The pause before a task's container is looked up again doubles. */

@@ -8,9 +8,9 @@ import type {
   ToCompanion,
 } from '../../shared/lanes/companion.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
-import { accessHandler } from '../tasks/access-host.ts';
-import { containerAccess } from '../tasks/executors/docker/access.ts';
-import { engineClient } from '../tasks/executors/docker/client.ts';
+import { accessHandler } from '../../shared/host/tasks/access-host.ts';
+import { containerAccess } from '../../shared/host/docker/access.ts';
+import { engineClient } from '../../shared/host/docker/client.ts';
 import { EngineMesh } from './engine-mesh.ts';
 import { runningContainer } from './task-container.ts';
 

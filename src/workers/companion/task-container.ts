@@ -1,6 +1,6 @@
 /** Finds the container in which a Docker Engine runs a task. */
 import type Docker from 'dockerode';
-import { call } from '../tasks/executors/docker/calls.ts';
+import { call } from '../../shared/host/docker/calls.ts';
 
 /** Returns the container's ID. @throws Error if it is not running */
 export async function runningContainer(docker: Docker, taskId: string): Promise<string> {

@@ -1,12 +1,12 @@
 /** The backends of each routed port, on this node and on others, and the requests that wait for one. */
 import type { EdgeBackends, EdgeNode, EdgePort } from '../../shared/wire/gen/edge.ts';
-import { Suspects } from '../mesh/core/choose.ts';
-import { Hold } from '../mesh/hold.ts';
-import type { Backend } from '../mesh/http/attempt.ts';
-import { Endpoint } from '../mesh/http/endpoint.ts';
-import type { Gateway } from '../mesh/http/gateway.ts';
-import { Rotation } from '../mesh/http/rotation.ts';
-import type { Peers } from '../mesh/peers.ts';
+import { Suspects } from '../../shared/host/peers/core/choose.ts';
+import { Hold } from '../../shared/host/peers/hold.ts';
+import type { Backend } from '../../shared/host/peers/http/attempt.ts';
+import { Endpoint } from '../../shared/host/peers/http/endpoint.ts';
+import type { Gateway } from '../../shared/host/peers/http/gateway.ts';
+import { Rotation } from '../../shared/host/peers/http/rotation.ts';
+import type { Peers } from '../../shared/host/peers/peers.ts';
 import { PeerBackend } from './peer-backend.ts';
 
 type Service = {

@@ -9,9 +9,9 @@ import {
   isRepeatable,
   type Receiver,
   type TaskRequest,
-} from '../mesh/http/attempt.ts';
-import { cutOff, join } from '../mesh/http/streams.ts';
-import { answer, type Client, type ClientEvents } from './client.ts';
+} from '../../shared/host/peers/http/attempt.ts';
+import { cutOff, join } from '../../shared/host/peers/http/streams.ts';
+import { answer, type Client, type ClientEvents } from './incoming.ts';
 import { responseHeaders } from './core/headers.ts';
 import type { Answer } from './core/router.ts';
 import type { Destinations } from './destinations.ts';

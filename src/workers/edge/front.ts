@@ -1,9 +1,9 @@
 /** Takes accepted connections through TLS to the server of their protocol, within the limits on connections. */
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
-import { Shares } from '../mesh/core/shares.ts';
+import { Shares } from '../../shared/host/peers/core/shares.ts';
 import { type Certificates, TLS_OPTIONS } from './certificates.ts';
-import type { Client } from './client.ts';
+import type { Client } from './incoming.ts';
 import { Http1Server } from './http1-server.ts';
 import { Http2Server } from './http2-server.ts';
 import type { EdgeLimits } from './limits.ts';

@@ -2,8 +2,8 @@
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { answer, type Client, type Connection } from './client.ts';
-import { hasBody, Http1Client } from './http1-client.ts';
+import { answer, type Client, type Connection } from './incoming.ts';
+import { hasBody, Http1Client } from './http1-incoming.ts';
 import type { EdgeLimits } from './limits.ts';
 
 type State = Connection & { pipelined: number };

@@ -6,9 +6,9 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
-import { ignoreError } from '../mesh/http/streams.ts';
-import { answer, type Client, type Connection } from './client.ts';
-import { Http2Client } from './http2-client.ts';
+import { ignoreError } from '../../shared/host/peers/http/streams.ts';
+import { answer, type Client, type Connection } from './incoming.ts';
+import { Http2Client } from './http2-incoming.ts';
 import type { EdgeLimits } from './limits.ts';
 
 /** The defaults of 64 KiB would limit an upload to that much per round trip. */

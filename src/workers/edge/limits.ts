@@ -1,5 +1,5 @@
 /** The proxy's limits on clients. docs/limits.md lists them. */
-import { hostLimits } from '../mesh/port-limits.ts';
+import { hostLimits } from '../../shared/host/peers/port-limits.ts';
 
 export type EdgeLimits = Readonly<ReturnType<typeof edgeLimits>>;
 

@@ -1,8 +1,8 @@
 /** Makes new connections to the proxy's ports wait while its node restarts (EDG15). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EdgeListener } from '../../shared/wire/gen/edge.ts';
-import { Nftables } from '../mesh/nftables.ts';
-import { RestartHold } from '../mesh/restart-hold.ts';
+import { Nftables } from '../../shared/host/nftables.ts';
+import { RestartHold } from '../../shared/host/peers/restart-hold.ts';
 
 /** For the handshakes that began before the kernel dropped new connections. */
 const HANDSHAKE_MS = 200;

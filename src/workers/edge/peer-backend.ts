@@ -1,4 +1,4 @@
-/** The tasks of another node, which forwards requests to them (../mesh/http/peer-protocol.ts). */
+/** The tasks of another node, which forwards requests to them (../../shared/host/peers/http/peer-protocol.ts). */
 import type { ClientHttp2Stream } from 'node:http2';
 import {
   type Attempt,
@@ -6,19 +6,22 @@ import {
   isRepeatable,
   type Receiver,
   type TaskRequest,
-} from '../mesh/http/attempt.ts';
+} from '../../shared/host/peers/http/attempt.ts';
 import {
   encodeField,
   PEER_HEADER,
   readFailure,
   readResponse,
   readTrailers,
-} from '../mesh/http/peer-protocol.ts';
-import { type ResponseHeaders, StreamAttempt } from '../mesh/http/stream-attempt.ts';
-import { whenConnected } from '../mesh/http/streams.ts';
-import { PEER, REQUEST_PATH } from '../mesh/peer-limits.ts';
-import type { PeerSession } from '../mesh/peer-session.ts';
-import type { Peer, Peers } from '../mesh/peers.ts';
+} from '../../shared/host/peers/http/peer-protocol.ts';
+import {
+  type ResponseHeaders,
+  StreamAttempt,
+} from '../../shared/host/peers/http/stream-attempt.ts';
+import { whenConnected } from '../../shared/host/peers/http/streams.ts';
+import { PEER, REQUEST_PATH } from '../../shared/host/peers/peer-limits.ts';
+import type { PeerSession } from '../../shared/host/peers/peer-session.ts';
+import type { Peer, Peers } from '../../shared/host/peers/peers.ts';
 
 const CONNECT_MS = 3000;
 

@@ -15,9 +15,9 @@ import type {
 } from '../../shared/lanes/http.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import { SharedStoreIndex } from '../../shared/lanes/store-index.ts';
-import { adopt } from './adopt.ts';
+import { adopt } from '../../shared/host/adopt.ts';
 import { LISTENER_ROUTES } from './listener-routes.ts';
-import { ConsoleServer } from './console/server.ts';
+import { ConsoleServer } from './api/server.ts';
 import { LocalEngine } from './docker/local-engine.ts';
 import { Polls } from './docker/polls.ts';
 import { ResponseCache } from './docker/response-cache.ts';
@@ -25,7 +25,7 @@ import { ROUTES } from './docker/routes.ts';
 import { dockerServer } from './docker/server.ts';
 import { LaneCalls } from './lane-calls.ts';
 import { clusterOverLane } from './lane-cluster.ts';
-import { WEB_SOCKETS } from './console/web/routes.ts';
+import { WEB_SOCKETS } from './console/routes.ts';
 
 export class HttpHost {
   readonly #lane: Sender<FromHttp | LogMessage>;

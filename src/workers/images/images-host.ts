@@ -9,7 +9,7 @@ import type {
   ToImages,
   TransferFailure,
 } from '../../shared/lanes/images.ts';
-import { adopt } from '../http/adopt.ts';
+import { adopt } from '../../shared/host/adopt.ts';
 import { writeBlobFile } from './blob-file.ts';
 import { Endpoint } from './endpoint.ts';
 import { CorruptBlob, unpack } from './unpack.ts';

@@ -1,8 +1,8 @@
 /** Forwards DNS queries for outside names to the host's resolvers, byte for byte (SPEC.md, rule NAM4). */
 import { createSocket } from 'node:dgram';
 import { connect, isIPv6 } from 'node:net';
-import { readHostDns } from '../host-dns.ts';
-import { framed, Unframer } from './datagrams.ts';
+import { readHostDns } from '../../shared/host/dns.ts';
+import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
 
 export const FORWARD_LIMITS = {
   /** For all servers together. Docker Engine waits four seconds for the worker. */

@@ -2,10 +2,10 @@
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import type { MeshStop, MeshThreadData } from '../../shared/lanes/mesh.ts';
-import type { Endpoint } from './core/restart-rules.ts';
-import type { Nftables } from './nftables.ts';
+import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
+import type { Nftables } from '../../shared/host/nftables.ts';
 import type { PublishedPorts } from './published-ports.ts';
-import { RestartHold } from './restart-hold.ts';
+import { RestartHold } from '../../shared/host/peers/restart-hold.ts';
 import { TunnelGuard } from './tunnel-guard.ts';
 
 const DNS_PORT = 53;

@@ -8,8 +8,8 @@ import { testCluster } from '../../main/ca/testing/identities.ts';
 import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
-import { Flows } from './core/flows.ts';
-import { capacityFor, Shares } from './core/shares.ts';
+import { Flows } from '../../shared/host/peers/core/flows.ts';
+import { capacityFor, Shares } from '../../shared/host/peers/core/shares.ts';
 import {
   ask,
   TIMEOUT_MS,

@@ -17,7 +17,7 @@ import {
   taskCalled,
   TestMesh,
 } from '../../../test/support/mesh.ts';
-import { PEER } from './peer-limits.ts';
+import { PEER } from '../../shared/host/peers/peer-limits.ts';
 
 describe('mesh', () => {
   let cluster: TestCluster;

@@ -8,7 +8,7 @@ import type { Bridge } from '../../shared/model/named-tasks.ts';
 import { contains, parseAddress, parseSubnet } from '../../shared/model/addresses.ts';
 import { SEARCH_DOMAIN } from '../../shared/model/named-places.ts';
 import type { DnsClient, NameTable } from './core/name-table.ts';
-import { framed, Unframer } from './datagrams.ts';
+import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
 import { DnsForwarder, type Transport } from './dns-forwarder.ts';
 import {
   decodeQuery,

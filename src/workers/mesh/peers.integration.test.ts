@@ -5,7 +5,7 @@ import { createSecureContext } from 'node:tls';
 import { TestMesh } from '../../../test/support/mesh.ts';
 import { testCluster } from '../../main/ca/testing/identities.ts';
 import { Role } from '../../main/rpc/authorise.ts';
-import { Peers } from './peers.ts';
+import { Peers } from '../../shared/host/peers/peers.ts';
 
 test('a session that is given up as it connects does not crash the thread', async () => {
   const cluster = await testCluster();

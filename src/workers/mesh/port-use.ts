@@ -1,9 +1,9 @@
 /** The contract between a published port and the listeners of its protocol. */
-import type { ServedPort } from './core/backends.ts';
-import type { Dialler } from './dial.ts';
+import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
+import type { Dialler } from '../../shared/host/peers/dial.ts';
 import type { LocalAddresses } from './local-addresses.ts';
-import type { PortLimits } from './port-limits.ts';
-import type { Traffic } from './traffic.ts';
+import type { PortLimits } from '../../shared/host/peers/port-limits.ts';
+import type { Traffic } from '../../shared/host/peers/traffic.ts';
 
 /** What all ports of a node share. */
 export type PortHost = {

@@ -5,8 +5,8 @@
 import { isIP } from 'node:net';
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
 import { addressesOf, protocolWord } from '../../shared/model/port-options.ts';
-import type { Endpoint } from './core/restart-rules.ts';
-import type { ServedPort } from './core/backends.ts';
+import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
+import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
 import { lacksFamily, listenProblem, reservedProblem } from './port-problems.ts';
 import type { Listening, PortHost } from './port-use.ts';
 import { listenTcp } from './tcp.ts';

@@ -5,14 +5,14 @@ import type { Sender } from '../../shared/lanes/lane.ts';
 import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
 import { protocolWord } from '../../shared/model/port-options.ts';
 import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
-import type { Endpoint } from './core/restart-rules.ts';
-import type { Destination, ServedPort, Backends } from './core/backends.ts';
-import type { Dialler } from './dial.ts';
+import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
+import type { Destination, ServedPort, Backends } from '../../shared/host/peers/core/backends.ts';
+import type { Dialler } from '../../shared/host/peers/dial.ts';
 import { LocalAddresses } from './local-addresses.ts';
-import { type HostLimits, PortLimits } from './port-limits.ts';
+import { type HostLimits, PortLimits } from '../../shared/host/peers/port-limits.ts';
 import type { PortHost } from './port-use.ts';
 import { PublishedPort } from './published-port.ts';
-import { Traffic } from './traffic.ts';
+import { Traffic } from '../../shared/host/peers/traffic.ts';
 
 /** How often counters are reported. */
 const REPORT_PERIOD_MS = 5000;

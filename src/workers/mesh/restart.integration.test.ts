@@ -7,9 +7,9 @@ import { test, type TestContext } from 'node:test';
 import { testCluster } from '../../main/ca/testing/identities.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
-import { type Endpoint, restartTable } from './core/restart-rules.ts';
-import { Nftables } from './nftables.ts';
-import { RestartHold } from './restart-hold.ts';
+import { type Endpoint, restartTable } from '../../shared/host/peers/core/restart-rules.ts';
+import { Nftables } from '../../shared/host/nftables.ts';
+import { RestartHold } from '../../shared/host/peers/restart-hold.ts';
 import {
   ask,
   TIMEOUT_MS,

@@ -2,8 +2,8 @@
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { proxyHeader } from './core/proxy-header.ts';
-import { pipeBoth } from './pipe-both.ts';
-import { sessionOf } from './peers.ts';
+import { pipeBoth } from '../../shared/host/peers/pipe-both.ts';
+import { sessionOf } from '../../shared/host/peers/peers.ts';
 import type { Listening, PortUse } from './port-use.ts';
 
 const KEEPALIVE_MS = 60_000;

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { guardTable, isDockerBridge } from './core/guard-rules.ts';
-import { type Nftables, type NftTable, tableName } from './nftables.ts';
+import { type Nftables, type NftTable, tableName } from '../../shared/host/nftables.ts';
 
 const PERIOD_MS = 5000;
 

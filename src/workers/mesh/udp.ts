@@ -1,8 +1,8 @@
 /** Clients that come by UDP: each gets a way of its own to a task, and another when that task ends (MSH10). */
 import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';
-import type { Flow } from './core/flows.ts';
-import { framed, Unframer } from './datagrams.ts';
+import type { Flow } from '../../shared/host/peers/core/flows.ts';
+import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
 import type { Listening, PortUse } from './port-use.ts';
 
 /** After this much silence a client that comes again is a new one. */

@@ -4,7 +4,7 @@ import { macOf } from '../../shared/model/tunnels.ts';
 import type { Flow, Kernel } from './bridge-device.ts';
 import type { VirtualIpPlan } from './core/virtual-ip-plan.ts';
 import { hasLostBackend, tableChanges, tableContent } from './core/virtual-ip-rules.ts';
-import { type Nftables, type NftTable, tableName } from './nftables.ts';
+import { type Nftables, type NftTable, tableName } from '../../shared/host/nftables.ts';
 
 const RETRY_MS = 3000;
 

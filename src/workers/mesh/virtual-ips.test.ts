@@ -6,7 +6,7 @@ import { MachineTable } from '../../shared/model/machine-table.ts';
 import { attachmentTask } from '../../shared/model/virtual-ip-table.ts';
 import { NeighbourTask, NetworkChanges } from '../../shared/wire/gen/routes.ts';
 import type { Flow, Kernel } from './bridge-device.ts';
-import { Nftables } from './nftables.ts';
+import { Nftables } from '../../shared/host/nftables.ts';
 import { VirtualIps } from './virtual-ips.ts';
 
 const TABLE = 'ip skein_vip_br_1';

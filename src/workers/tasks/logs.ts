@@ -13,7 +13,7 @@ import {
   type LogSubscriptionOptions,
   SubscriptionMessage,
 } from '../../shared/wire/gen/logbroker.ts';
-import { FatalError } from './executors/errors.ts';
+import { FatalError } from '../../shared/host/tasks/errors.ts';
 import type { LogOptions } from '../../shared/host/tasks/output.ts';
 import type { Controller } from './executors/executor.ts';
 import { logMessage } from './log-message.ts';

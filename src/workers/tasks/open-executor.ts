@@ -1,10 +1,10 @@
 /** The executor that a worker was started with. */
 import assert from 'node:assert/strict';
 import type { TaskThreadData } from '../../shared/lanes/tasks.ts';
-import { engineClient } from './executors/docker/client.ts';
+import { engineClient } from '../../shared/host/docker/client.ts';
 import { dockerExecutor, type DockerOptions, SOCKET_DEFAULT } from './executors/docker/executor.ts';
 import { VolumeKeeper } from './executors/docker/volume-keeper.ts';
-import type { AskForImageEndpoint } from './executors/docker/stored-images.ts';
+import type { AskForImageEndpoint } from '../../shared/host/docker/stored-images.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import type { AskForSocket, EndingAmong, Executor } from './executors/executor.ts';
 import { processExecutor } from './executors/process/executor.ts';

@@ -18,7 +18,7 @@ import { NodeDescription, TaskState, TaskStatus } from '../../shared/wire/gen/ty
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Agenda } from '../../shared/kit/agenda.ts';
 import { TaskHost } from './task-host.ts';
-import { FatalError, TemporaryError } from './executors/errors.ts';
+import { FatalError, TemporaryError } from '../../shared/host/tasks/errors.ts';
 import type { LogOptions, LogRecord } from '../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import { simulatedExecutor } from './executors/simulated/executor.ts';

@@ -14,12 +14,12 @@ import {
 import type { NodeVolume, VolumeRequest } from '../../shared/lanes/volumes.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
-import { accessHandler } from './access-host.ts';
+import { accessHandler } from '../../shared/host/tasks/access-host.ts';
 import { RETRY_AFTER_MS, unresolved } from './core/decide.ts';
 import { DependencyStore } from './core/dependencies.ts';
 import { taskDigest } from './core/digest.ts';
 import { TaskMachine } from './core/task-machine.ts';
-import { TemporaryError } from './executors/errors.ts';
+import { TemporaryError } from '../../shared/host/tasks/errors.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';

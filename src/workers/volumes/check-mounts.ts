@@ -3,8 +3,8 @@ import type Docker from 'dockerode';
 import { isSocketMount } from '../../shared/model/docker-socket.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { MountType } from '../../shared/wire/gen/types.ts';
-import { call, callOptional } from '../tasks/executors/docker/calls.ts';
-import { imageReference } from '../tasks/executors/docker/images.ts';
+import { call, callOptional } from '../../shared/host/docker/calls.ts';
+import { imageReference } from '../../shared/host/docker/images.ts';
 
 const CALL_TIMEOUT_MS = 60_000;
 

@@ -3,9 +3,9 @@ import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import type { AccessCall } from '../../shared/model/task-access.ts';
 import { AccessStart } from '../../shared/wire/gen/access.ts';
-import { call, callOptional, EngineError, ignoring } from '../tasks/executors/docker/calls.ts';
-import { execIn } from '../tasks/executors/docker/exec.ts';
-import { listRunning } from '../tasks/executors/docker/list-running.ts';
+import { call, callOptional, EngineError, ignoring } from '../../shared/host/docker/calls.ts';
+import { execIn } from '../../shared/host/docker/exec.ts';
+import { listRunning } from '../../shared/host/docker/list-running.ts';
 import { TASK_ID_LABEL } from '../../shared/model/names.ts';
 import { Locks } from './locks.ts';
 

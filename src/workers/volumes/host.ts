@@ -12,8 +12,8 @@ import type {
   VolumeThreadData,
 } from '../../shared/lanes/volume-thread.ts';
 import { ReportVolumeJobsRequest, VolumeJobList } from '../../shared/wire/gen/volume_jobs.ts';
-import type { ShownIdentity } from '../mesh/peer-server.ts';
-import { engineClient } from '../tasks/executors/docker/client.ts';
+import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
+import { engineClient } from '../../shared/host/docker/client.ts';
 import { Baselines } from './baselines.ts';
 import { Captures } from './captures.ts';
 import { DockerVolumes, type VolumeEngine } from './engine.ts';

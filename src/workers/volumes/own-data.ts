@@ -1,6 +1,6 @@
 /** Checks that a volume holds its record's data, so that nothing else is ever copied over good data. */
 import { stat } from 'node:fs/promises';
-import { readMarker, rememberedMarker } from '../tasks/executors/docker/volume-files.ts';
+import { readMarker, rememberedMarker } from '../../shared/host/docker/volume-files.ts';
 import type { EngineVolume, VolumeEngine } from './engine.ts';
 import type { VolumeRef } from './tools.ts';
 

@@ -4,10 +4,10 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import * as v from 'valibot';
 import { whyOf } from '../../shared/kit/why.ts';
-import { PEER } from '../mesh/peer-limits.ts';
-import type { ShownIdentity } from '../mesh/peer-server.ts';
-import { nodeOf, type Peer } from '../mesh/peers.ts';
-import { VOLUMES_PATH } from '../mesh/volume-relay.ts';
+import { PEER } from '../../shared/host/peers/peer-limits.ts';
+import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
+import { nodeOf, type Peer } from '../../shared/host/peers/peers.ts';
+import { VOLUMES_PATH } from '../../shared/host/peers/volume-relay.ts';
 import { lineOf, readLine, type TransferRequest, TransferResponse } from './transfer-protocol.ts';
 
 /** For connecting, and between a ping and its answer. */

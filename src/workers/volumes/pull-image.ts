@@ -1,9 +1,9 @@
 /** Gets a task's image, and checks its bind mounts, before the task is stopped on its old node. */
 import type Docker from 'dockerode';
 import type { Task } from '../../shared/wire/gen/objects.ts';
-import { Cancellation } from '../tasks/executors/cancellation.ts';
-import { EngineImages, imageReference } from '../tasks/executors/docker/images.ts';
-import { callOptional } from '../tasks/executors/docker/calls.ts';
+import { Cancellation } from '../../shared/host/tasks/cancellation.ts';
+import { EngineImages, imageReference } from '../../shared/host/docker/images.ts';
+import { callOptional } from '../../shared/host/docker/calls.ts';
 import { checkBindMounts } from './check-mounts.ts';
 import type { VolumeLog } from './tools.ts';
 

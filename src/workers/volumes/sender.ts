@@ -11,7 +11,7 @@ import {
   TransferKind,
   type VolumePeer,
 } from '../../shared/wire/gen/volume_jobs.ts';
-import type { ShownIdentity } from '../mesh/peer-server.ts';
+import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
 import type { Baselines } from './baselines.ts';
 import type { Captures } from './captures.ts';
 import { Directory, directoryName } from './directories.ts';

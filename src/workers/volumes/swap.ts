@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ifExists, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
-import { readMarker } from '../tasks/executors/docker/volume-files.ts';
+import { readMarker } from '../../shared/host/docker/volume-files.ts';
 import { Directory, directoryName } from './directories.ts';
 import type { EngineVolume, VolumeEngine } from './engine.ts';
 import { isEmpty } from './files.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { drainWithVolumes } from '../../../src/main/volumes/moves/begin.ts';
 import { reset, setMode } from '../../../src/main/volumes/operations.ts';
-import { volumeRecords } from '../../../src/main/volumes/records.ts';
+import { volumeRecords } from '../../../src/main/volumes/stored.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { stallOf } from '../../../src/shared/model/update-stall.ts';
 import {

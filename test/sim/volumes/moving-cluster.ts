@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { Transaction } from '../../../src/main/store/transaction.ts';
 import { beginMove } from '../../../src/main/volumes/moves/begin.ts';
 import { beginFailover } from '../../../src/main/volumes/moves/failover.ts';
-import { updatePolicy } from '../../../src/main/volumes/records.ts';
+import { updatePolicy } from '../../../src/main/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
 import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';

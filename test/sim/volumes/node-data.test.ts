@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { beginMove } from '../../../src/main/volumes/moves/begin.ts';
 import { adoptDirectory } from '../../../src/main/volumes/node-data/adopt.ts';
 import { listServiceData } from '../../../src/main/volumes/node-data/listing.ts';
-import { bindRecords, serviceMountsRecords } from '../../../src/main/volumes/node-data/records.ts';
+import { bindRecords, serviceMountsRecords } from '../../../src/main/volumes/node-data/stored.ts';
 import { believeMounts } from '../../../src/main/volumes/node-data/reports.ts';
 import { realEnv } from '../../../src/main/env.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/node-data.ts';

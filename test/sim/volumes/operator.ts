@@ -4,7 +4,7 @@ import { beginMove, beginRestore, cancelOperation } from '../../../src/main/volu
 import { beginFailover } from '../../../src/main/volumes/moves/failover.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
 import { adopt, reset } from '../../../src/main/volumes/operations.ts';
-import { updatePolicy } from '../../../src/main/volumes/records.ts';
+import { updatePolicy } from '../../../src/main/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
 import {

@@ -9,7 +9,7 @@ import { silentLog } from '../../log.ts';
 import { REAL_TURNS } from '../../kit/turns.ts';
 import { Nodes } from '../../leader/nodes/nodes.ts';
 import { Term } from '../../leader/testing/term.ts';
-import { LogBroker } from '../../logbroker/broker.ts';
+import { LogBroker } from '../../telemetry/logbroker/service.ts';
 import { Role } from '../../rpc/authorise.ts';
 import { type Listener, listenTcp } from '../../rpc/listener.ts';
 import { openMemoryStore } from '../../store/testing/memory-log.ts';

@@ -9,7 +9,7 @@ import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { settingsOf, volumeRecords } from '../../volumes/records.ts';
+import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
 import { withCluster } from '../connection.ts';
 import { planOf } from '../present/plan.ts';
 import { desiredStack } from '../stack-files.ts';

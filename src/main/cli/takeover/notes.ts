@@ -11,7 +11,7 @@ import type { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import type { RecordKind } from '../../store/record-kind.ts';
-import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
+import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { nameOf } from './journey.ts';
 import { someOf } from './tasks.ts';

@@ -6,10 +6,10 @@ import { containerOf } from '../../../shared/spec/edit.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { realEnv as env } from '../../env.ts';
-import { IMAGES } from '../../images/records.ts';
+import { IMAGES } from '../../images/stored.ts';
 import { NodeLinks } from '../../link/node-links.ts';
 import { silentLog as log } from '../../log.ts';
-import { registriesService } from '../../registries/registries.ts';
+import { registriesService } from '../../images/registries/component.ts';
 import { openMemoryStore } from '../../store/testing/memory-log.ts';
 import { ServiceCreateCommand } from '../service/create.ts';
 

@@ -11,7 +11,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { slotsOf } from '../../volumes/moves/groups.ts';
-import { volumeRecords } from '../../volumes/records.ts';
+import { volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { tasksPerWrite } from './batch.ts';
 import type { SlotKey } from './core/ledger.ts';

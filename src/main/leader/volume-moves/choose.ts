@@ -18,7 +18,7 @@ import { groupOf, membersOf, type Volume } from '../../volumes/moves/groups.ts';
 import { directoryOf, isInPlace } from '../../volumes/moves/transitions.ts';
 import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
 import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
-import { volumeRecords } from '../../volumes/records.ts';
+import { volumeRecords } from '../../volumes/stored.ts';
 import type { Write } from '../../store/controller.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import {

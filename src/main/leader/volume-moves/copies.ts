@@ -22,7 +22,7 @@ import {
 } from '../../volumes/moves/transitions.ts';
 import { isLost } from '../../volumes/moves/wishes.ts';
 import { writeTransition } from '../../volumes/moves/write.ts';
-import { settingsOf, volumeRecords } from '../../volumes/records.ts';
+import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
 import { isDrained } from '../services/core/tasks.ts';
 import { hasReason, POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING, partyOf } from './context.ts';

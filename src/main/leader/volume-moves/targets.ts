@@ -15,7 +15,7 @@ import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { isBoundTo, slotsOfAll, type Volume, writersOn } from '../../volumes/moves/groups.ts';
 import { homeNodesOf, isUp } from '../../volumes/moves/wishes.ts';
-import { placeOf, volumeRecords } from '../../volumes/records.ts';
+import { placeOf, volumeRecords } from '../../volumes/stored.ts';
 import { profileOf } from '../placement/facts.ts';
 import { compareRanks, Spread } from '../rebalance/core/spread.ts';
 import { Hosts, networkOf } from '../rebalance/read.ts';

@@ -14,7 +14,7 @@ import { startOperation, whyImmovable } from '../../volumes/moves/begin.ts';
 import { byId, membersOf, slotsOfAll, type Volume } from '../../volumes/moves/groups.ts';
 import { afterFailure, stranded } from '../../volumes/moves/transitions.ts';
 import { isLost } from '../../volumes/moves/wishes.ts';
-import { volumeRecords } from '../../volumes/records.ts';
+import { volumeRecords } from '../../volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';

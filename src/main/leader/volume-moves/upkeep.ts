@@ -14,7 +14,7 @@ import type { Volume } from '../../volumes/moves/groups.ts';
 import { discardJobId, isTaken, setAsideJobId } from '../../volumes/moves/jobs.ts';
 import { isHomeDrained, isLost } from '../../volumes/moves/wishes.ts';
 import { writeTransition } from '../../volumes/moves/write.ts';
-import { volumeDiscards, volumeRecords } from '../../volumes/records.ts';
+import { volumeDiscards, volumeRecords } from '../../volumes/stored.ts';
 import { type Action, type Context, NOTHING } from './context.ts';
 
 const { DONE, FAILED } = VolumeJobStatusState;

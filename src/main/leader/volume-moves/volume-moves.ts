@@ -5,7 +5,7 @@ import type { Change } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { NO_REPORTS } from '../../volumes/moves/job-board.ts';
 import { causeToMove } from '../../volumes/moves/wishes.ts';
-import { volumeDiscards, volumePolicies, volumeRecords } from '../../volumes/records.ts';
+import { volumeDiscards, volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Enqueue, Leading, Reconciliation } from '../../store/controller.ts';
 import { moveUnasked } from './choose.ts';
 import { type Action, type Context, NOTHING, type VolumeWork } from './context.ts';

@@ -8,7 +8,7 @@ import {
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { anonymousVolumesOf } from '../../volumes/node-data/records.ts';
+import { anonymousVolumesOf } from '../../volumes/node-data/stored.ts';
 import { rowsOf } from '../rows.ts';
 import { configOf } from '../services/core/rules.ts';
 import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';

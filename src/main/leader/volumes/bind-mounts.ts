@@ -9,7 +9,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { claimantOf, isSerialJob } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from '../../volumes/node-data/binds.ts';
-import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/records.ts';
+import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/stored.ts';
 import type {
   Controller,
   Enqueue,

@@ -5,7 +5,7 @@ import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import type { VolumeHolder } from '../../volumes/inventory.ts';
-import { policyModeOf, volumeRecords } from '../../volumes/records.ts';
+import { policyModeOf, volumeRecords } from '../../volumes/stored.ts';
 import { LeaderLab } from '../testing/lab.ts';
 import { VolumeClaims, withUser } from './claim.ts';
 

@@ -17,7 +17,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { type Binding, bindingsOf, claimantOf, writtenNamesOf } from '../../volumes/bindings.ts';
 import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { placeOf, updatePolicy, volumeRecords } from '../../volumes/records.ts';
+import { placeOf, updatePolicy, volumeRecords } from '../../volumes/stored.ts';
 import { newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 

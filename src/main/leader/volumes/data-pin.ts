@@ -18,7 +18,7 @@ import {
   tiesOf,
   writeBindRecord,
 } from '../../volumes/node-data/binds.ts';
-import { staysWithBinds } from '../../volumes/node-data/records.ts';
+import { staysWithBinds } from '../../volumes/node-data/stored.ts';
 import { type Pin, pinOf } from './pin.ts';
 import { preferredNodeOf } from './anonymous.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';

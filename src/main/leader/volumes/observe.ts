@@ -11,7 +11,7 @@ import {
 import type { TaskRow, View } from '../../store/view.ts';
 import { type Binding, bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { placeOf, rehomed } from '../../volumes/records.ts';
+import { placeOf, rehomed } from '../../volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
 import { hasPrepared, hasStarted } from './evidence.ts';

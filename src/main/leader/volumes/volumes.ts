@@ -13,7 +13,7 @@ import {
   writtenNamesOf,
 } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { volumePolicies, volumeRecords } from '../../volumes/records.ts';
+import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { hasEnded, isWanted, lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';

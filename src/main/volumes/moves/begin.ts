@@ -26,7 +26,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../machines.ts';
 import { whyTiedDown } from './bind-ties.ts';
-import { placeOf, volumeRecords } from '../records.ts';
+import { placeOf, volumeRecords } from '../stored.ts';
 import { groupOf, isBoundTo, membersOf, slotsOfAll, type Volume, writersOn } from './groups.ts';
 import { calledOff } from './transitions.ts';
 import { homeNodesOf, isHomeDrained, isLost } from './wishes.ts';

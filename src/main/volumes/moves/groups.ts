@@ -7,7 +7,7 @@ import type { Stored } from '../../store/record-kind.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf, claimantOfSlot, nameOf, writtenNamesOf } from '../bindings.ts';
 import { nodesOfMachine } from '../machines.ts';
-import { volumeRecords } from '../records.ts';
+import { volumeRecords } from '../stored.ts';
 import { isOperated, type Operated } from './transitions.ts';
 
 export type Volume = Stored<VolumeRecord>;

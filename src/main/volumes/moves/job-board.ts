@@ -17,7 +17,7 @@ import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { Feed } from '../../link/feed.ts';
 import { implement, type Implementation, type Sink } from '../../rpc/service.ts';
 import type { Change, Store } from '../../store/transaction.ts';
-import { volumeDiscards, volumeRecords } from '../records.ts';
+import { volumeDiscards, volumeRecords } from '../stored.ts';
 import { type JobSecrets, listJobs, type NodeJob } from './jobs.ts';
 
 /** A job's status, and since when the leader has known its state. */

@@ -22,7 +22,7 @@ import {
 import type { Stored } from '../../store/record-kind.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../machines.ts';
-import { settingsOf, volumeDiscards, volumeRecords } from '../records.ts';
+import { settingsOf, volumeDiscards, volumeRecords } from '../stored.ts';
 import { byId, slotsOfAll, type Volume } from './groups.ts';
 import { isInPlace, isOperated, type Operated, replacedDirectoryOf } from './transitions.ts';
 

@@ -9,7 +9,7 @@ import type {
   RevertVolumeResponse,
 } from '../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../store/transaction.ts';
-import { volumeRecords } from '../records.ts';
+import { volumeRecords } from '../stored.ts';
 import { isStuck, makeWay, startOperation, targetOf, volumeOf } from './begin.ts';
 import { byId, groupOf, type Volume } from './groups.ts';
 import { isUp } from './wishes.ts';

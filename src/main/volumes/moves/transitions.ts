@@ -13,7 +13,7 @@ import {
   type VolumeRecord,
   VolumeRecordState,
 } from '../../../shared/wire/gen/volume_records.ts';
-import { rehomed } from '../records.ts';
+import { rehomed } from '../stored.ts';
 
 export type Directory = { readonly place: VolumePlace | undefined; readonly directory: string };
 

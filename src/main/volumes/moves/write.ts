@@ -2,7 +2,7 @@
 import { VolumeDiscard, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { Transaction } from '../../store/transaction.ts';
-import { volumeDiscards, volumeRecords } from '../records.ts';
+import { volumeDiscards, volumeRecords } from '../stored.ts';
 import type { Directory, Transition } from './transitions.ts';
 
 /** Has nodes delete directories of a volume, whenever they are reachable. */

@@ -14,9 +14,9 @@ import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
-import { placeOf } from '../records.ts';
+import { placeOf } from '../stored.ts';
 import { hostnameOf } from './binds.ts';
-import { bindRecords } from './records.ts';
+import { bindRecords } from './stored.ts';
 
 /** @throws RpcError unless exactly one host has the directory */
 function homeOf(view: View, path: string, from: string): VolumePlace {

@@ -13,8 +13,8 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { type Claimant, claimantOfSlot, isSerialJob, nameOf } from '../bindings.ts';
 import { isSameMachine } from '../machines.ts';
-import { placeOf } from '../records.ts';
-import { bindRecords, mountsRecordOf, serviceMountsRecords, staysWithBinds } from './records.ts';
+import { placeOf } from '../stored.ts';
+import { bindRecords, mountsRecordOf, serviceMountsRecords, staysWithBinds } from './stored.ts';
 
 /** A bind mount that has a record, or should get one. */
 export type Bind = {

@@ -13,7 +13,7 @@ import type { View } from '../../store/view.ts';
 import { claimantOfSlot, nameOf } from '../bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
-import { anonymousVolumesOf, bindRecords, staysWithBinds } from './records.ts';
+import { anonymousVolumesOf, bindRecords, staysWithBinds } from './stored.ts';
 
 export function listServiceData(view: View): ServiceData[] {
   return [...view.services.all()].flatMap((service) => {

@@ -15,7 +15,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
-import { mountsRecordOf, updateMountsRecord } from './records.ts';
+import { mountsRecordOf, updateMountsRecord } from './stored.ts';
 
 const { tasks: TASKS_MAX, targets: TARGETS_MAX, pathLength: LENGTH_MAX } = MOUNT_REPORT_LIMITS;
 

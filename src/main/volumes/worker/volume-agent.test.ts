@@ -11,12 +11,12 @@ import { MARKER_FILE, markerText } from '../../../shared/model/volume-marker.ts'
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { engineClient } from '../../../workers/tasks/executors/docker/client.ts';
+import { engineClient } from '../../../shared/host/docker/client.ts';
 import { VolumeKeeper } from '../../../workers/tasks/executors/docker/volume-keeper.ts';
 import { openControlSocket } from '../../cli/testing/control-socket.ts';
 import { silentLog } from '../../log.ts';
 import { Channel } from '../../rpc/client.ts';
-import { volumeRecords } from '../records.ts';
+import { volumeRecords } from '../stored.ts';
 import { ThreadVolumes } from './thread-volumes.ts';
 import { VolumeAgent } from './volume-agent.ts';
 

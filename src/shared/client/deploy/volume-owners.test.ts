@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import type { Store } from '../../../main/store/transaction.ts';
-import { volumePolicies, volumeRecords } from '../../../main/volumes/records.ts';
+import { volumePolicies, volumeRecords } from '../../../main/volumes/stored.ts';
 import { readStack } from '../../stack/in-memory.ts';
 import { VolumeRecord } from '../../wire/gen/volume_records.ts';
 import type { Cluster } from '../cluster.ts';

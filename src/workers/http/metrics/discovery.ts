@@ -1,5 +1,5 @@
 /** `/sd`, for Prometheus' `http_sd_configs`. Every target is this manager, with a path of its own. */
-import type { ConsoleRequest } from '../console/handler.ts';
+import type { ConsoleRequest } from '../api/handler.ts';
 import { json, type Response } from '../docker/responses.ts';
 
 export async function serveTargets({ cluster, url, signal }: ConsoleRequest): Promise<Response> {

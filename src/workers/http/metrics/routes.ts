@@ -1,5 +1,5 @@
 /** The paths for Prometheus. Their code is loaded at the first request. */
-import type { ConsoleRoute } from '../console/handler.ts';
+import type { ConsoleRoute } from '../api/handler.ts';
 
 const series = (path: string, of: string): ConsoleRoute => ({
   method: 'GET',

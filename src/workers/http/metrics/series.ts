@@ -1,7 +1,7 @@
 /** Skein's own series in Prometheus' text format. */
 import { Counter, Gauge, Registry } from '@prometheus-io/client';
 import type { MetricFamily } from '../../../shared/wire/gen/metrics.ts';
-import type { ConsoleRequest } from '../console/handler.ts';
+import type { ConsoleRequest } from '../api/handler.ts';
 import type { Response } from '../docker/responses.ts';
 
 /** Each response has its own registry, so the series of a removed object end with it. */

@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream';
 import { SCRAPE_LIMITS } from '../../../shared/model/metrics.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ScrapeTaskResponse } from '../../../shared/wire/gen/metrics.ts';
-import type { ConsoleRequest } from '../console/handler.ts';
+import type { ConsoleRequest } from '../api/handler.ts';
 import type { Response } from '../docker/responses.ts';
 
 const TEXT = 'text/plain; version=0.0.4; charset=utf-8';

@@ -4,9 +4,9 @@ import { fc } from '../../../../test/support/fast-check.ts';
 import type { OpenTask } from '../../../shared/lanes/mesh.ts';
 import { NO_PORT_OPTIONS } from '../../../shared/model/port-options.ts';
 import { RouteChanges } from '../../../shared/wire/gen/routes.ts';
-import { choose, SUSPECT_MS, Suspects } from './choose.ts';
+import { choose, SUSPECT_MS, Suspects } from '../../../shared/host/peers/core/choose.ts';
 import { proxyHeader } from './proxy-header.ts';
-import { type Backend, Backends } from './backends.ts';
+import { type Backend, Backends } from '../../../shared/host/peers/core/backends.ts';
 
 const task = (key: string): Backend => ({ to: 'task', key, host: 'h', port: 1 });
 const peer = (key: string, weight: number): Backend => ({ to: 'peer', key, address: key, weight });

@@ -9,8 +9,8 @@ import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { AccessRequest, AccessStart } from '../../../shared/wire/gen/access.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Dependencies } from '../core/dependencies.ts';
-import { Cancellation } from './cancellation.ts';
-import { CancelledError, ExitError } from './errors.ts';
+import { Cancellation } from '../../../shared/host/tasks/cancellation.ts';
+import { CancelledError, ExitError } from '../../../shared/host/tasks/errors.ts';
 import type { LogOptions } from '../../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executor.ts';
 

@@ -16,7 +16,7 @@ import type {
   PortStatus,
 } from '../../../shared/wire/gen/types.ts';
 import type { Dependencies } from '../core/dependencies.ts';
-import type { Cancellation } from './cancellation.ts';
+import type { Cancellation } from '../../../shared/host/tasks/cancellation.ts';
 import type { LogOptions, LogRecord } from '../../../shared/host/tasks/output.ts';
 
 export type Executor = {

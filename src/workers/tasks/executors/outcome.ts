@@ -1,7 +1,13 @@
 /** What the task machine makes of a controller's error. */
 import type { Outcome } from '../core/decide.ts';
 import { DependenciesPendingError } from '../core/dependencies.ts';
-import { CancelledError, CompletedEarly, ExitError, FatalError, TemporaryError } from './errors.ts';
+import {
+  CancelledError,
+  CompletedEarly,
+  ExitError,
+  FatalError,
+  TemporaryError,
+} from '../../../shared/host/tasks/errors.ts';
 
 export function outcomeOf(error: unknown): Outcome {
   if (error instanceof CancelledError) return { kind: 'cancelled' };

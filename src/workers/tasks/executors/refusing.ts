@@ -2,8 +2,8 @@
 import { refusalPlugin } from '../../../shared/model/host-offer.ts';
 import { type Refusable, refusableIn } from '../../../shared/model/host-refusals.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
-import type { Cancellation } from './cancellation.ts';
-import { FatalError } from './errors.ts';
+import type { Cancellation } from '../../../shared/host/tasks/cancellation.ts';
+import { FatalError } from '../../../shared/host/tasks/errors.ts';
 import type { Controller, Executor } from './executor.ts';
 
 export function refusing(executor: Executor, refused: readonly Refusable[]): Executor {

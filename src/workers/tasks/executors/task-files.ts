@@ -23,7 +23,7 @@ import { dirname, join } from 'node:path';
 import type { ContainerSpec } from '../../../shared/wire/gen/specs.ts';
 import type { FileTarget } from '../../../shared/wire/gen/types.ts';
 import { expandPayload, type PayloadSources } from '../../../shared/model/templates.ts';
-import { FatalError } from './errors.ts';
+import { FatalError } from '../../../shared/host/tasks/errors.ts';
 
 /** One file for a task. */
 export type TaskFile = {

@@ -1,15 +1,15 @@
 /** Scheduled and requested backups of volumes, on nodes with a simulated restic. */
 import assert from 'node:assert/strict';
-import { backupsController } from '../../../../src/main/backup/leader/controller.ts';
-import { createBackups } from '../../../../src/main/backup/leader/create.ts';
-import { Scheduler } from '../../../../src/main/backup/leader/scheduler.ts';
-import { KeyedQueue, type Term } from '../../../../src/main/backup/leader/term.ts';
-import { putTarget } from '../../../../src/main/backup/targets.ts';
+import { backupsController } from '../../../../src/main/volumes/backups/controller.ts';
+import { createBackups } from '../../../../src/main/volumes/backups/create.ts';
+import { Scheduler } from '../../../../src/main/volumes/backups/scheduler.ts';
+import { KeyedQueue, type Term } from '../../../../src/main/volumes/backups/term.ts';
+import { putTarget } from '../../../../src/main/volumes/backups/stored.ts';
 import { silentLog } from '../../../../src/main/log.ts';
 import { VolumeProblems } from '../../../../src/main/problems/volumes.ts';
 import type { Job, JobTerm, Write } from '../../../../src/main/store/controller.ts';
 import { backupStateOf, changeBackupState } from '../../../../src/main/volumes/backup-state.ts';
-import { volumePolicies, volumeRecords } from '../../../../src/main/volumes/records.ts';
+import { volumePolicies, volumeRecords } from '../../../../src/main/volumes/stored.ts';
 import { millisOf, timestampOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { Encoded, type ServiceClient } from '../../../../src/shared/rpc/service.ts';

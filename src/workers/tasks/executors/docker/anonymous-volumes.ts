@@ -8,10 +8,10 @@ import { VOLUMES_FROM_LABEL } from '../../../../shared/model/node-data.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
-import type { Cancellation } from '../cancellation.ts';
-import { TemporaryError } from '../errors.ts';
-import { call, ignoring } from './calls.ts';
-import { listRunning } from './list-running.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
+import { call, ignoring } from '../../../../shared/host/docker/calls.ts';
+import { listRunning } from '../../../../shared/host/docker/list-running.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { NODE_ID_LABEL } from './settings.ts';
 

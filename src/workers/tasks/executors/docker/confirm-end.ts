@@ -4,8 +4,8 @@
  */
 import type Docker from 'dockerode';
 import { outcomeOf } from '../outcome.ts';
-import { CancelledError, ExitError, TemporaryError } from '../errors.ts';
-import { call, EngineError } from './calls.ts';
+import { CancelledError, ExitError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
+import { call, EngineError } from '../../../../shared/host/docker/calls.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 
 export type TaskContainer = {

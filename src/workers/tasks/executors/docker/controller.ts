@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import type { TaskAddress } from '../../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
-import type { RunningContainer } from '../../../../shared/lanes/records.ts';
+import type { RunningContainer } from '../../../../shared/lanes/telemetry.ts';
 import { isSocketMount } from '../../../../shared/model/docker-socket.ts';
 import { reportedContainerId } from '../../../../shared/model/named-places.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
@@ -23,38 +23,42 @@ import {
   TaskState,
   MountType,
 } from '../../../../shared/wire/gen/types.ts';
-import { readHostDns } from '../../../host-dns.ts';
-import type { Cancellation } from '../cancellation.ts';
+import { readHostDns } from '../../../../shared/host/dns.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import {
   CancelledError,
   CompletedEarly,
   ExitError,
   FatalError,
   TemporaryError,
-} from '../errors.ts';
+} from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog, LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { AskForSocket, Controller } from '../executor.ts';
-import { ingressPorts } from '../ingress-ports.ts';
+import { ingressPorts } from '../../../../shared/host/tasks/ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
-import { containerAccess } from './access.ts';
+import { containerAccess } from '../../../../shared/host/docker/access.ts';
 import { removeContainer, requireSoleUser, withInheritedVolumes } from './anonymous-volumes.ts';
-import { call, callOptional, EngineError, ignoring } from './calls.ts';
-import { createContainer, type EngineClient } from './client.ts';
+import { call, callOptional, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
+import { createContainer, type EngineClient } from '../../../../shared/host/docker/client.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { withDns } from './dns-settings.ts';
 import type { EngineEvents } from './events.ts';
 import { requireCpuset } from './host-settings.ts';
-import { imageReference, type EngineImages } from './images.ts';
+import { imageReference, type EngineImages } from '../../../../shared/host/docker/images.ts';
 import type { LogLimit } from './log-limit.ts';
-import { containerLogs } from './logs.ts';
+import { containerLogs } from '../../../../shared/host/docker/logs.ts';
 import { mountFactsOf } from './mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import type { EngineNetworks } from './networks.ts';
 import { HEALTH_POLL_MS, isUnhealthyByPause } from './pause-health.ts';
 import { containerSettings, GRACE_MS, portsOf } from './settings.ts';
-import { containerAddress, containerPorts, ingressBindings } from './reach.ts';
+import {
+  containerAddress,
+  containerPorts,
+  ingressBindings,
+} from '../../../../shared/host/docker/reach.ts';
 import { socketLinks, withManagerSocket } from './socket-mounts.ts';
-import { tar } from './tar.ts';
+import { tar } from '../../../../shared/host/docker/tar.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type Docker from 'dockerode';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
-import { readHostDns } from '../../../host-dns.ts';
+import { readHostDns } from '../../../../shared/host/dns.ts';
 import { withDns } from './dns-settings.ts';
 
 const GATEWAY = '10.0.1.1';

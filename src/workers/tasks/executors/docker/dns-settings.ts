@@ -2,9 +2,9 @@
 import type Docker from 'dockerode';
 import { isInternal, SEARCH_DOMAIN } from '../../../../shared/model/named-places.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import type { HostDns } from '../../../host-dns.ts';
+import type { HostDns } from '../../../../shared/host/dns.ts';
 import type { Door } from './firewall-nftables.ts';
-import { bridgeName, networkSettings } from './network-settings.ts';
+import { bridgeName, networkSettings } from '../../../../shared/host/docker/network-settings.ts';
 
 /** A bridge on which the worker answers DNS queries. */
 export type DnsBridge = Door & {

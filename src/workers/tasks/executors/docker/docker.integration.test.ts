@@ -16,9 +16,9 @@ import { one, readCompose, withFiles } from '../../../../shared/stack/testing/co
 import type { Dependencies } from '../../core/dependencies.ts';
 import type { Names } from '../../names.ts';
 import { until } from '../../../../../test/support/until.ts';
-import { Cancellation } from '../cancellation.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { endOf, executorContract, logged, run, type Program } from '../contract.test.ts';
-import { CancelledError, TemporaryError } from '../errors.ts';
+import { CancelledError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { refusing } from '../refusing.ts';
 import { dockerExecutor } from './executor.ts';

@@ -5,7 +5,7 @@
  */
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
-import { call } from './calls.ts';
+import { call } from '../../../../shared/host/docker/calls.ts';
 import { NODE_ID_LABEL } from './settings.ts';
 
 /** A wait for the next change of a container; `stop` must be called. */

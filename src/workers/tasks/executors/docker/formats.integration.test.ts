@@ -6,12 +6,12 @@ import { fc } from '../../../../../test/support/fast-check.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
-import { imageReference } from './images.ts';
-import { frames, timestampOfText } from './logs.ts';
+import { imageReference } from '../../../../shared/host/docker/images.ts';
+import { frames, timestampOfText } from '../../../../shared/host/docker/logs.ts';
 import { storage } from './mounts.ts';
-import { containerPorts } from './reach.ts';
+import { containerPorts } from '../../../../shared/host/docker/reach.ts';
 import { containerSettings } from './settings.ts';
-import { tar } from './tar.ts';
+import { tar } from '../../../../shared/host/docker/tar.ts';
 
 async function* chunked(bytes: Buffer, sizes: readonly number[]): AsyncGenerator<Buffer> {
   let at = 0;

@@ -4,8 +4,8 @@ import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { hostAddresses, ipv4Routes, ipv6Routes } from '../../../../shared/model/host-networks.ts';
 import { Network, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NO_NAMES } from '../../names.ts';
-import { Cancellation } from '../cancellation.ts';
-import { engineClient } from './client.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { HostNetworks } from './host-networks.ts';
 import { EngineNetworks } from './networks.ts';
 

@@ -15,10 +15,10 @@ import {
   ipv6Routes,
 } from '../../../../shared/model/host-networks.ts';
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
-import { FatalError } from '../errors.ts';
-import { call } from './calls.ts';
-import { NETWORK_LABEL } from './network-settings.ts';
-import { bridgeInterface, hasBridgesHere } from './reach.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
+import { call } from '../../../../shared/host/docker/calls.ts';
+import { NETWORK_LABEL } from '../../../../shared/host/docker/network-settings.ts';
+import { bridgeInterface, hasBridgesHere } from '../../../../shared/host/docker/reach.ts';
 
 /** Lists routes, separated by commas, inside which cluster networks may lie. */
 const IGNORED_ROUTES = 'SKEIN_IGNORE_ROUTES';

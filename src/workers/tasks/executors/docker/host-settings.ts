@@ -7,9 +7,9 @@ import {
   isCdiName,
 } from '../../../../shared/model/host-access.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
-import type { Cancellation } from '../cancellation.ts';
-import { FatalError } from '../errors.ts';
-import { call } from './calls.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
+import { call } from '../../../../shared/host/docker/calls.ts';
 import type { HostInfo } from './host-inventory.ts';
 
 /** @throws FatalError for labels that are not valid, which an older leader stores unchecked */

@@ -4,9 +4,9 @@ import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { addressesIn } from '../../../../shared/model/named-places.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NO_NAMES } from '../../names.ts';
-import { Cancellation } from '../cancellation.ts';
-import { engineClient } from './client.ts';
-import { bridgeSettings } from './network-settings.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
+import { bridgeSettings } from '../../../../shared/host/docker/network-settings.ts';
 import { EngineNetworks } from './networks.ts';
 
 const taskOn = (subnets: readonly string[], ipv6Enabled: boolean): Task =>

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
-import { Cancellation } from '../cancellation.ts';
-import { engineClient } from './client.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { KnownNetworks } from './known-networks.ts';
 
 test('[DOC70] a bridge is inspected again if its interface is missing or the engine has restarted', async () => {

@@ -4,10 +4,10 @@
  * the engine deletes the interface with the network.
  */
 import type Docker from 'dockerode';
-import type { Cancellation } from '../cancellation.ts';
-import { callOptional } from './calls.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { callOptional } from '../../../../shared/host/docker/calls.ts';
 import type { EngineEvents } from './events.ts';
-import { bridgeInterface, hasInterface } from './reach.ts';
+import { bridgeInterface, hasInterface } from '../../../../shared/host/docker/reach.ts';
 
 export type InspectedNetwork = Pick<
   Docker.NetworkInspectInfo,

@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
-import { Cancellation } from '../cancellation.ts';
-import { CompletedEarly, ExitError, TemporaryError } from '../errors.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { CompletedEarly, ExitError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { dockerExecutor } from './executor.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 

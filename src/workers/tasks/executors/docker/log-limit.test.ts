@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type Docker from 'dockerode';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
-import { engineClient } from './client.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { LogLimit } from './log-limit.ts';
 
 const BOUNDED = { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '3' } };

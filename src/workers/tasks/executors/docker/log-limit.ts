@@ -5,7 +5,7 @@
  */
 import type Docker from 'dockerode';
 import { SilenceError, within } from '../../../../shared/kit/async-streams.ts';
-import { call } from './calls.ts';
+import { call } from '../../../../shared/host/docker/calls.ts';
 import type { EngineEvents } from './events.ts';
 
 const BOUNDED = { Type: 'json-file', Config: { 'max-size': '10m', 'max-file': '3' } } as const;

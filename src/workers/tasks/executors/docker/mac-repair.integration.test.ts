@@ -4,8 +4,11 @@ import { test } from 'node:test';
 import { taskName } from '../../../../shared/model/names.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NO_NAMES } from '../../names.ts';
-import { Cancellation } from '../cancellation.ts';
-import { bridgeSettings, networkingConfig } from './network-settings.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import {
+  bridgeSettings,
+  networkingConfig,
+} from '../../../../shared/host/docker/network-settings.ts';
 import { EngineNetworks } from './networks.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
 

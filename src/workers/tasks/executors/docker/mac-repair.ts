@@ -6,10 +6,14 @@ import type Docker from 'dockerode';
 import { run } from '../../../../shared/host/run.ts';
 import { taskName } from '../../../../shared/model/names.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import type { Cancellation } from '../cancellation.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
-import { callOptional } from './calls.ts';
-import { bridgeName, endpointSettings, networkSettings } from './network-settings.ts';
+import { callOptional } from '../../../../shared/host/docker/calls.ts';
+import {
+  bridgeName,
+  endpointSettings,
+  networkSettings,
+} from '../../../../shared/host/docker/network-settings.ts';
 
 const LIMITS = { timeoutMs: 60_000 };
 

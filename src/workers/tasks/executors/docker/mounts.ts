@@ -2,7 +2,7 @@
 import type Docker from 'dockerode';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, type Mount } from '../../../../shared/wire/gen/types.ts';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
 type HostConfig = NonNullable<Docker.ContainerCreateOptions['HostConfig']>;
 type MountSettings = NonNullable<HostConfig['Mounts']>[number];

@@ -5,7 +5,7 @@
 import { runNft } from '../../../../shared/host/nft.ts';
 import type { Network } from '../../../../shared/wire/gen/objects.ts';
 import { parseSubnet, formatSubnet } from '../../../../shared/model/addresses.ts';
-import { deletion, tableName } from '../../../mesh/nftables.ts';
+import { deletion, tableName } from '../../../../shared/host/nftables.ts';
 
 /** IP and TCP headers, by address family. */
 const HEADER_BYTES = { 4: 40, 6: 60 } as const;

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { withDns } from './dns-settings.ts';
-import { bridgeName, bridgesByCall } from './network-settings.ts';
+import { bridgeName, bridgesByCall } from '../../../../shared/host/docker/network-settings.ts';
 import { containerSettings } from './settings.ts';
 
 const TASK = Task.create({

@@ -9,10 +9,10 @@ import { type ContainerIdentity, namedAttachments } from '../../../../shared/mod
 import { ipv6OnlyProblem } from '../../../../shared/model/checks/network-checks.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Names } from '../../names.ts';
-import type { Cancellation } from '../cancellation.ts';
-import { FatalError, TemporaryError } from '../errors.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
-import { call, callOptional, EngineError, ignoring } from './calls.ts';
+import { call, callOptional, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { DnsFirewall } from './dns-firewall.ts';
 import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';
 import type { EngineEvents } from './events.ts';
@@ -26,8 +26,12 @@ import {
   endpointSettings,
   NAMES_LABEL,
   networkSettings,
-} from './network-settings.ts';
-import { bridgeInterface, hasBridgesHere, hasInterface } from './reach.ts';
+} from '../../../../shared/host/docker/network-settings.ts';
+import {
+  bridgeInterface,
+  hasBridgesHere,
+  hasInterface,
+} from '../../../../shared/host/docker/reach.ts';
 import { canTunnel, closeTunnel, fitToHost, openTunnel, sizeOptions } from './tunnel.ts';
 
 type Removal = 'removed' | 'in use' | 'gone';

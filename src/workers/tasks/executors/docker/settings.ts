@@ -19,11 +19,14 @@ import {
   type ResourceRequirements,
 } from '../../../../shared/wire/gen/types.ts';
 import type { Duration } from '../../../../shared/wire/gen/well-known.ts';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { resourceEnv } from '../resource-env.ts';
 import { hostSettings } from './host-settings.ts';
 import { type FileMount, storage } from './mounts.ts';
-import { networkingConfig, networkSettings } from './network-settings.ts';
+import {
+  networkingConfig,
+  networkSettings,
+} from '../../../../shared/host/docker/network-settings.ts';
 
 const LABEL = 'com.docker.swarm';
 export const NODE_ID_LABEL = `${LABEL}.node.id`;

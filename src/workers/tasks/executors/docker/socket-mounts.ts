@@ -11,8 +11,8 @@ import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
 import type { AskForSocket } from '../executor.ts';
-import { FatalError, TemporaryError } from '../errors.ts';
-import { tar } from './tar.ts';
+import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
+import { tar } from '../../../../shared/host/docker/tar.ts';
 
 /** Where a container gets the directory of a socket that its manager cannot mount. */
 const LINKED_SOCKET = '/run/skein-docker/docker.sock';

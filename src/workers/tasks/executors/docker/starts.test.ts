@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
-import { Cancellation } from '../cancellation.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { dockerExecutor } from './executor.ts';
 
 const NEVER = '0001-01-01T00:00:00Z';

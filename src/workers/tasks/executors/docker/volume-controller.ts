@@ -1,7 +1,7 @@
 /** The controller of a task that mounts local named volumes. */
 import type { PayloadSources } from '../../../../shared/model/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import type { Cancellation } from '../cancellation.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { DockerController, type DockerParts } from './controller.ts';
 import { type TaskVolumes, type VolumeChecks, withoutRecordLabels } from './volumes.ts';
 

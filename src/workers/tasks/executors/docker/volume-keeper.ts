@@ -7,10 +7,14 @@ import {
 } from '../../../../shared/lanes/volumes.ts';
 import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
-import { call, callOptional, EngineError } from './calls.ts';
-import type { EngineClient } from './client.ts';
+import { call, callOptional, EngineError } from '../../../../shared/host/docker/calls.ts';
+import type { EngineClient } from '../../../../shared/host/docker/client.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { measure, readMarker, rememberedMarker } from './volume-files.ts';
+import {
+  measure,
+  readMarker,
+  rememberedMarker,
+} from '../../../../shared/host/docker/volume-files.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const MEASURE_EVERY_MS = 60_000;

@@ -15,7 +15,7 @@ import { type Mount, MountType } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { until } from '../../../../../test/support/until.ts';
 import { DependencyStore } from '../../core/dependencies.ts';
-import { Cancellation } from '../cancellation.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { dockerExecutor } from './executor.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';

@@ -10,10 +10,10 @@ import { parseMarker, type VolumeMarker } from '../../../../shared/model/volume-
 import { isLocalVolume } from '../../../../shared/model/volumes.ts';
 import type { Mount } from '../../../../shared/wire/gen/types.ts';
 import type { EndingAmong } from '../executor.ts';
-import type { Cancellation } from '../cancellation.ts';
-import { FatalError, TemporaryError } from '../errors.ts';
-import { callOptional } from './calls.ts';
-import { listRunning } from './list-running.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
+import { callOptional } from '../../../../shared/host/docker/calls.ts';
+import { listRunning } from '../../../../shared/host/docker/list-running.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { NODE_ID_LABEL } from './settings.ts';
 import type { VolumeMarkers } from './volume-markers.ts';

@@ -15,7 +15,7 @@ import {
   type AccessOutput,
   linkRefusal,
 } from '../../../../shared/model/task-access.ts';
-import { feed, forward } from '../access-streams.ts';
+import { feed, forward } from '../../../../shared/host/tasks/access-streams.ts';
 import { type Launch, launchContextOf } from './launch.ts';
 import { signal } from './signals.ts';
 

@@ -21,29 +21,34 @@ import {
   PortConfigPublishMode,
   type PortStatus,
 } from '../../../../shared/wire/gen/types.ts';
-import type { Cancellation } from '../cancellation.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import {
   CancelledError,
   CompletedEarly,
   ExitError,
   FatalError,
   TemporaryError,
-} from '../errors.ts';
+} from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog, LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { Controller, ExecutorNode } from '../executor.ts';
-import { ingressPorts } from '../ingress-ports.ts';
+import { ingressPorts } from '../../../../shared/host/tasks/ingress-ports.ts';
 import { filesOf, type TaskFile, type TaskFiles } from '../task-files.ts';
 import { processAccess } from './access.ts';
 import type { ControlGroups, Limits } from './control-groups.ts';
 import { checkOf, Health } from './health.ts';
-import { identify, processesWith, stateOf, type ProcessIdentity } from './identity.ts';
-import { Journal } from './journal.ts';
+import {
+  identify,
+  processesWith,
+  stateOf,
+  type ProcessIdentity,
+} from '../../../../shared/host/tasks/process-identity.ts';
+import { Journal } from '../../../../shared/host/tasks/process-journal.ts';
 import { launch, taskMark, type Launch } from './launch.ts';
 import { Output } from './output.ts';
 import { readPorts, type TaskPorts } from './ports.ts';
 import { PortWatch } from './port-watch.ts';
 import { probe } from './probe.ts';
-import { readRecord, writeRecord } from './record.ts';
+import { readRecord, writeRecord } from '../../../../shared/host/tasks/process-record.ts';
 import { signal, stopSignal } from './signals.ts';
 import { resolveUser } from './users.ts';
 import type { Ending, ProcessWatcher } from './watcher.ts';

@@ -7,7 +7,7 @@ import { expandContainerSpec, templateContext } from '../../../../shared/model/t
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import type { Controller, Executor, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';

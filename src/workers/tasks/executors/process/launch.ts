@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { taskName } from '../../../../shared/model/names.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
-import { FatalError, TemporaryError } from '../errors.ts';
+import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { resourceEnv } from '../resource-env.ts';
 import type { Output } from './output.ts';
 import { portVariables, type TaskPort } from './ports.ts';

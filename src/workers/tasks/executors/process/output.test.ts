@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
 import type { LogOptions } from '../../../../shared/host/tasks/output.ts';
-import { Journal } from './journal.ts';
+import { Journal } from '../../../../shared/host/tasks/process-journal.ts';
 import { Output } from './output.ts';
 
 let directory = '';

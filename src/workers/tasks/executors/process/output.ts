@@ -20,7 +20,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
-import type { Journal } from './journal.ts';
+import type { Journal } from '../../../../shared/host/tasks/process-journal.ts';
 
 /** From this size on a file that was read to its end is cut. */
 const CUT_BYTES = 1 << 20;

@@ -1,7 +1,7 @@
 /** Tells when a program does not listen where it was told to (SPEC.md, rule PRC10). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cancellation } from '../cancellation.ts';
-import { TemporaryError } from '../errors.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { isListening, type TaskPort } from './ports.ts';
 
 /** What a program gets to begin to listen. */

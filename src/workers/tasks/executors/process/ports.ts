@@ -13,7 +13,7 @@ import {
   PortConfigPublishMode,
   PortConfig,
 } from '../../../../shared/wire/gen/types.ts';
-import { TemporaryError } from '../errors.ts';
+import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 
 /** Below what the kernel gives to outgoing connections, and what the cluster's allocator gives to services. */
 const RANGE = { first: 20_000, count: 10_000 } as const;

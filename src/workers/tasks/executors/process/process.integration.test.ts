@@ -15,14 +15,18 @@ import type { Init } from '../../../../shared/wire/runtime.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
 import { freePort } from '../../../../../test/support/cluster.ts';
 import { until } from '../../../../../test/support/until.ts';
-import { Cancellation } from '../cancellation.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { endOf, executorContract, logged, run, type Program } from '../contract.test.ts';
-import { CompletedEarly, ExitError } from '../errors.ts';
+import { CompletedEarly, ExitError } from '../../../../shared/host/tasks/errors.ts';
 import type { Controller, Executor } from '../executor.ts';
 import { PortWatch } from './port-watch.ts';
 import { processExecutor } from './executor.ts';
-import { identify, processesWith, stateOf } from './identity.ts';
-import { writeRecord } from './record.ts';
+import {
+  identify,
+  processesWith,
+  stateOf,
+} from '../../../../shared/host/tasks/process-identity.ts';
+import { writeRecord } from '../../../../shared/host/tasks/process-record.ts';
 
 const LOG = { info: () => undefined, warn: () => undefined };
 const NODE = { nodeId: `test${process.pid}`, hostname: 'host1' };

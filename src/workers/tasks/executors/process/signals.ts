@@ -1,6 +1,6 @@
 /** Signals to processes and groups that may be gone meanwhile. */
 import { constants } from 'node:os';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
 /** Sends a signal; a negative id means a process group. Returns false when nobody is there. */
 export function signal(pid: number, name: number | NodeJS.Signals): boolean {

@@ -3,7 +3,7 @@ import { networkKind } from './network-kind.ts';
 import { usesHostAccess } from '../../../../shared/model/host-access.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
 /** Log drivers that the files kept here can stand in for. */
 const LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);

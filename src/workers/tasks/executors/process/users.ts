@@ -1,6 +1,6 @@
 /** Users as a spec names them: `name`, `uid`, `name:group`, `uid:gid`. */
 import { readFileSync } from 'node:fs';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
 export type ProcessUser = { readonly uid: number; readonly gid: number; readonly home: string };
 

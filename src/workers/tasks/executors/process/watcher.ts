@@ -2,7 +2,7 @@
  * Waits for the end of processes that are not our children: one look at all of them now and then. A
  * child's end comes by itself, an adopted process's does not.
  */
-import { stateOf, type ProcessIdentity } from './identity.ts';
+import { stateOf, type ProcessIdentity } from '../../../../shared/host/tasks/process-identity.ts';
 
 const POLL_MS = 200;
 

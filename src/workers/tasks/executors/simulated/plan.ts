@@ -4,7 +4,7 @@
  * container or on itself.
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import { FatalError } from '../errors.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
 /** A time in milliseconds, drawn evenly between the two for each task. */
 export type Span = readonly [leastMs: number, mostMs: number];

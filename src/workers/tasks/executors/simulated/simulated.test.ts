@@ -5,8 +5,8 @@ import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { Agenda } from '../../../../shared/kit/agenda.ts';
 import { Ticker } from '../../ticker.ts';
-import { Cancellation } from '../cancellation.ts';
-import { ExitError } from '../errors.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { ExitError } from '../../../../shared/host/tasks/errors.ts';
 import { executorContract, type Program } from '../contract.test.ts';
 import { simulatedExecutor, type Clock, type SimulatedOptions } from './executor.ts';
 

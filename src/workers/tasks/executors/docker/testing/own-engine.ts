@@ -12,7 +12,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Docker from 'dockerode';
-import { tar, type TarEntry } from '../tar.ts';
+import { tar, type TarEntry } from '../../../../../shared/host/docker/tar.ts';
 import {
   defaultEngineVersion,
   findDockerd,

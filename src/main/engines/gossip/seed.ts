@@ -1,0 +1,158 @@
+/**
+ * Where Docker Engines find each other. Each engine dials port 7946 of every manager, expecting a member
+ * of the engines' gossip there, and knows only its own containers until it has met another engine. A
+ * Skein manager does not gossip: it passes the connection on to another engine, and reads nothing of it.
+ * From then on engines talk directly.
+ */
+import { connect, createServer, type Server, type Socket } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import type { Log } from '../../log.ts';
+import type { Commit, Store } from '../../store/transaction.ts';
+import { type Engine, engineOf, isSeedWanted, targetsFor } from './core/choose.ts';
+
+export const GOSSIP = {
+  /** Engines dial no other. */
+  port: 7946,
+  /** How soon a port that was in use is tried again. */
+  retryMs: 60_000,
+  /** Some hundred bytes are exchanged, once a minute an engine. */
+  connections: 64,
+  connectMs: 2000,
+  lifetimeMs: 10_000,
+  bytes: 1 << 20,
+} as const;
+
+export type GossipSeedOptions = {
+  readonly store: Pick<Store, 'view' | 'watch'>;
+  /** On which address of this machine. */
+  readonly host: string;
+  readonly randBelow: (limit: number) => number;
+  readonly log: Log;
+  /** Where engines gossip; for tests. */
+  readonly port?: number;
+};
+
+export class GossipSeed {
+  readonly #options: GossipSeedOptions;
+  readonly #open = new Set<Socket>();
+  #server: Server | undefined;
+  #unwatch: (() => void) | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(options: GossipSeedOptions) {
+    this.#options = options;
+  }
+
+  get #port(): number {
+    return this.#options.port ?? GOSSIP.port;
+  }
+
+  /** Listens as soon as and for as long as engines need it. */
+  start(): void {
+    this.#unwatch = this.#options.store.watch((commit) => {
+      if (concernsEngines(commit)) this.#settle();
+    });
+    this.#timer = setInterval(() => this.#settle(), GOSSIP.retryMs);
+    this.#timer.unref();
+    this.#settle();
+  }
+
+  stop(): void {
+    this.#unwatch?.();
+    clearInterval(this.#timer);
+    this.#release();
+  }
+
+  #engines(): readonly Engine[] {
+    return this.#options.store.view((view) =>
+      [...view.nodes.all()].flatMap((node) => engineOf(node) ?? []),
+    );
+  }
+
+  #settle(): void {
+    const isWanted = isSeedWanted(this.#engines(), ownAddresses());
+    if (!isWanted) this.#release();
+    else if (this.#server === undefined) this.#listen();
+  }
+
+  /** An engine that comes to this machine binds the port in the next moment. */
+  #release(): void {
+    this.#server?.close();
+    this.#server = undefined;
+    for (const socket of this.#open) socket.destroy();
+  }
+
+  #listen(): void {
+    const { host, log } = this.#options;
+    const server = createServer({ allowHalfOpen: true }, (caller) => this.#pass(caller));
+    server.maxConnections = GOSSIP.connections;
+    server.on('error', (error) => {
+      // Whoever has the port may be an engine, which is a seed itself.
+      log.info(
+        { error: error.message, port: this.#port },
+        'cannot listen on the gossip port; Docker Engines cannot discover each other through this manager',
+      );
+      if (this.#server === server) this.#server = undefined;
+    });
+    server.listen(this.#port, host);
+    this.#server = server;
+  }
+
+  /** Connects the caller with the first engine that answers. */
+  #pass(caller: Socket): void {
+    this.#guard(caller);
+    const from = (caller.remoteAddress ?? '').replace(/^::ffff:/, '');
+    const targets = targetsFor(from, this.#engines(), this.#options.randBelow);
+    const tryNext = (): void => {
+      const host = targets.pop();
+      if (host === undefined || caller.destroyed) {
+        caller.destroy();
+        return;
+      }
+      const target = connect({ host, port: this.#port, allowHalfOpen: true });
+      this.#guard(target);
+      const timer = setTimeout(() => target.destroy(), GOSSIP.connectMs);
+      target.once('connect', () => {
+        target.off('close', tryNext);
+        pipeBoth(caller, target);
+      });
+      target.once('close', tryNext);
+      target.once('close', () => clearTimeout(timer));
+      target.once('connect', () => clearTimeout(timer));
+    };
+    tryNext();
+  }
+
+  /** No connection lasts, and none ends the process. */
+  #guard(socket: Socket): void {
+    this.#open.add(socket);
+    const timer = setTimeout(() => socket.destroy(), GOSSIP.lifetimeMs);
+    socket.on('error', () => socket.destroy());
+    socket.once('close', () => {
+      clearTimeout(timer);
+      this.#open.delete(socket);
+    });
+  }
+}
+
+function pipeBoth(a: Socket, b: Socket): void {
+  for (const [from, to] of [
+    [a, b],
+    [b, a],
+  ] as const) {
+    from.on('data', () => from.bytesRead > GOSSIP.bytes && from.destroy());
+    from.pipe(to);
+    from.once('close', () => to.destroy());
+  }
+}
+
+/** Whether an engine came, went or moved. */
+function concernsEngines({ changes }: Commit): boolean {
+  return changes.some((change) => {
+    if (change.kind !== 'node' || engineOf(change.object) === undefined) return false;
+    return change.action !== 'update' || change.old.status.addr !== change.object.status.addr;
+  });
+}
+
+const ownAddresses = (): ReadonlySet<string> =>
+  new Set(Object.values(networkInterfaces()).flatMap((list) => (list ?? []).map((i) => i.address)));

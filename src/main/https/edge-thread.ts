@@ -1,0 +1,86 @@
+/** The main side of the edge thread. After a crash the new thread is sent everything again. */
+import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
+import { identityMessage } from '../../shared/lanes/common.ts';
+import type { EdgeThreadData, FromEdge, GatewayCalls, ToEdge } from '../../shared/lanes/edge.ts';
+import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
+import {
+  type EdgeListener,
+  type EdgeOutage,
+  EdgeUpdate,
+  type RequestCounts,
+} from '../../shared/wire/gen/edge.ts';
+import type { NodeIdentity } from '../ca/security-context.ts';
+import type { Log } from '../log.ts';
+import { workerEntry } from '../threads/entry.ts';
+import { ThreadPool } from '../threads/thread-pool.ts';
+import { GatewayLink } from './gateway-link.ts';
+
+const STOP_MS = STOP_GRACE_MS + 4000;
+
+export type EdgeThreadOptions = {
+  readonly listen: EdgeThreadData;
+  readonly identity: () => NodeIdentity;
+  /** With all three parts. */
+  readonly state: () => EdgeUpdate;
+  readonly onListeners: (listeners: readonly EdgeListener[]) => void;
+  readonly onOutages: (outages: readonly EdgeOutage[]) => void;
+  readonly log: Log;
+};
+
+export class EdgeThread {
+  counts: readonly RequestCounts[] = [];
+  readonly #calls = new Caller<GatewayCalls>({ send: (message) => this.#send(message) }, () =>
+    threadStopped('edge'),
+  );
+  readonly gateway = new GatewayLink((message) => this.#send(message), this.#calls);
+  readonly #options: EdgeThreadOptions;
+  readonly #pool: ThreadPool<ToEdge, FromEdge>;
+
+  constructor(options: EdgeThreadOptions) {
+    this.#options = options;
+    this.#pool = new ThreadPool({
+      name: 'edge',
+      entry: workerEntry('edge'),
+      threads: 1,
+      log: options.log,
+      data: options.listen,
+      onStart: (lane) => {
+        options.onOutages([]);
+        this.renew();
+        for (const message of this.gateway.restart()) lane.send(message);
+        lane.send({ t: 'update', message: EdgeUpdate.encode(options.state()) });
+      },
+      onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
+      onEnd: () => this.#calls.failAll(),
+    });
+  }
+
+  start(): Promise<void> {
+    return this.#pool.start();
+  }
+
+  async stop(isBackSoon: boolean): Promise<void> {
+    if (!isBackSoon) this.#send({ t: 'final' });
+    await this.#pool.stop(STOP_MS);
+  }
+
+  /** Call when the identity has changed. */
+  renew(): void {
+    this.#send(identityMessage(this.#options.identity()));
+  }
+
+  update(update: EdgeUpdate): void {
+    this.#send({ t: 'update', message: EdgeUpdate.encode(update) });
+  }
+
+  #send(message: ToEdge): boolean {
+    return this.#pool.lane(0)?.send(message) ?? false;
+  }
+
+  #handle(message: FromEdge): void {
+    if (message.t === 'reply') this.#calls.receive(message);
+    else if (message.t === 'counts') this.counts = message.services;
+    else if (message.t === 'listeners') this.#options.onListeners(message.listeners);
+    else this.#options.onOutages(message.outages);
+  }
+}

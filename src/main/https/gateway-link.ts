@@ -1,0 +1,31 @@
+/** The main side of a thread that forwards HTTP requests to this node's tasks. */
+import { type Caller, ifAnswered } from '../../shared/lanes/calls.ts';
+import type { GatewayCalls, Target, ToGateway } from '../../shared/lanes/edge.ts';
+
+export class GatewayLink {
+  readonly #send: (message: ToGateway) => void;
+  readonly #calls: Pick<Caller<GatewayCalls>, 'call'>;
+  #targets: readonly Target[] | undefined;
+
+  constructor(send: (message: ToGateway) => void, calls: Pick<Caller<GatewayCalls>, 'call'>) {
+    this.#calls = calls;
+    this.#send = send;
+  }
+
+  /** What a new thread needs. */
+  restart(): ToGateway[] {
+    return this.#targets === undefined ? [] : [{ t: 'targets', targets: this.#targets }];
+  }
+
+  setTargets(targets: readonly Target[]): void {
+    // The first message makes the mesh thread load its HTTP code.
+    if (this.#targets === undefined && targets.length === 0) return;
+    this.#targets = targets;
+    this.#send({ t: 'targets', targets });
+  }
+
+  /** Resolves when a task that is no target any more has no request in progress, or the thread has ended. */
+  async finish(taskId: string): Promise<void> {
+    if (this.#targets !== undefined) await ifAnswered(this.#calls.call('finish', taskId));
+  }
+}

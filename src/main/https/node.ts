@@ -1,0 +1,183 @@
+/**
+ * The HTTP proxy as a part of its node. It follows the leader's routes, saves them for a restart without a manager
+ * (EDG11), and starts the edge thread with the first route.
+ */
+import { deepEqual } from '../../shared/kit/deep-equal.ts';
+import { whyOf } from '../../shared/kit/why.ts';
+import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
+import type { OpenTask } from '../../shared/lanes/mesh.ts';
+import type { ServiceClient } from '../../shared/rpc/service.ts';
+import { type EdgeListener, type EdgeOutage, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
+import type { SecurityContext } from '../ca/security-context.ts';
+import { follow, report } from '../link/feed.ts';
+import type { Log } from '../log.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
+import { EdgeThread } from './edge-thread.ts';
+import type { GatewayLink } from './gateway-link.ts';
+import { RoutedTasks } from './routed-tasks.ts';
+
+const NO_ROUTES = EdgeUpdate.create({ table: {}, certificates: {}, backends: {} });
+
+export type NodeEdgeOptions = {
+  readonly listen: EdgeThreadData;
+  /** To the mesh thread, which receives the requests of other entry nodes. */
+  readonly mesh: GatewayLink;
+  readonly security: Pick<SecurityContext, 'identity' | 'watch'>;
+  /** Opens the file that keeps the routes and the certificates. */
+  readonly openFile: (encode: () => Uint8Array) => SavedRoutes;
+  readonly log: Log;
+};
+
+type SavedRoutes = {
+  readonly path: string;
+  read(): Promise<Uint8Array | undefined>;
+  changed(isUrgent: boolean): void;
+  close(): Promise<void>;
+};
+
+export class NodeEdge {
+  /** For the node's links. */
+  readonly implementation: Implementation = implement('NodeEdge', {
+    GetRequestCounts: () => ({ services: this.#thread?.counts ?? [] }),
+  });
+  readonly #options: NodeEdgeOptions;
+  readonly #file: SavedRoutes;
+  readonly #tasks = new RoutedTasks();
+  readonly #stopped = new AbortController();
+  #state = NO_ROUTES;
+  #thread: EdgeThread | undefined;
+  #starting: Promise<void> | undefined;
+  #unwatch: (() => void) | undefined;
+  #listeners: readonly EdgeListener[] = [];
+  #outages: readonly EdgeOutage[] = [];
+  #onReportChanged: (() => void) | undefined;
+
+  constructor(options: NodeEdgeOptions) {
+    this.#options = options;
+    this.#file = options.openFile(() => EdgeUpdate.encode(this.#state));
+  }
+
+  async start(): Promise<void> {
+    const { security, log } = this.#options;
+    this.#unwatch = security.watch(() => this.#thread?.renew());
+    try {
+      const saved = await this.#file.read();
+      if (saved !== undefined) this.#apply(EdgeUpdate.decode(saved));
+    } catch (error) {
+      const text = 'cannot read the saved HTTP routes; none is served until a manager responds';
+      log.warn({ file: this.#file.path, reason: whyOf(error) }, text);
+    }
+  }
+
+  async stop(isBackSoon = true): Promise<void> {
+    this.#stopped.abort();
+    this.#unwatch?.();
+    await this.#starting;
+    await Promise.all([this.#thread?.stop(isBackSoon), this.#file.close()]);
+  }
+
+  opened(tasks: readonly OpenTask[]): void {
+    if (this.#tasks.open(tasks)) this.#sendTargets();
+  }
+
+  gone(taskIds: readonly string[]): void {
+    if (this.#tasks.gone(taskIds)) this.#sendTargets();
+  }
+
+  mayHaveRequests(taskId: string): boolean {
+    return this.#tasks.mayHaveRequests(taskId);
+  }
+
+  /** The task gets no more requests. Resolves when it has answered those that it has, or after `limitMs` (EDG9). */
+  async drain(taskId: string, limitMs: number): Promise<void> {
+    this.#tasks.drain(taskId);
+    if (!this.mayHaveRequests(taskId)) return;
+    this.#sendTargets();
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const timer = setTimeout(() => resolve(false), limitMs).unref();
+    const links = [this.#options.mesh, this.#thread?.gateway];
+    void Promise.all(links.map(async (link) => link?.finish(taskId))).then(() => resolve(true));
+    const isFinished = await promise;
+    clearTimeout(timer);
+    if (isFinished) return;
+    this.#options.log.info({ taskId, limitMs }, 'stopping a task that still has HTTP requests');
+  }
+
+  /** Runs during a session. Under a leader that knows no routes, the node keeps those that it has. */
+  async follow(edge: Pick<ServiceClient<'Edge'>, 'Watch' | 'Report'>, session: AbortSignal) {
+    const { listen, log } = this.#options;
+    const signal = AbortSignal.any([session, this.#stopped.signal]);
+    const listens = listen.http.length + listen.https.length > 0;
+    await follow({ signal, log }, 'receive HTTP routes', async (stream) => {
+      report(stream, 'the HTTP listeners', {
+        watch: (changed) => (this.#onReportChanged = changed),
+        read: () => this.#thread && { listeners: this.#listeners, outages: this.#outages },
+        send: edge.Report,
+      });
+      for await (const update of edge.Watch({ listens }, { signal })) this.#receive(update);
+    });
+  }
+
+  #receive(update: EdgeUpdate): void {
+    const before = this.#state;
+    this.#apply(update);
+    const { table, certificates, backends } = this.#state;
+    const isUrgent = !deepEqual([table, certificates], [before.table, before.certificates]);
+    if (isUrgent || !deepEqual(backends, before.backends)) this.#file.changed(isUrgent);
+  }
+
+  #apply(update: EdgeUpdate): void {
+    const { table, certificates, backends } = this.#state;
+    this.#state = {
+      table: update.table ?? table,
+      certificates: update.certificates ?? certificates,
+      backends: update.backends ?? backends,
+    };
+    if (this.#thread !== undefined) this.#thread.update(update);
+    else if ((this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
+    this.#tasks.setServices(this.#state.backends?.services ?? []);
+    this.#sendTargets();
+  }
+
+  #startThread(): void {
+    const { listen, security, log } = this.#options;
+    if (this.#stopped.signal.aborted) return;
+    this.#thread = new EdgeThread({
+      listen,
+      identity: () => security.identity,
+      state: () => this.#state,
+      onListeners: (listeners) => this.#setListeners(listeners),
+      onOutages: (outages) => this.#setOutages(outages),
+      log,
+    });
+    this.#starting = this.#thread.start().catch((error: unknown) => {
+      log.error({ error }, 'cannot start the HTTP proxy; retrying at the next change of a route');
+      this.#thread = undefined;
+    });
+  }
+
+  #sendTargets(): void {
+    const targets = this.#tasks.targets();
+    this.#options.mesh.setTargets(targets);
+    this.#thread?.gateway.setTargets(targets);
+  }
+
+  #setListeners(listeners: readonly EdgeListener[]): void {
+    const { log } = this.#options;
+    for (const listener of listeners) {
+      if (this.#listeners.some((known) => deepEqual(known, listener))) continue;
+      const { scheme, host, port, error: reason } = listener;
+      const name = scheme.toUpperCase();
+      if (reason === '') log.info({ host, port }, `listening for ${name}`);
+      else log.warn({ host, port, reason }, `cannot listen for ${name}; retrying`);
+    }
+    this.#listeners = listeners;
+    this.#onReportChanged?.();
+  }
+
+  #setOutages(outages: readonly EdgeOutage[]): void {
+    if (deepEqual(outages, this.#outages)) return;
+    this.#outages = outages;
+    this.#onReportChanged?.();
+  }
+}

@@ -1,0 +1,52 @@
+/** Which of this node's tasks take HTTP requests: those that run, have a route, and are not about to stop. */
+import { type Target, targetsOf, type TaskAddress } from '../../shared/lanes/edge.ts';
+import type { OpenTask } from '../../shared/lanes/mesh.ts';
+import type { EdgeService } from '../../shared/wire/gen/edge.ts';
+
+type Running = Pick<Target, 'taskId' | 'serviceId'> & { readonly address: TaskAddress };
+
+export class RoutedTasks {
+  readonly #running = new Map<string, Running>();
+  readonly #draining = new Set<string>();
+  /** A route can be removed before its requests have ended. */
+  readonly #everRouted = new Set<string>();
+  #ports = new Map<string, readonly number[]>();
+
+  setServices(services: readonly EdgeService[]): void {
+    this.#ports = new Map(services.map(({ id, ports }) => [id, ports.map(({ target }) => target)]));
+  }
+
+  /** Returns whether the targets have changed. */
+  open(tasks: readonly OpenTask[]): boolean {
+    for (const { taskId, serviceId, address } of tasks) {
+      if (address !== undefined) this.#running.set(taskId, { taskId, serviceId, address });
+    }
+    return tasks.some(({ serviceId }) => this.#ports.has(serviceId));
+  }
+
+  drain(taskId: string): void {
+    if (this.#running.has(taskId)) this.#draining.add(taskId);
+  }
+
+  /** Returns whether the targets have changed. */
+  gone(taskIds: readonly string[]): boolean {
+    const wasRouted = taskIds.some((id) => this.#everRouted.has(id));
+    for (const id of taskIds) {
+      for (const known of [this.#running, this.#draining, this.#everRouted]) known.delete(id);
+    }
+    return wasRouted;
+  }
+
+  mayHaveRequests(taskId: string): boolean {
+    return this.#everRouted.has(taskId);
+  }
+
+  targets(): Target[] {
+    return [...this.#running.values()].flatMap((task) => {
+      const ports = this.#ports.get(task.serviceId);
+      if (ports === undefined || this.#draining.has(task.taskId)) return [];
+      this.#everRouted.add(task.taskId);
+      return targetsOf(task, task.address, ports);
+    });
+  }
+}

@@ -1,0 +1,83 @@
+/** Two nodes' network streams against the leader's `Routes` service, without a transport between them. */
+import assert from 'node:assert/strict';
+import { PassThrough } from 'node:stream';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { VIRTUAL_IP_PLUGIN } from '../../shared/model/engines.ts';
+import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
+import type { Encoded } from '../../shared/rpc/service.ts';
+import { Node, Task } from '../../shared/wire/gen/objects.ts';
+import { NetworkChanges } from '../../shared/wire/gen/routes.ts';
+import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
+import { realEnv } from '../env.ts';
+import { silentLog } from '../log.ts';
+import { Routes } from './service.ts';
+import { openMemoryStore } from '../store/testing/memory-log.ts';
+import { type NetworkRoutes, NetworkStream } from './network-stream.ts';
+
+function clientOf({ implementation }: Routes, nodeId: string): NetworkRoutes {
+  const call = async (name: string, request: unknown, sink?: unknown) => {
+    const found = implementation.methods.find(({ method }) => method.path.endsWith(`/${name}`));
+    return Reflect.apply(found?.handler ?? assert.fail(name), undefined, [
+      request,
+      { nodeId },
+      sink,
+    ]);
+  };
+  return {
+    SyncNetworks: (request) => call('SyncNetworks', request),
+    ConfirmNetworks: (request) => call('ConfirmNetworks', request),
+    WatchNetworks: (request, { signal } = {}) => {
+      const stream = new PassThrough({ objectMode: true });
+      const write = async ({ bytes }: Encoded) => void stream.write(NetworkChanges.decode(bytes));
+      call('WatchNetworks', request, { signal, write }).catch(() => stream.end());
+      return stream;
+    },
+  };
+}
+
+test('a task is stopped only after every node on its network has applied its removal', async (t) => {
+  const { store } = openMemoryStore(realEnv);
+  await store.update((tx) => {
+    for (const id of ['a', 'b']) {
+      const plugins = [
+        { type: HOST_PLUGIN, name: 'shared' },
+        { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+      ];
+      const status = { state: NodeStatusState.READY };
+      tx.nodes.create(Node.create({ id, status, description: { engine: { plugins } } }));
+    }
+    const running = { status: { state: TaskState.RUNNING }, desiredState: TaskState.RUNNING };
+    const networks = [{ network: { id: 'net' }, addresses: ['10.0.0.5/24'] }];
+    tx.tasks.create(Task.create({ id: 't', nodeId: 'a', ...running, networks }));
+  });
+  const routes = new Routes(store);
+  routes.start();
+  t.after(() => routes.stop());
+
+  const join = (nodeId: string, applied: () => Promise<boolean>) => {
+    const health: boolean[] = [];
+    const networks = ({ virtualIps }: NetworkChanges): void => {
+      health.push(...(virtualIps?.local[0]?.tasks.map(({ healthy }) => healthy) ?? []));
+    };
+    const stream = new NetworkStream({ networks, applied, networksOf: () => ['net'] }, silentLog);
+    void stream.follow({ routes: clientOf(routes, nodeId), signal: t.signal });
+    return { stream, health };
+  };
+  const [asked, kernel] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+  const a = join('a', async () => true);
+  const b = join('b', () => {
+    asked.resolve();
+    return kernel.promise;
+  });
+  await nextTurn();
+
+  await store.update((tx) => tx.tasks.patch('t', { desiredState: TaskState.SHUTDOWN }));
+  let mayStop = false;
+  const syncing = a.stream.sync('t').then(() => (mayStop = true));
+  await asked.promise;
+  await nextTurn();
+  assert.deepEqual([b.health, mayStop], [[true, false], false]);
+  kernel.resolve(true);
+  await syncing;
+});

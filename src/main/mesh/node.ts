@@ -1,0 +1,291 @@
+/**
+ * The mesh as a part of its node. It receives local tasks from their controllers and routes from the leader,
+ * and lets a task stop only when it gets no new connections.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { abortable } from '../../shared/kit/abortable.ts';
+import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
+import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
+import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
+import { namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
+import { printable } from '../../shared/restic/output.ts';
+import {
+  MESH_PLUGIN,
+  NFTABLES_ERROR_PLUGIN,
+  TUNNEL_PLUGIN,
+  VIRTUAL_IP_PLUGIN,
+} from '../../shared/model/engines.ts';
+import { Task } from '../../shared/wire/gen/objects.ts';
+import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
+import type { AgentControllers } from '../agent/agent.ts';
+import type { SecurityContext } from '../ca/security-context.ts';
+import { programStatus } from '../kit/programs/status.ts';
+import { follow, report } from '../link/feed.ts';
+import type { Log } from '../log.ts';
+import type { NodeEdge } from '../https/node.ts';
+import { MeshThread } from './thread.ts';
+import { NetworkStream } from './network-stream.ts';
+import { wireGuardKeyPlugins } from './wireguard-keys.ts';
+import type { MeshFile } from './mesh-file.ts';
+import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
+import type { Channel } from '../rpc/client.ts';
+import { DRAIN_LABEL } from '../../shared/model/port-options.ts';
+import { parseTimerMs } from '../../shared/model/quantities.ts';
+
+/** How a node serves published ports. */
+export type MeshSettings = {
+  /** Addresses of this machine on which they are published; none to leave that to other nodes. */
+  readonly publish: readonly string[];
+  /** Where other nodes reach this one's tasks. */
+  readonly listen: { readonly host: string; readonly port: number };
+  /** Whether clients wait while the node restarts, instead of being refused. */
+  readonly holdsOnRestart?: boolean;
+  /** Where HTTP routes are served; by default nowhere. */
+  readonly edge?: EdgeThreadData;
+};
+
+export type NodeMeshOptions = {
+  readonly settings: MeshSettings;
+  readonly runsContainers?: boolean;
+  readonly transferSocket?: string | undefined;
+  readonly security: SecurityContext;
+  /** Keeps the leader's tables across restarts; closed when the mesh stops. */
+  readonly file: MeshFile;
+  readonly log: Log;
+};
+
+/** For other nodes to hear that a task ends, before it does. */
+const DRAIN_MS = 250;
+/** How long a task may take besides to answer, be it with a first word, connections that it has already. */
+const ANSWER_MS = 2000;
+/** How long a task may take to finish the requests that came by HTTP routes. */
+const REQUESTS_MS = 30_000;
+/** The least time between two reports of the ports. */
+const REPORT_PERIOD_MS = 1000;
+
+/** Replaces `DRAIN_MS` and `REQUESTS_MS`. An invalid value, which an older leader may have stored, does not. */
+const labelledDrainMs = ({ serviceAnnotations }: Task): number | undefined =>
+  parseTimerMs(serviceAnnotations.labels[DRAIN_LABEL] ?? '');
+
+export class NodeMesh {
+  /** Set before `stop`, unless the node has failed. */
+  stopReason: MeshStop | undefined;
+  /** Tasks also finish its requests before they stop. */
+  edge: Pick<NodeEdge, 'mayHaveRequests' | 'drain'> | undefined;
+  readonly #options: NodeMeshOptions;
+  readonly #thread: MeshThread;
+  readonly #networks: NetworkStream;
+  readonly #unwatch: () => void;
+  /** Tasks that are about to end, until their controllers have been told. */
+  readonly #ending = new Map<string, Promise<void>>();
+  /** Resolves when this node has containers on a network: only then do others there matter. */
+  readonly #isBridged = Promise.withResolvers<void>();
+  /** Undefined until the node first serves a port. */
+  #ports: readonly MeshPort[] | undefined;
+  /** Why nft has failed its trial, although the mesh may have seen no error. */
+  #nftTrial = '';
+  #onPortsChanged: (() => void) | undefined;
+
+  constructor(options: NodeMeshOptions) {
+    const { settings, security, file, log } = options;
+    this.#options = options;
+    this.#thread = new MeshThread({
+      ...settings,
+      runsContainers: options.runsContainers ?? false,
+      transferSocket: options.transferSocket,
+      identity: () => security.identity,
+      log,
+      tables: file.tables,
+      onPorts: (ports) => {
+        if (ports.length > 0 || this.#ports !== undefined) this.#ports = ports;
+        this.#onPortsChanged?.();
+      },
+    });
+    this.#networks = new NetworkStream(this.#thread, log);
+    this.#unwatch = security.watch(() => this.#thread.renew());
+  }
+
+  /** What runs in the thread: for tests that kill it. */
+  get thread(): MeshThread {
+    return this.#thread;
+  }
+
+  start(): Promise<void> {
+    return this.#thread.start();
+  }
+
+  async stop(): Promise<void> {
+    this.#unwatch();
+    await Promise.all([this.#thread.stop(this.stopReason), this.#options.file.close()]);
+  }
+
+  /**
+   * Restores the names of the containers that ran before a restart. Their controllers find them one by one, and the
+   * DNS server starts with the first: it would not know the others, neither as clients nor as names (MSH16).
+   */
+  restoreNames(stored: Iterable<StoredTask>): void {
+    const tasks = Array.from(stored, ({ bytes }) => Task.decode(bytes)).flatMap(
+      (task): NamedTask | [] => {
+        const { state } = task.status;
+        const places = namedAttachments(task, reportedIdentity(task, undefined));
+        if (state < TaskState.STARTING || state > TaskState.RUNNING || places.length === 0)
+          return [];
+        const isHealthy = state === TaskState.RUNNING && task.desiredState <= TaskState.RUNNING;
+        return { taskId: task.id, places, isHealthy };
+      },
+    );
+    if (tasks.length > 0) this.named(tasks);
+  }
+
+  opened(tasks: readonly OpenTask[]): void {
+    const published = tasks.filter(({ ports }) => ports.length > 0);
+    if (published.length > 0) this.#thread.open(published);
+  }
+
+  named(tasks: readonly NamedTask[]): void {
+    this.#thread.named(tasks);
+  }
+
+  /** Whether containers that ask at this bridge are answered. */
+  async bridge(bridge: Bridge): Promise<boolean> {
+    this.#isBridged.resolve();
+    const problem = await this.#thread.bridge(bridge);
+    const { gateway } = bridge;
+    if (problem === '' || gateway === '') return problem === '';
+    const text =
+      "cannot bind DNS port 53 on the bridge; using Docker's DNS, which " +
+      "resolves only this host's containers and ignores health";
+    this.#options.log.warn({ gateway, problem }, text);
+    return false;
+  }
+
+  /** Tasks that have ended take no connections. */
+  statuses(updates: readonly StatusUpdate[]): void {
+    const over = updates.filter(({ status }) => status.state > TaskState.RUNNING);
+    if (over.length > 0) this.#thread.gone(over.map(({ taskId }) => taskId));
+  }
+
+  removed(taskIds: readonly string[]): void {
+    this.#thread.gone(taskIds);
+  }
+
+  /** The same controllers, which hear of a task's end once it gets no new connections. */
+  guard(controllers: AgentControllers): AgentControllers {
+    return {
+      assign: (tasks) => this.#assign(controllers, tasks),
+      remove: (ids) => this.#remove(controllers, ids),
+      changeSecrets: (...change) => controllers.changeSecrets(...change),
+      changeConfigs: (...change) => controllers.changeConfigs(...change),
+      replaceDependencies: (...all) => controllers.replaceDependencies(...all),
+      logs: (...request) => controllers.logs(...request),
+      describe: async () => this.#describe(await controllers.describe()),
+    };
+  }
+
+  async #describe(description: NodeDescription): Promise<NodeDescription> {
+    const port = await this.#thread.port();
+    const { engine } = description;
+    if (port === 0 || engine === undefined) return description;
+    const plugins = [...engine.plugins, { type: MESH_PLUGIN, name: String(port) }];
+    plugins.push(...wireGuardKeyPlugins(plugins, this.#options.security.identity));
+    // Only a node that can have tunnels has the engine's bridges in its own network namespace.
+    const hasBridges = plugins.some(({ type }) => type === TUNNEL_PLUGIN);
+    if (hasBridges || this.#options.runsContainers === true) {
+      const { canServeVirtualIps, problem: failure } = await this.#thread.nftables();
+      const problem = failure || this.#nftTrial;
+      // For the next description: the trial must not delay the node's start.
+      void programStatus('nft').then((status) => (this.#nftTrial = status.problem));
+      if (hasBridges && canServeVirtualIps)
+        plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
+      if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });
+    }
+    return { ...description, engine: { ...engine, plugins } };
+  }
+
+  async #assign(controllers: AgentControllers, tasks: readonly StoredTask[]): Promise<void> {
+    const now = tasks.filter((task) => {
+      const isDraining = this.#ending.has(task.id);
+      if (!isDraining && !this.#isReached(task.id)) return true;
+      const decoded = Task.decode(task.bytes);
+      if (!isDraining && decoded.desiredState <= TaskState.RUNNING) return true;
+      this.#later(task.id, labelledDrainMs(decoded), () => controllers.assign([task]));
+      return false;
+    });
+    if (now.length > 0) await controllers.assign(now);
+  }
+
+  #remove(controllers: AgentControllers, ids: readonly string[]): void {
+    const now = ids.filter((id) => {
+      if (!this.#ending.has(id) && !this.#isReached(id)) return true;
+      this.#later(id, undefined, async () => controllers.remove([id]));
+      return false;
+    });
+    if (now.length > 0) controllers.remove(now);
+  }
+
+  #isReached(taskId: string): boolean {
+    return this.#thread.isOpen(taskId) || this.edge?.mayHaveRequests(taskId) === true;
+  }
+
+  /** What concerns one task is done in the order in which it came. */
+  #later(taskId: string, drainMs: number | undefined, work: () => Promise<void>): void {
+    const before = this.#ending.get(taskId) ?? this.#drain(taskId, drainMs);
+    const done = before.then(work).catch((error: unknown) => {
+      this.#options.log.warn(
+        { error, taskId },
+        'cannot stop a task after draining its connections',
+      );
+    });
+    this.#ending.set(taskId, done);
+    const forget = (): void => {
+      if (this.#ending.get(taskId) === done) this.#ending.delete(taskId);
+    };
+    void done.finally(forget);
+  }
+
+  async #drain(taskId: string, drainMs: number | undefined): Promise<void> {
+    await Promise.all([
+      this.#drainConnections(taskId, drainMs ?? DRAIN_MS),
+      this.edge?.drain(taskId, drainMs ?? REQUESTS_MS),
+    ]);
+  }
+
+  async #drainConnections(taskId: string, drainMs: number): Promise<void> {
+    if (!this.#thread.isOpen(taskId)) return;
+    await this.#thread.drain([taskId], 0);
+    await this.#networks.sync(taskId);
+    await sleep(drainMs);
+    await this.#thread.drain([taskId], ANSWER_MS);
+  }
+
+  /** Runs during a session. Under a leader that knows no routes, such as SwarmKit, the node serves only its own tasks' ports. */
+  async follow(channel: Channel, session: AbortSignal): Promise<void> {
+    const routes = channel.service('Routes');
+    const unsupported = new AbortController();
+    const signal = AbortSignal.any([session, unsupported.signal]);
+    const scope = { signal, log: this.#options.log };
+    const networkFeeds = [
+      follow(scope, 'receive neighbours', async () => {
+        await abortable(this.#isBridged.promise, signal);
+        for await (const { tasks } of routes.WatchNeighbours({}, { signal }))
+          this.#thread.neighbours(tasks);
+      }),
+      follow(scope, 'receive networks', async () => {
+        await abortable(this.#isBridged.promise, signal);
+        await this.#networks.follow({ routes, signal });
+      }),
+    ];
+    const outcome = await follow(scope, 'receive routes', async (stream) => {
+      report(stream, 'published ports', {
+        watch: (changed) => (this.#onPortsChanged = changed),
+        read: () => this.#ports && { ports: this.#ports },
+        send: routes.Report,
+        pauseMs: REPORT_PERIOD_MS,
+      });
+      for await (const changes of routes.Watch({}, { signal })) this.#thread.routes(changes);
+    });
+    if (outcome === 'unsupported') this.#thread.noRoutes();
+    unsupported.abort();
+    await Promise.all(networkFeeds);
+  }
+}

@@ -1,0 +1,189 @@
+/**
+ * The leader's `Routes` service: sends Skein's nodes the backends of published ports and the tasks on their networks,
+ * and keeps their reports of the ports that they serve.
+ */
+import { isUnresponsive } from '../../shared/model/node-status.ts';
+import { NetworkChanges, type PortState } from '../../shared/wire/gen/routes.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import { Feed, notLeader } from '../link/feed.ts';
+import type { Caller } from '../rpc/authorise.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
+import { implement, type Implementation, type Sink } from '../rpc/service.ts';
+import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
+import type { Store } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
+import { RouteIndex } from './core/port-index.ts';
+import { type Known, MachineIndex } from './core/machines.ts';
+import { NeighbourIndex } from './core/neighbours.ts';
+import { VirtualIpIndex } from './core/virtual-ip-index.ts';
+import { NetworkSync, type SyncedStream } from './network-sync.ts';
+
+/** Changes are gathered for this long, and for a millisecond per node in a large cluster: at most a twentieth of a core. */
+const GATHER_MS = 100;
+
+const gatherMs = (streams: number): number => Math.max(GATHER_MS, streams);
+
+type Indexes = {
+  readonly routes: RouteIndex;
+  readonly neighbours: NeighbourIndex;
+  readonly machines: MachineIndex;
+  readonly virtualIps: VirtualIpIndex;
+};
+
+export class Routes {
+  readonly implementation: Implementation;
+  readonly #store: Store;
+  readonly #reported = new Map<string, readonly PortState[]>();
+  readonly #routes = new Feed<RouteChanges>(gatherMs);
+  readonly #neighbours = new Feed<Neighbours>(() => GATHER_MS);
+  readonly #networks = new Feed<NetworkChanges>(gatherMs);
+  readonly #sync = new NetworkSync();
+  /** Set while this manager leads. */
+  #indexes: Indexes | undefined;
+
+  constructor(store: Store) {
+    this.#store = store;
+    this.implementation = implement('Routes', {
+      Watch: (_request, _caller, sink) => this.#watch(sink),
+      WatchNeighbours: (_request, { nodeId }, sink) => this.#watchNeighbours(nodeId, sink),
+      WatchNetworks: ({ virtualIps }, { nodeId }, sink) =>
+        this.#watchNetworks(nodeId, virtualIps, sink),
+      SyncNetworks: ({ networkIds, taskId }, { nodeId }) => {
+        this.#editMachines((machines, view) => machines.withdraw(nodeId, taskId, view));
+        return this.#syncNetworks(networkIds);
+      },
+      ConfirmNetworks: ({ token }, { nodeId }) => {
+        this.#sync.confirm(nodeId, token);
+        return {};
+      },
+      Report: ({ ports }, caller) => this.#report(caller, ports),
+      ListPorts: () => this.#list(),
+    });
+  }
+
+  start(): void {
+    const store = this.#store;
+    const { routes, neighbours, machines, virtualIps } = (this.#indexes = store.view((view) => ({
+      routes: new RouteIndex(view),
+      neighbours: new NeighbourIndex(view),
+      machines: new MachineIndex(view),
+      virtualIps: new VirtualIpIndex(view),
+    })));
+    const unwatch = store.watch(({ changes }) =>
+      store.view((view) => {
+        if (routes.commit(changes, view)) this.#routes.wakeAll();
+        if (neighbours.commit(changes)) this.#neighbours.wakeAll();
+        if (machines.commit(changes, view)) this.#networks.wakeAll();
+        if (virtualIps.commit(changes, view)) this.#networks.wakeAll();
+      }),
+    );
+    this.#routes.start(unwatch);
+    this.#neighbours.start();
+    this.#networks.start();
+  }
+
+  stop(): void {
+    for (const feed of [this.#routes, this.#neighbours, this.#networks]) feed.stop();
+    this.#indexes = undefined;
+    this.#reported.clear();
+  }
+
+  /** The port is 0 for a node without a companion. */
+  setCompanionPort(nodeId: string, port: number): void {
+    const routes = this.#indexes?.routes;
+    if (routes && this.#store.view((view) => routes.setCompanionPort(nodeId, port, view)))
+      this.#routes.wakeAll();
+  }
+
+  #requireIndexes(): Indexes {
+    if (this.#indexes === undefined) throw notLeader();
+    return this.#indexes;
+  }
+
+  #watch(sink: Sink<RouteChanges>): Promise<void> {
+    let known = 0;
+    const next = (): Encoded[] => {
+      const { routes } = this.#requireIndexes();
+      const news = routes.newsSince(known);
+      known = routes.edition;
+      return news === undefined ? [] : [new Encoded(news)];
+    };
+    return this.#routes.serve(sink, { next });
+  }
+
+  #watchNeighbours(nodeId: string, sink: Sink<Neighbours>): Promise<void> {
+    let sent: Uint8Array | undefined;
+    const next = (): Encoded[] => {
+      const tasks = this.#store.view((view) =>
+        this.#requireIndexes().neighbours.tasksFor(nodeId, view),
+      );
+      if (sent !== undefined && Buffer.compare(tasks, sent) === 0) return [];
+      return [new Encoded((sent = tasks))];
+    };
+    return this.#neighbours.serve(sink, { next });
+  }
+
+  #watchNetworks(
+    nodeId: string,
+    wantsVirtualIps: boolean,
+    sink: Sink<NetworkChanges>,
+  ): Promise<void> {
+    let served: Known | undefined;
+    let known: Known | undefined;
+    const stream: SyncedStream = {
+      nodeId,
+      hasNetwork: (id) => served?.has(id) === true,
+      wake: () => this.#networks.wake(stream),
+    };
+    const next = (): Encoded[] => {
+      const indexes = this.#requireIndexes();
+      const virtual = wantsVirtualIps ? indexes.virtualIps.changesFor(nodeId, served) : undefined;
+      const confirm = this.#sync.takeToken(stream);
+      const news = indexes.machines.newsFor(nodeId, known, confirm > 0 || virtual?.hasChanged);
+      served = virtual?.known;
+      if (news === undefined) return [];
+      known = news.known;
+      // Protobuf merges messages that follow each other.
+      const virtualIps = virtual && { ...virtual.changes, confirm };
+      const rest = NetworkChanges.encode({ ...NetworkChanges.create({}), virtualIps });
+      return [new Encoded(Buffer.concat([news.message, rest]))];
+    };
+    this.#editMachines((machines, view) => machines.reinstate(nodeId, view));
+    this.#sync.add(stream);
+    return this.#networks
+      .serve(sink, { key: stream, next })
+      .finally(() => this.#sync.remove(stream));
+  }
+
+  #editMachines(edit: (machines: MachineIndex, view: View) => boolean): void {
+    const machines = this.#indexes?.machines;
+    if (machines && this.#store.view((view) => edit(machines, view))) this.#networks.wakeAll();
+  }
+
+  async #syncNetworks(networkIds: readonly string[]): Promise<{ lateNodes: readonly string[] }> {
+    this.#routes.requireLeader();
+    const isResponsive = (nodeId: string): boolean => {
+      const node = this.#store.view((view) => view.nodes.get(nodeId));
+      return node !== undefined && !isUnresponsive(node);
+    };
+    return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
+  }
+
+  #report({ nodeId }: Caller, ports: readonly PortState[]): Record<string, never> {
+    this.#routes.requireLeader();
+    if (ports.length === 0) this.#reported.delete(nodeId);
+    else this.#reported.set(nodeId, ports);
+    return {};
+  }
+
+  #list(): { nodes: { nodeId: string; ports: readonly PortState[] }[] } {
+    return this.#store.view((view) => {
+      const nodes = [...this.#reported].filter(([nodeId]) => {
+        const state = view.nodes.get(nodeId)?.status.state;
+        if (state === undefined) this.#reported.delete(nodeId);
+        return state === NodeStatusState.READY;
+      });
+      return { nodes: nodes.map(([nodeId, ports]) => ({ nodeId, ports })) };
+    });
+  }
+}

@@ -1,0 +1,50 @@
+/** The `NodeLogs` service, which a node with a log store serves on its links. */
+import { isValidKeep, searchProblem } from '../../shared/model/log-store.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
+import {
+  ListEndedTasksRequest,
+  SearchLogsRequest,
+  SearchLogsResponse,
+} from '../../shared/wire/gen/log_store.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
+import type { Records } from './thread.ts';
+
+/** Empty without a log store: managers then know from the link's greeting that there is none. */
+export function nodeLogServices(records: Records): readonly Implementation[] {
+  if (!records.hasLogStore) return [];
+  let lastSearch = 0;
+  const service = implement('NodeLogs', {
+    async SearchNodeLogs(request, _caller, sink) {
+      const problem = searchProblem(request);
+      if (problem !== undefined) throw new RpcError(Code.INVALID_ARGUMENT, problem);
+      if (!records.isStarted && !request.follow) {
+        return await sink.write(SearchLogsResponse.create({ endOfPast: true }));
+      }
+      const search = (lastSearch += 1);
+      const close = (): void => void records.send({ t: 'closeSearch', search });
+      sink.signal.addEventListener('abort', close, { once: true });
+      try {
+        const message = SearchLogsRequest.encode(request);
+        let answer = await records.calls.call('search', { search, message });
+        for (; !answer.isLast; answer = await records.calls.call('more', search)) {
+          await sink.write(new Encoded(answer.message));
+        }
+        await sink.write(new Encoded(answer.message));
+      } finally {
+        close();
+      }
+    },
+    async ListNodeEndedTasks(request) {
+      if (!records.isStarted) return { tasks: [], notes: [] };
+      const message = ListEndedTasksRequest.encode(request);
+      return new Encoded(await records.calls.call('endedTasks', message));
+    },
+    async SetLogRetention({ keepMs }) {
+      if (!isValidKeep(keepMs)) throw new RpcError(Code.INVALID_ARGUMENT, 'invalid retention time');
+      await records.setKeep(keepMs);
+      return {};
+    },
+  });
+  return [service];
+}

@@ -1,0 +1,83 @@
+/** Checks what a node says about its usage. Each function throws if an answer cannot be true. */
+import { STEP_BYTES } from '../../../../shared/model/usage.ts';
+import type {
+  CpuAndMemory,
+  DiskUsage,
+  GetNodeHistoryResponse,
+  GetNodeUsageResponse,
+  TaskSample,
+} from '../../../../shared/wire/gen/usage.ts';
+
+export type NodeReport = {
+  readonly host: CpuAndMemory | undefined;
+  readonly tasks: ReadonlyMap<string, TaskSample>;
+  readonly disks: readonly DiskUsage[];
+};
+
+const CPUS_MAX = 65_536;
+const MEMORY_BYTES_MAX = 2 ** 50;
+const DISKS_MAX = 8;
+const DISK_KIND = /^[a-z]{1,16}$/;
+const DISK_PATH = /^\P{Cc}{1,4096}$/u;
+
+/** False for NaN. */
+const isWithin = (value: number, max: number): boolean => value >= 0 && value <= max;
+
+const isAmount = (cpus: number, memoryBytes: number): boolean =>
+  isWithin(cpus, CPUS_MAX) && isWithin(memoryBytes, MEMORY_BYTES_MAX);
+
+function check(isValid: boolean, what: string): void {
+  if (!isValid) throw new Error(`it sent invalid ${what}`);
+}
+
+const isDisk = ({ kind, path, freeBytes, totalBytes }: DiskUsage): boolean =>
+  DISK_KIND.test(kind) && DISK_PATH.test(path) && isWithin(freeBytes, totalBytes);
+
+export function checkedDisks(disks: readonly DiskUsage[]): readonly DiskUsage[] {
+  const kinds = new Set(disks.map(({ kind }) => kind));
+  check(disks.length <= DISKS_MAX && kinds.size === disks.length, 'disk figures');
+  check(disks.every(isDisk), 'disk figures');
+  return disks;
+}
+
+/** Drops samples of tasks that are not the node's: one that was removed a moment ago is no error. */
+export function checkedReport(
+  { host, tasks, disks }: GetNodeUsageResponse,
+  isOwnTask: (taskId: string) => boolean,
+): NodeReport {
+  const own = tasks.filter(({ taskId }) => isOwnTask(taskId));
+  check(host === undefined || isAmount(host.cpus, host.memoryBytes), 'usage figures');
+  for (const { used, cpuSeconds } of own) {
+    check(isAmount(used.cpus, used.memoryBytes), 'usage figures');
+    check(isWithin(cpuSeconds, Number.MAX_SAFE_INTEGER), 'usage figures');
+  }
+  return {
+    host,
+    tasks: new Map(own.map((sample) => [sample.taskId, sample])),
+    disks: checkedDisks(disks),
+  };
+}
+
+/** By ID, CPUs and memory in turn for each step. Both are NaN in a step without a sample. */
+export function checkedSeries(
+  { series }: GetNodeHistoryResponse,
+  asked: ReadonlySet<string>,
+  steps: number,
+): ReadonlyMap<string, Float32Array> {
+  const checked = new Map<string, Float32Array>();
+  for (const { id, values } of series) {
+    check(asked.has(id) && !checked.has(id) && values.length === steps * STEP_BYTES, 'history');
+    const view = new DataView(values.buffer, values.byteOffset, values.length);
+    const pairs = new Float32Array(steps * 2).fill(Number.NaN);
+    for (let step = 0; step < steps; step++) {
+      const cpus = view.getFloat32(step * STEP_BYTES, true);
+      const memoryBytes = view.getFloat32(step * STEP_BYTES + 4, true);
+      if (Number.isNaN(cpus)) continue;
+      check(isAmount(cpus, memoryBytes), 'history');
+      pairs[step * 2] = cpus;
+      pairs[step * 2 + 1] = memoryBytes;
+    }
+    checked.set(id, pairs);
+  }
+  return checked;
+}

@@ -1,0 +1,37 @@
+/** Which volumes are captured in one pause, so that their backups are of the same instant. */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import type {
+  VolumeBackupSettings,
+  VolumeRecord,
+} from '../../../../shared/wire/gen/volume_records.ts';
+
+type Member = { readonly record: VolumeRecord; readonly backup: VolumeBackupSettings };
+
+const hasHooks = ({ backup }: Member): boolean => backup.before.length + backup.after.length > 0;
+
+const hooksOf = ({ backup }: Member) => [backup.before, backup.after, backup.service];
+
+const shareTask = (a: Member, b: Member): boolean =>
+  a.record.users.some((user) => b.record.users.some((other) => deepEqual(user, other)));
+
+/** A capture has one pair of hooks. */
+const areCompatible = (a: Member, b: Member): boolean =>
+  a.record.home?.nodeId === b.record.home?.nodeId &&
+  a.backup.to === b.backup.to &&
+  a.backup.noPause === b.backup.noPause &&
+  (!hasHooks(a) || !hasHooks(b) || deepEqual(hooksOf(a), hooksOf(b)));
+
+/** In each group a volume with hooks comes first. */
+export function captureGroups<T extends Member>(members: readonly T[]): [T, ...T[]][] {
+  const groups: [T, ...T[]][] = [];
+  for (const member of members.toSorted((a, b) => Number(hasHooks(b)) - Number(hasHooks(a)))) {
+    const group = groups.find(
+      (each) =>
+        each.some((other) => shareTask(member, other)) &&
+        each.every((other) => areCompatible(member, other)),
+    );
+    if (group === undefined) groups.push([member]);
+    else group.push(member);
+  }
+  return groups;
+}

@@ -1,0 +1,86 @@
+/** Begins restores. The volumes controller carries them out. */
+import { whyOf } from '../../../shared/kit/why.ts';
+import { volumeOfRepository } from '../../../shared/model/backups.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
+import { volumeNameProblem } from '../../../shared/model/volumes.ts';
+import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
+import type {
+  RestoreBackupRequest,
+  RestoreBackupsRequest,
+  RestoreBackupsResponse,
+  VolumeBackup,
+} from '../../../shared/wire/gen/backups.ts';
+import type { VolumeSnapshot } from '../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../store/transaction.ts';
+import { backupStateOf, changeBackupState } from '../backup-state.ts';
+import { beginRestore, createRestoredRecord, volumeOf } from '../moves/begin.ts';
+import { settingsOf } from '../stored.ts';
+import { openRepository } from './local-restic.ts';
+import { existingTarget, volumeAccess } from './stored.ts';
+import type { Term } from './term.ts';
+
+/** Reads the backup's size, which also shows that it exists. */
+async function snapshotOf(
+  term: Term,
+  { id, name, recordId, target }: VolumeBackup,
+  signal: AbortSignal,
+): Promise<VolumeSnapshot> {
+  if (volumeOfRepository(`${name}-${recordId}`)?.name !== name || !/^[\da-f]{8}$/.test(id)) {
+    throw invalidArgument('cannot restore: no such backup; list backups with "skein backup ls"');
+  }
+  const stored = term.store.view((view) => existingTarget(view, target));
+  try {
+    const repository = await openRepository(volumeAccess(stored, { name, recordId }), signal);
+    return { id, name, recordId, target, ...(await repository.sizes(id)) };
+  } catch (error) {
+    throw failedPrecondition(`cannot restore backup ${id} of volume ${name}: ${whyOf(error)}`);
+  }
+}
+
+type Planned = readonly [RestoreBackupRequest, VolumeSnapshot];
+
+/** The volumes of one task get one operation, so that no task starts on some of them (BAK20). */
+function begin(
+  tx: Transaction,
+  { env }: Term,
+  planned: readonly Planned[],
+): RestoreBackupsResponse {
+  const restores = planned.map(([{ backup, nodeId, newName, ...request }, snapshot]) => {
+    const recordId = request.recordId || createRestoredRecord(tx, env, newName);
+    return { recordId, snapshot, dataAt: backup.createdAt, nodeId, volume: volumeOf(tx, recordId) };
+  });
+  if (new Set(restores.map(({ recordId }) => recordId)).size < restores.length)
+    throw invalidArgument('cannot restore: a volume is given twice');
+  const groups = tiedGroups(
+    restores,
+    (a, b) => a.nodeId === b.nodeId && shareTask(a.volume.value, b.volume.value),
+  );
+  for (const group of groups) beginRestore(tx, env, ...group);
+  const started = restores.map(({ recordId }) => {
+    const stored = volumeOf(tx, recordId);
+    const operationId = stored.value.operation?.id ?? '';
+    const hook = settingsOf(tx, stored.value)?.backup?.afterRestore;
+    if (hook?.length || backupStateOf(tx, recordId)) {
+      const hookOperationId = hook?.length ? operationId : '';
+      changeBackupState(tx, stored, () => ({ hookOperationId, hookError: '' }));
+    }
+    return { recordId, operationId };
+  });
+  return { started };
+}
+
+export async function beginRestores(
+  term: Term,
+  { restores }: RestoreBackupsRequest,
+  signal: AbortSignal,
+): Promise<RestoreBackupsResponse> {
+  await term.requireSupport();
+  const planned: Planned[] = [];
+  for (const restore of restores) {
+    const problem = restore.recordId === '' ? volumeNameProblem(restore.newName) : undefined;
+    if (problem !== undefined) throw invalidArgument(`cannot restore a backup: ${problem}`);
+    planned.push([restore, await snapshotOf(term, restore.backup, signal)]);
+  }
+  signal.throwIfAborted();
+  return term.store.update((tx) => begin(tx, term, planned));
+}

@@ -1,0 +1,403 @@
+/** The leader's scheduler, with a clock that the test sets and a node that only records its calls. */
+import assert from 'node:assert/strict';
+import { createHmac } from 'node:crypto';
+import { test } from 'node:test';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { Encoded } from '../../../shared/rpc/service.ts';
+import {
+  NodeBackupRequest,
+  NodeBackupResponse,
+  StoredBackupTarget,
+  type VolumeBackupState,
+} from '../../../shared/wire/gen/backups.ts';
+import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { VolumeAbilities } from '../../../shared/wire/gen/volume_jobs.ts';
+import {
+  type VolumeBackupSettings,
+  VolumeOperation,
+  VolumeOutcome,
+  VolumePolicy,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../../shared/wire/gen/volume_records.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
+import { Bench } from '../../control/testing/bench.ts';
+import { realEnv } from '../../env.ts';
+import { silentLog } from '../../log.ts';
+import type { Job } from '../../store/controller.ts';
+import { reconcileOnce } from '../../store/testing/reconcile.ts';
+import { backupHealthOf, backupStateOf, changeBackupState } from '../backup-state.ts';
+import { volumePolicies, volumeRecords } from '../stored.ts';
+import { holdBackups, resumeBackups } from './hold.ts';
+import { putTarget } from './stored.ts';
+import { finishRestore } from './after-restore.ts';
+import { backupsController } from './controller.ts';
+import { createBackups } from './create.ts';
+import { Scheduler } from './scheduler.ts';
+import { KeyedQueue, type Term } from './term.ts';
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+const MIDNIGHT = Date.UTC(2030, 0, 1);
+
+class World {
+  readonly bench = new Bench();
+  readonly backups: NodeBackupRequest[] = [];
+  /** The other calls of the node, and the backups of the cluster's state. */
+  readonly calls: string[] = [];
+  /** What the node fails with. */
+  error: string | undefined;
+  isDamaged = false;
+  /** The node ignores the service of a hook. */
+  isOld = false;
+  abilities: VolumeAbilities | undefined;
+  answer: Init<NodeBackupResponse> = {};
+  #nowMs = MIDNIGHT;
+  #controller: Job;
+
+  readonly #term: Term = {
+    store: this.bench.context.store,
+    queue: new KeyedQueue(),
+    env: { ...realEnv, nowMs: () => this.#nowMs },
+    log: silentLog,
+    clusterId: 'cluster',
+    imagesDirectory: '',
+    hostname: () => 'm',
+    call: () => assert.fail(),
+    requireSupport: async () => {},
+    abilitiesOf: () => this.abilities,
+    servesBackups: () => true,
+    client: () => ({
+      Backup: async (request) => {
+        const decoded = NodeBackupRequest.create(
+          request instanceof Encoded ? assert.fail() : request,
+        );
+        this.backups.push(decoded);
+        this.#mayFail();
+        return NodeBackupResponse.create({
+          results: decoded.volumes.map(() => ({ id: '0123abcd' })),
+          ...this.answer,
+        });
+      },
+      Maintain: async (request) => {
+        const { readAll } = request instanceof Encoded ? assert.fail() : request;
+        this.calls.push(readAll ? 'maintain all' : 'maintain');
+        if (this.isDamaged) throw new Error('repository contains errors');
+        return {};
+      },
+      CheckHookService: async () => {
+        if (this.isOld) throw new RpcError(Code.UNIMPLEMENTED, 'unknown method');
+        return {};
+      },
+      RunHook: async () => (this.calls.push('hook'), this.#mayFail(), { ran: true }),
+    }),
+  };
+
+  constructor() {
+    this.#controller = this.elect();
+  }
+
+  static async create(backup: Init<VolumeBackupSettings> = {}): Promise<World> {
+    const world = new World();
+    const target = { name: 'vault', location: '/vault', id: 't' };
+    await world.bench.write((tx) => {
+      tx.nodes.create(Node.create({ id: 'a', status: { state: NodeStatusState.READY } }));
+      putTarget(tx, { ...StoredBackupTarget.create({ target, passphrase: 'p' }), secretId: 's' });
+    });
+    await world.addVolume('data', 'db', backup);
+    await world.at(0);
+    return world;
+  }
+
+  #mayFail(): void {
+    if (this.error !== undefined) throw new Error(this.error);
+  }
+
+  /** A new leader. */
+  elect(): Job {
+    const save = async () => void this.calls.push('cluster');
+    const { signal } = new AbortController();
+    const scheduler = new Scheduler(this.#term, { save }, signal);
+    return (this.#controller = backupsController({ ...this.#term, signal }, async () => scheduler));
+  }
+
+  addVolume(name: string, service: string, backup: Init<VolumeBackupSettings>): Promise<void> {
+    const place = { home: { nodeId: 'a', hostname: 'a' }, users: [{ service, slot: 1 }] };
+    const record = VolumeRecord.create({ name, state: VolumeRecordState.BOUND, ...place });
+    const settings = { backup: { to: 'vault', schedule: '0 3 * * *', ...backup } };
+    return this.bench.write((tx) => {
+      volumeRecords.create(tx, name, record);
+      volumePolicies.create(tx, `policy-${name}`, VolumePolicy.create({ name, settings }));
+    });
+  }
+
+  /** It mounts the volume, and has a running task. */
+  addService(id: string): Promise<void> {
+    const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
+    const spec = { runtime: { case: 'container', value: { mounts } } } as const;
+    const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+    const annotations = { name: id, labels: { 'com.docker.stack.namespace': 'shop' } };
+    return this.bench.write((tx) => {
+      tx.services.create(Service.create({ id, spec: { annotations, task: spec } }));
+      tx.tasks.create(Task.create({ id, serviceId: id, slot: 1, nodeId: 'a', spec, ...running }));
+    });
+  }
+
+  create() {
+    const request = { recordIds: ['data'], target: '' };
+    return createBackups(
+      this.#term,
+      { save: async () => undefined },
+      request,
+      new AbortController().signal,
+    );
+  }
+
+  finish(skip: boolean): Promise<void> {
+    return finishRestore(this.#term, { recordId: 'data', skip }, new AbortController().signal);
+  }
+
+  setState(fields: Partial<VolumeBackupState>): Promise<void> {
+    return this.bench.write((tx) => changeBackupState(tx, this.volume, () => fields));
+  }
+
+  get state(): VolumeBackupState {
+    return this.bench.context.store.view((view) => backupStateOf(view, 'data')) ?? assert.fail();
+  }
+
+  get volume() {
+    return (
+      this.bench.context.store.view((view) => volumeRecords.get(view, 'data')) ?? assert.fail()
+    );
+  }
+
+  get health() {
+    return (
+      this.bench.context.store.view((view) => backupHealthOf(view, this.volume)) ?? assert.fail()
+    );
+  }
+
+  change(fields: Partial<VolumeRecord>): Promise<void> {
+    const record = { ...this.volume.value, ...fields };
+    return this.bench.write((tx) => volumeRecords.update(tx, 'data', record));
+  }
+
+  /** Resolves with the number of backups that the node was asked for at this time after midnight. */
+  async at(ms: number): Promise<number> {
+    const before = this.backups.length;
+    const { store } = this.#term;
+    this.#nowMs = MIDNIGHT + ms;
+    for (let ticks = 0; ticks < 3; ticks += 1) {
+      for (const { id } of store.view((view) => volumeRecords.all(view)))
+        await reconcileOnce(store, this.#controller, id);
+      await this.#term.queue.drain();
+    }
+    return this.backups.length - before;
+  }
+}
+
+test('[BAK10] a backup runs at its time in its time zone, and missed ones run once', async () => {
+  const world = await World.create({ timezone: 'Europe/Berlin' });
+  assert.deepEqual([await world.at(2 * HOUR - 1), await world.at(2 * HOUR)], [0, 1]);
+  assert.deepEqual(world.calls, ['cluster']);
+  assert.equal(world.health.overdueMs, MIDNIGHT + DAY + 3 * HOUR);
+  world.elect();
+  assert.deepEqual([await world.at(3 * HOUR), await world.at(4 * DAY)], [0, 1]);
+  assert.equal(world.health.lastSuccessMs, MIDNIGHT + 4 * DAY);
+  assert.equal(world.health.dueMs, MIDNIGHT + 4 * DAY + 2 * HOUR);
+});
+
+test('[BAK10] a failure is recorded and retried with a growing delay, and stays due', async () => {
+  const world = await World.create();
+  world.error = 'disk\u001B full';
+  const runs = [];
+  for (const minutes of [0, 0.9, 1, 2.9, 3]) runs.push(await world.at(3 * HOUR + minutes * MINUTE));
+  assert.deepEqual(runs, [1, 0, 1, 0, 1]);
+  const { failure, dueMs } = world.health;
+  assert.equal(failure?.error, 'cannot back up volume data on node a: disk  full');
+  assert.deepEqual([failure.count, dueMs, world.calls], [3, MIDNIGHT + 3 * HOUR, []]);
+  world.error = undefined;
+  assert.equal(await world.at(4 * HOUR), 1);
+  assert.equal(world.health.failure, undefined);
+});
+
+test('[BAK10] a volume that is being moved waits; missing data or a missing target is a failure', async () => {
+  const world = await World.create();
+  await world.change({ operation: VolumeOperation.create({ id: 'o' }) });
+  assert.deepEqual([await world.at(3 * HOUR), world.health.failure], [0, undefined]);
+  await world.change({ operation: undefined, state: VolumeRecordState.MISSING });
+  assert.equal(await world.at(4 * HOUR), 0);
+  assert.match(world.health.failure?.error ?? '', /data is missing/);
+  const other = await World.create({ to: 'typo' });
+  assert.equal(await other.at(3 * HOUR), 0);
+  assert.match(other.health.failure?.error ?? '', /backup target typo not found/);
+  const unreadable = await World.create({ timezone: 'Mars/Olympus' });
+  assert.match(unreadable.health.failure?.error ?? '', /has no next time/);
+});
+
+test('[BAK11] volumes of one task share a capture, and each has a password of its own', async () => {
+  const world = await World.create();
+  await world.addVolume('wal', 'db', { before: ['checkpoint'] });
+  await world.addVolume('files', 'web', {});
+  await world.at(0);
+  await world.at(3 * HOUR);
+  assert.deepEqual(
+    world.backups.map(({ volumes, before }) => [volumes.map(({ name }) => name), before]),
+    [
+      [['wal', 'data'], ['checkpoint']],
+      [['files'], []],
+    ],
+  );
+  const { path, password } = world.backups[1]?.volumes[0]?.repository ?? assert.fail();
+  assert.equal(path, 'volumes/files-files');
+  assert.equal(password, createHmac('sha256', 'p').update('files').digest('hex'));
+});
+
+test('[BAK9] maintenance follows a backup once a week', async () => {
+  const world = await World.create();
+  const days = [];
+  for (let day = 0; day < 15; day += 1) {
+    await world.at(day * DAY + 3 * HOUR);
+    if (world.calls.splice(0).includes('maintain')) days.push(day);
+  }
+  assert.deepEqual(days, [7, 14]);
+});
+
+test('[BAK9] after a failed check only a check of all data clears the failure', async () => {
+  const world = await World.create({ schedule: '0 * * * *' });
+  const checksAt = async (ms: number) => {
+    await world.at(ms);
+    return world.calls.splice(0).filter((call) => call !== 'cluster');
+  };
+  await checksAt(HOUR);
+  world.isDamaged = true;
+  assert.deepEqual(await checksAt(8 * DAY), ['maintain']);
+  assert.deepEqual(await checksAt(8 * DAY + HOUR), ['maintain all']);
+  assert.deepEqual(await checksAt(8 * DAY + 2 * HOUR), []);
+  assert.match(world.health.failure?.error ?? '', /contains errors/);
+  world.isDamaged = false;
+  assert.deepEqual(await checksAt(10 * DAY), ['maintain all']);
+  assert.equal(world.health.failure, undefined);
+});
+
+/** A volume whose restore `o` has ended. */
+async function restored(): Promise<World> {
+  const world = await World.create({ afterRestore: ['load'], schedule: '* * * * *' });
+  await world.setState({ hookOperationId: 'o' });
+  return world;
+}
+
+test('[BAK12] after_restore runs when a task does, and is retried before any backup', async () => {
+  const world = await restored();
+  assert.deepEqual([await world.at(MINUTE), world.calls], [0, []]);
+  await world.addService('db');
+  world.error = 'exit code 1';
+  assert.deepEqual([await world.at(2 * MINUTE), world.calls], [0, ['hook']]);
+  assert.deepEqual([world.state.hookFailure?.error, world.state.hookError], ['exit code 1', '']);
+  await assert.rejects(world.create(), /skein backup after-restore data/);
+  world.error = undefined;
+  assert.equal(await world.at(2 * MINUTE + 1000), 1);
+  assert.deepEqual(
+    [world.calls, world.state.hookFailure],
+    [['hook', 'hook', 'cluster'], undefined],
+  );
+});
+
+test('[BAK12] after five minutes only a user runs or skips after_restore', async () => {
+  for (const skip of [false, true]) {
+    const world = await restored();
+    await world.addService('db');
+    world.error = 'exit code 1';
+    for (const minutes of [1, 6, 7, 600]) assert.equal(await world.at(minutes * MINUTE), 0);
+    assert.deepEqual([world.calls, world.state.hookError], [['hook', 'hook'], 'exit code 1']);
+    // Another restore fails, which leaves the data as it was.
+    await world.setState({ hookOperationId: 'p', hookError: '' });
+    await world.change({ outcome: VolumeOutcome.create({ operationId: 'p', error: 'canceled' }) });
+    assert.deepEqual([await world.at(601 * MINUTE), world.state.hookError], [0, 'exit code 1']);
+    await assert.rejects(world.finish(false), /command failed: exit code 1/);
+    world.error = undefined;
+    world.calls.length = 0;
+    await world.finish(skip);
+    assert.deepEqual(world.calls, skip ? [] : ['hook']);
+    assert.equal(await world.at(602 * MINUTE), 1);
+    await assert.rejects(world.finish(skip), /does not wait/);
+  }
+});
+
+test('[BAK12] a failure of after_restore that an earlier version has stored holds up no backup', async () => {
+  const world = await World.create({ afterRestore: ['load'] });
+  await world.setState({ hookError: 'exit code 1' });
+  assert.equal(await world.at(3 * HOUR), 1);
+});
+
+test('[BAK16] hooks stay in their service when another one mounts the volume', async () => {
+  const world = await World.create({ before: ['dump'] });
+  await world.addService('db');
+  await world.at(MINUTE);
+  await world.addService('cron');
+  await world.at(3 * HOUR);
+  assert.equal(world.backups[0]?.hookService, 'db');
+  world.isOld = true;
+  assert.equal(await world.at(DAY + 3 * HOUR), 0);
+  assert.match(world.health.failure?.error ?? '', /older version .* in service db only/);
+});
+
+/** The failure of two backups of a volume with two writers, or else the services of their hooks. */
+const outcome = async (service: string, state: Partial<VolumeBackupState> = {}) => {
+  const world = await World.create({ before: ['dump'], service });
+  await world.setState(state);
+  for (const name of ['shop_db', 'shop_cron']) await world.addService(name);
+  await world.at(3 * HOUR);
+  await world.at(DAY + 3 * HOUR);
+  return world.health.failure?.error ?? world.backups.map(({ hookService }) => hookService).join();
+};
+
+test('[BAK16] ambiguous hooks are refused, unless they name a service or made backups before', async () => {
+  assert.match(await outcome(''), /could run in any of the services shop_cron, shop_db/);
+  assert.match(await outcome('web'), /service web, which does not mount it/);
+  assert.equal(await outcome('db'), 'shop_db,shop_db');
+  assert.equal(await outcome('shop_cron'), 'shop_cron,shop_cron');
+  assert.equal(await outcome('', { lastAt: timestampOf(MIDNIGHT) }), ',');
+});
+
+test('[BAK16] [BAK17] no data, skipped hooks and a failed retention are reported', async () => {
+  const world = await World.create({ before: ['dump'] });
+  world.answer = { skippedHooks: true, results: [{ id: '0123abcd', forgetError: 'locked' }] };
+  assert.match(
+    (await world.create()).warnings.join('\n'),
+    /has no files.*\n.*no task was running.*\ncannot remove old backups of volume data: locked$/,
+  );
+  assert.deepEqual([world.state.wasEmpty, world.state.skippedHooks], [true, true]);
+  world.answer = { results: [{ id: '0123abcd', bytes: 1 }] };
+  assert.deepEqual((await world.create()).warnings, []);
+  assert.deepEqual([world.state.wasEmpty, world.state.skippedHooks], [false, false]);
+  await world.create();
+  assert.deepEqual(
+    world.backups.map(({ volumes }) => volumes[0]?.keep.last),
+    [3, 999_999, 3],
+  );
+});
+
+test('[BAK15] the scheduler stores why a node cannot make backups', async () => {
+  const world = await World.create();
+  assert.match(world.state.nodeFailure?.error ?? '', /^node a /);
+  world.abilities = VolumeAbilities.create({ hasRsync: true, hasRestic: true });
+  await world.at(MINUTE);
+  assert.equal(world.state.nodeFailure, undefined);
+});
+
+test('[BAK19] a restored cluster makes no backup and prunes nothing until it is resumed', async () => {
+  const world = await World.create();
+  await world.setState({ lastAt: timestampOf(MIDNIGHT), maintainedAt: timestampOf(0) });
+  await world.bench.write((tx) => holdBackups(tx, 'hold'));
+  assert.deepEqual(
+    [await world.at(9 * DAY), world.calls, world.health.failure],
+    [0, [], undefined],
+  );
+  await assert.rejects(world.create(), /vault is read-only: .*skein backup resume/);
+  await world.bench.write((tx) => void resumeBackups(tx));
+  assert.deepEqual([await world.at(9 * DAY), world.calls], [1, ['cluster', 'maintain']]);
+});

@@ -1,0 +1,23 @@
+/** The executor's client for its Docker Engine. */
+import Docker from 'dockerode';
+import { type Versioned, withApiVersion } from '../../kit/engine-api-version.ts';
+import { withoutVariables } from '../../kit/without-variables.ts';
+
+export type EngineClient = Docker & Versioned;
+
+/** dockerode would let $DOCKER_HOST win over the options, and require the files of $DOCKER_CERT_PATH. */
+export const engineClient = (options: Docker.DockerOptions): EngineClient =>
+  withApiVersion(withoutVariables(process.env, 'DOCKER_', () => new Docker(options)));
+
+/**
+ * Left alone, dockerode repeats the whole body in the query string, where the engine's debug log and proxies record
+ * the environment variables.
+ */
+export function createContainer(
+  docker: Docker,
+  options: Docker.ContainerCreateOptions,
+): Promise<Docker.Container> {
+  const { name, platform, abortSignal: _, ...body } = options;
+  const split = { ...options, _query: { name, ...(platform && { platform }) }, _body: body };
+  return docker.createContainer(split);
+}

@@ -1,0 +1,143 @@
+/** Runs a command in a container, and ends it if the caller hangs up: the engine would leave it running. */
+import { randomUUID } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { addAbortSignal, type Duplex } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type Docker from 'dockerode';
+import { ACCESS_LIMITS, type AccessCall, type AccessOutput } from '../../model/task-access.ts';
+import type { TerminalSize } from '../../wire/gen/access.ts';
+import { feed } from '../tasks/access-streams.ts';
+import { call, callOptional, ignoring } from './calls.ts';
+import { frames } from './logs.ts';
+
+const POLL_MS = 50;
+
+/** Signals the processes whose environment contains $2. */
+const KILL_MARKED =
+  'for p in /proc/[0-9]*; do grep -qs "$2" "$p/environ" && kill -s "$1" "${p#/proc/}"; done';
+
+type Running = {
+  readonly container: Docker.Container;
+  readonly exec: Docker.Exec;
+  readonly user: string;
+  /** An entry of the command's environment that no other process has. */
+  readonly mark: string;
+};
+
+export async function* execIn(container: Docker.Container, access: AccessCall): AccessOutput {
+  const { command, env, user, workingDir, stdin, terminal } = access.start;
+  const mark = `SKEIN_EXEC_ID=${randomUUID()}`;
+  const Tty = terminal !== undefined;
+  const exec = await call(() =>
+    container.exec({
+      Cmd: [...command],
+      Env: [...env, mark],
+      User: user,
+      WorkingDir: workingDir,
+      AttachStdin: stdin,
+      AttachStdout: true,
+      AttachStderr: true,
+      Tty,
+      ...(terminal && { ConsoleSize: [terminal.rows, terminal.columns] }),
+    }),
+  );
+  access.signal.throwIfAborted();
+  const socket = await call(() => exec.start({ hijack: true, stdin: true, Tty }));
+  let exitCode: number | undefined;
+  try {
+    yield* converse(exec, addAbortSignal(access.signal, tolerant(socket)), access);
+    exitCode = await exitCodeOf(exec, access.signal);
+    yield { exited: true, exitCode };
+  } finally {
+    socket.destroy();
+    if (exitCode === undefined) await hangUp({ container, exec, user, mark });
+  }
+}
+
+async function* converse(exec: Docker.Exec, socket: Duplex, access: AccessCall): AccessOutput {
+  const { terminal, stdin } = access.start;
+  // The engine refuses once the command has exited.
+  const resize = async ({ rows: h, columns: w }: TerminalSize): Promise<void> =>
+    void (await ignoring(
+      [400, 404, 409, 500],
+      call(() => exec.resize({ h, w })),
+    ));
+  if (terminal === undefined) {
+    if (stdin) void feed(access, socket).then(() => socket.end());
+    for await (const { stream, data } of frames(chunksOf(socket))) {
+      yield stream === 'stdout' ? { data } : { errorData: data };
+    }
+    return;
+  }
+  // Engines before 23.0 ignore ConsoleSize.
+  await resize(terminal);
+  // A terminal has no half-close: the engine would stop sending output.
+  void feed(access, socket, resize);
+  for await (const data of chunksOf(socket)) yield { data };
+}
+
+/** A command may exit without reading its input. The failed write must not destroy the unread output. */
+function tolerant(socket: Duplex): Duplex {
+  const write: Duplex['_write'] = Reflect.get(socket, '_write').bind(socket);
+  const lenient: Duplex['_write'] = (chunk, encoding, done) => write(chunk, encoding, () => done());
+  // Errors are thrown by the reads.
+  return Object.assign(socket, { _write: lenient }).on('error', () => undefined);
+}
+
+/** A connection that is closed with unread input is reset, after all of its output. */
+async function* chunksOf(socket: Duplex): AsyncGenerator<Buffer> {
+  try {
+    yield* socket;
+  } catch (error) {
+    if (!(error instanceof Error && 'code' in error && error.code === 'ECONNRESET')) throw error;
+    for (let rest = socket.read(); rest !== null; rest = socket.read()) yield rest;
+  }
+}
+
+async function exitCodeOf(exec: Docker.Exec, signal: AbortSignal): Promise<number> {
+  for (;;) {
+    const state = await callOptional(() => exec.inspect());
+    if (state === undefined) throw new Error('the container was removed');
+    if (!state.Running && state.ExitCode !== null) return state.ExitCode;
+    await sleep(POLL_MS, undefined, { signal });
+  }
+}
+
+async function hangUp(running: Running): Promise<void> {
+  const killAtMs = performance.now() + ACCESS_LIMITS.killAfterMs;
+  let isHungUp = false;
+  for (;;) {
+    const state = await callOptional(() => running.exec.inspect());
+    if (state === undefined || (!state.Running && state.ExitCode !== null)) return;
+    if (performance.now() >= killAtMs) return await signalExec(running, state.Pid, 'KILL');
+    // The PID is 0 until the engine has started the command.
+    if (!isHungUp && state.Pid > 0) {
+      isHungUp = true;
+      await signalExec(running, state.Pid, 'HUP');
+    }
+    await sleep(POLL_MS);
+  }
+}
+
+async function signalExec(running: Running, pid: number, name: 'HUP' | 'KILL'): Promise<void> {
+  const { container, user, mark } = running;
+  if (await signalOnHost(container.id, pid, `SIG${name}`)) return;
+  const Cmd = ['sh', '-c', KILL_MARKED, 'sh', name, mark];
+  const killer = await call(() => container.exec({ Cmd, User: user }));
+  (await call(() => killer.start({ Detach: true }))).resume();
+}
+
+/** False if this process may not, or if the engine's PIDs are those of another namespace or machine. */
+async function signalOnHost(
+  containerId: string,
+  pid: number,
+  name: NodeJS.Signals,
+): Promise<boolean> {
+  try {
+    const groups = await readFile(`/proc/${pid}/cgroup`, 'utf8');
+    // The command leads its own process group.
+    return pid > 1 && groups.includes(containerId) && process.kill(-pid, name);
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * Reads a container's log. The engine sends one frame per timestamped line, or for a container with a TTY
+ * the same lines without frames.
+ */
+import { Readable } from 'node:stream';
+import type Docker from 'dockerode';
+import type { Timestamp } from '../../wire/gen/well-known.ts';
+import type { LogOptions, LogRecord } from '../tasks/output.ts';
+import { call } from './calls.ts';
+
+const HEADER_BYTES = 8;
+/** The engine splits longer lines into pieces, and puts a timestamp before each. */
+const PIECE_BYTES = 16 * 1024;
+
+/** Reads a log. Ends when the engine ends it; aborting `signal` ends it too. */
+export async function* containerLogs(
+  docker: Docker,
+  { id, hasTty }: { readonly id: string; readonly hasTty: boolean },
+  options: LogOptions,
+  signal: AbortSignal,
+): AsyncGenerator<LogRecord> {
+  const stream = await call(() => openLog(docker, id, options, signal));
+  try {
+    for await (const frame of hasTty ? ttyFrames(stream) : frames(stream)) yield recordOf(frame);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    stream.destroy();
+  }
+}
+
+function openLog(
+  docker: Docker,
+  containerId: string,
+  options: LogOptions,
+  signal: AbortSignal,
+): Promise<Readable> {
+  const query = {
+    follow: options.follow,
+    stdout: options.stdout,
+    stderr: options.stderr,
+    timestamps: true,
+    tail: String(options.tail),
+    ...(options.sinceMs > 0 && { since: (options.sinceMs / 1000).toFixed(9) }),
+  };
+  return new Promise((resolve, reject) => {
+    docker.modem.dial(
+      {
+        path: `/containers/${containerId}/logs?`,
+        method: 'GET',
+        // As a stream even when it is not followed: a log can be larger than memory.
+        isStream: true,
+        abortSignal: signal,
+        options: query,
+        statusCodes: { 101: true, 200: true, 404: 'no such container', 500: 'server error' },
+      },
+      (error: Error | null, stream: unknown) => {
+        if (error !== null) reject(error);
+        else if (stream instanceof Readable) resolve(stream);
+        else reject(new TypeError('the Docker Engine returned no log stream'));
+      },
+    );
+  });
+}
+
+type Frame = { readonly stream: LogRecord['stream']; readonly data: Buffer };
+
+/** Cuts a stream into frames: stream number, three zeros, length (big-endian), data. */
+export async function* frames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
+  let rest: Buffer = Buffer.alloc(0);
+  for await (const chunk of stream) {
+    rest = Buffer.concat([rest, Buffer.isBuffer(chunk) ? chunk : Buffer.from(String(chunk))]);
+    let at = 0;
+    while (rest.length - at >= HEADER_BYTES) {
+      const end = at + HEADER_BYTES + rest.readUInt32BE(at + 4);
+      if (end > rest.length) break;
+      const data = rest.subarray(at + HEADER_BYTES, end);
+      yield { stream: rest[at] === 2 ? 'stderr' : 'stdout', data };
+      at = end;
+    }
+    rest = rest.subarray(at);
+  }
+}
+
+/** Cuts the log of a container with a TTY into the frames that it would have without one. */
+export async function* ttyFrames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
+  // latin1 keeps one character per byte.
+  let rest = '';
+  for await (const chunk of stream) {
+    rest += Buffer.isBuffer(chunk) ? chunk.toString('latin1') : String(chunk);
+    for (let end = pieceEnd(rest); end > 0; end = pieceEnd(rest)) {
+      yield ttyFrame(rest.slice(0, end));
+      rest = rest.slice(end);
+    }
+  }
+  if (rest !== '') yield ttyFrame(rest);
+}
+
+/** A terminal merges both streams, and ends its lines with CR LF. */
+const ttyFrame = (piece: string): Frame => ({
+  stream: 'stdout',
+  data: Buffer.from(piece.endsWith('\r\n') ? `${piece.slice(0, -2)}\n` : piece, 'latin1'),
+});
+
+const NEXT_TIMESTAMP = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}(?:Z|[+-]\d\d:\d\d) /;
+
+/** Where the first line, or the first piece of a long line, ends; 0 if it is incomplete. */
+function pieceEnd(text: string): number {
+  const lineEnd = text.indexOf('\n') + 1;
+  const full = text.indexOf(' ') + 1 + PIECE_BYTES;
+  // A piece grows when the log driver replaces bytes that are not valid UTF-8.
+  const next = text.slice(full, lineEnd === 0 ? undefined : lineEnd).search(NEXT_TIMESTAMP);
+  return next === -1 ? lineEnd : full + next;
+}
+
+function recordOf({ stream, data }: Frame): LogRecord {
+  const space = data.indexOf(0x20);
+  const isEnded = data.at(-1) === 0x0a;
+  const end = isEnded ? data.length - 1 : data.length;
+  const timestamp = timestampOfText(data.toString('latin1', 0, space));
+  const line = Uint8Array.from(data.subarray(space + 1, end));
+  return { stream, timestamp, data: line, ...(!isEnded && { goesOn: true }) };
+}
+
+const TIME = /^(.*?)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/;
+
+/** `2026-01-02T03:04:05.123456789Z`, to the nanosecond. Some log drivers tell the host's own time, with its offset. */
+export function timestampOfText(text: string): Timestamp {
+  const [, whole = '', fraction = '', zone = 'Z'] = TIME.exec(text) ?? [];
+  return {
+    seconds: Math.floor(Date.parse(`${whole}${zone}`) / 1000),
+    nanos: Number(fraction.slice(0, 9).padEnd(9, '0')),
+  };
+}

@@ -1,0 +1,105 @@
+/**
+ * How this machine reaches a container for the ports that the whole cluster answers on (SPEC.md, rule
+ * DOC12). Where the engine's bridges are this machine's, the container's own address does. Behind a
+ * virtual machine or another user's namespace, as with Docker Desktop and rootless engines, the engine is
+ * asked to bring such ports to 127.0.0.1.
+ */
+import { existsSync, readFileSync } from 'node:fs';
+import type Docker from 'dockerode';
+import type { TaskAddress } from '../../lanes/edge.ts';
+import type { LocalPort } from '../../lanes/mesh.ts';
+import { portOptionsOf, protocolWord } from '../../model/port-options.ts';
+import { routedPorts } from '../../model/routed-ports.ts';
+import type { Task } from '../../wire/gen/objects.ts';
+import { ingressPorts } from '../tasks/ingress-ports.ts';
+import { call } from './calls.ts';
+import { networkSettings } from './network-settings.ts';
+
+const LOOPBACK = '127.0.0.1';
+
+type PortBindings = Record<string, { HostIp?: string; HostPort: string }[]>;
+
+/** What the container's creation has to say of such ports; nothing where its own address does. */
+export async function ingressBindings(
+  task: Task,
+  inspectNetwork: (name: string) => Promise<Bridge | undefined>,
+): Promise<PortBindings> {
+  const ports = [
+    ...ingressPorts(task).map(
+      ({ targetPort, protocol }) => `${targetPort}/${protocolWord(protocol)}`,
+    ),
+    ...routedPorts(task.serviceAnnotations.labels).map((port) => `${port}/tcp`),
+  ];
+  const { mode } = networkSettings(task);
+  if (ports.length === 0 || mode === 'host' || mode === 'none') return {};
+  const found = await inspectNetwork(mode === 'default' ? 'bridge' : mode);
+  if (found === undefined || isHere(found)) return {};
+  return Object.fromEntries(ports.map((port) => [port, [{ HostIp: LOOPBACK, HostPort: '' }]]));
+}
+
+/** What is asked of a network of the engine. */
+type Bridge = Pick<Docker.NetworkInspectInfo, 'Id' | 'Options'>;
+
+const BRIDGE_NAME_OPTION = 'com.docker.network.bridge.name';
+
+/** The interface that the engine makes for a bridge. */
+export const bridgeInterface = ({ Id, Options }: Bridge): string =>
+  Options?.[BRIDGE_NAME_OPTION] ?? `br-${Id.slice(0, 12)}`;
+
+/** Whether the engine's bridges are this machine's. */
+export async function hasBridgesHere(docker: Docker): Promise<boolean> {
+  const bridges = await call(() => docker.listNetworks({ filters: { driver: ['bridge'] } }));
+  return bridges.length === 0 || bridges.some(isHere);
+}
+
+/** Node's own list lacks bridges before their first container. */
+const INTERFACES = '/proc/net/dev';
+
+export function hasInterface(device: string): boolean {
+  const text = existsSync(INTERFACES) ? readFileSync(INTERFACES, 'utf8') : '';
+  return Array.from(text.matchAll(/^\s*([^\s:]+):/gm), ([, name]) => name).includes(device);
+}
+
+const isHere = (bridge: Bridge): boolean => hasInterface(bridgeInterface(bridge));
+
+/** The part of the engine's word on a container that is used. */
+type Inspected = {
+  readonly HostConfig: { readonly NetworkMode?: string | undefined };
+  readonly NetworkSettings: {
+    readonly Networks: Readonly<Record<string, { readonly IPAddress: string }>>;
+    readonly Ports?: Readonly<
+      Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>
+    >;
+  };
+};
+
+/** Empty for a container without a network. */
+function hostOf({ NetworkSettings: settings, HostConfig }: Inspected): string {
+  if (HostConfig.NetworkMode === 'host') return LOOPBACK;
+  return Object.values(settings.Networks).find((n) => n.IPAddress)?.IPAddress ?? '';
+}
+
+/** Where the running container answers on any TCP port. */
+export function containerAddress(found: Inspected): TaskAddress {
+  const mapped = Object.entries(found.NetworkSettings.Ports ?? {}).flatMap(([key, bindings]) => {
+    const local = bindings?.find(({ HostIp }) => HostIp === LOOPBACK);
+    if (local === undefined || !key.endsWith('/tcp')) return [];
+    return { target: Number.parseInt(key), host: LOOPBACK, port: Number(local.HostPort) };
+  });
+  return { host: hostOf(found), mapped };
+}
+
+/** Where the running container answers. */
+export function containerPorts(task: Task, found: Inspected): LocalPort[] {
+  const { NetworkSettings: settings } = found;
+  const host = hostOf(found);
+  return ingressPorts(task).flatMap((config) => {
+    const { targetPort: target, publishedPort: published, protocol } = config;
+    const options = portOptionsOf(task.serviceAnnotations.labels, config);
+    const brought = settings.Ports?.[`${target}/${protocolWord(protocol)}`];
+    const local = brought?.find(({ HostIp }) => HostIp === LOOPBACK);
+    const common = { target, protocol, published, options };
+    if (local !== undefined) return [{ ...common, host: LOOPBACK, port: Number(local.HostPort) }];
+    return host === '' ? [] : [{ ...common, host, port: target }];
+  });
+}

@@ -1,0 +1,179 @@
+/**
+ * Which tasks may take a connection: those of this node as their controllers open them, those of other
+ * nodes as the leader counts them (SPEC.md, rules MSH1 and MSH4). Pure.
+ */
+import type { OpenTask, PortSource } from '../../../lanes/mesh.ts';
+import { addressesOf } from '../../../model/port-options.ts';
+import { RouteTable } from '../../../model/route-table.ts';
+import type { RoutePort } from '../../../wire/gen/routes.ts';
+
+/** Where a connection can go. */
+export type Backend =
+  | { readonly to: 'task'; readonly key: string; readonly host: string; readonly port: number }
+  /** A node that passes it on to one of its `weight` tasks. */
+  | {
+      readonly to: 'peer';
+      readonly key: string;
+      readonly address: string;
+      readonly weight: number;
+    }
+  /** A Docker Engine, which does the same by its own means. */
+  | {
+      readonly to: 'engine';
+      readonly key: string;
+      readonly host: string;
+      readonly port: number;
+      readonly weight: number;
+      /** `host:port` of its companion, which is tried like a peer. */
+      readonly companion?: string;
+    };
+
+/** A port that this node answers on. */
+export type ServedPort = RoutePort & { readonly serviceId: string };
+
+/** What a port leads to, as peers name it. */
+export type Destination = Pick<ServedPort, 'serviceId' | 'protocol' | 'target'>;
+
+type Known = OpenTask & { readonly isDraining: boolean };
+
+export class Backends {
+  readonly routes = new RouteTable();
+  source: PortSource = 'routes';
+  readonly #nodeId: () => string;
+  readonly #tasks = new Map<string, Known>();
+  readonly #byService = new Map<string, Set<string>>();
+
+  constructor(nodeId: () => string) {
+    this.#nodeId = nodeId;
+  }
+
+  open(task: OpenTask): void {
+    this.#tasks.set(task.taskId, { ...task, isDraining: false });
+    const ids = this.#byService.get(task.serviceId) ?? new Set();
+    this.#byService.set(task.serviceId, ids.add(task.taskId));
+  }
+
+  drain(taskId: string): void {
+    const task = this.#tasks.get(taskId);
+    if (task !== undefined) this.#tasks.set(taskId, { ...task, isDraining: true });
+  }
+
+  gone(taskId: string): void {
+    const task = this.#tasks.get(taskId);
+    if (task === undefined) return;
+    this.#tasks.delete(taskId);
+    const ids = this.#byService.get(task.serviceId);
+    if (ids?.delete(taskId) === true && ids.size === 0) this.#byService.delete(task.serviceId);
+  }
+
+  /** Every port to serve (MSH11). */
+  ports(): readonly ServedPort[] {
+    const { isLoaded, services } = this.routes;
+    const routed = [...services.values()].flatMap(({ id, ports }) =>
+      ports.map((port) => ({ ...port, serviceId: id })),
+    );
+    if (this.source === 'routes') {
+      // A service's address can change without new tasks, so a task's labels may be too wide. Loopback never is.
+      return isLoaded ? routed : this.#ownPorts([]).flatMap(loopbackOnly);
+    }
+    const own = this.#ownPorts(routed);
+    if (this.source === 'tasks') return own;
+    const taken = new Set(own.map(keyOf));
+    return [...routed.filter((port) => !taken.has(keyOf(port))), ...own];
+  }
+
+  /** The ports of this node's tasks, each on the narrowest address that a task or a route gives it. */
+  #ownPorts(routed: readonly ServedPort[]): readonly ServedPort[] {
+    const own = [...this.#tasks.values()].flatMap(({ serviceId, ports }) =>
+      ports
+        .filter(({ published }) => published > 0)
+        .map(({ published, target, protocol, options }) => ({
+          serviceId,
+          published,
+          target,
+          protocol,
+          ...options,
+        })),
+    );
+    const routes = new Map(routed.map((port) => [keyOf(port), port]));
+    return [...Map.groupBy(own, keyOf)].flatMap(([key, ports]) => {
+      const newest = ports.at(-1);
+      if (newest === undefined) return [];
+      const route = routes.get(key);
+      const isRouted = route?.serviceId === newest.serviceId;
+      const all = isRouted ? [...ports, route] : ports;
+      const address = narrowest(all);
+      const port = isRouted && this.source === 'both' ? route : newest;
+      if (address === undefined) return [];
+      const otherAddresses = sharedAddresses(all).filter((other) => other !== address);
+      return [{ ...port, target: newest.target, address, otherAddresses }];
+    });
+  }
+
+  /** This node's own tasks that take new connections. */
+  here({ serviceId, protocol, target }: Destination): readonly Backend[] {
+    return [...(this.#byService.get(serviceId) ?? [])].flatMap((taskId): Backend[] => {
+      const task = this.#tasks.get(taskId);
+      if (task === undefined || task.isDraining) return [];
+      const port = task.ports.find((p) => p.target === target && p.protocol === protocol);
+      return port === undefined
+        ? []
+        : [{ to: 'task', key: taskId, host: port.host, port: port.port }];
+    });
+  }
+
+  /** Whether the leader counts tasks of the service on this node, and no controller has reported one yet. */
+  lacksOwnTasks(serviceId: string): boolean {
+    if (this.source === 'tasks' || this.#byService.has(serviceId)) return false;
+    const tasks = this.routes.services.get(serviceId)?.tasks ?? [];
+    return tasks.some(({ nodeId }) => nodeId === this.#nodeId());
+  }
+
+  /** All of the cluster that take new connections of this port. */
+  everywhere(port: ServedPort): readonly Backend[] {
+    if (this.source === 'tasks') return this.here(port);
+    const tasks = this.routes.services.get(port.serviceId)?.tasks ?? [];
+    const elsewhere = tasks.flatMap(({ nodeId, count }): Backend[] => {
+      const node = this.routes.nodes.get(nodeId);
+      if (node === undefined || nodeId === this.#nodeId()) return [];
+      const common = { key: nodeId, weight: count };
+      if (node.peer !== '') return [{ ...common, to: 'peer', address: node.peer }];
+      if (node.engine === '') return [];
+      const { engine: host, companion } = node;
+      return [
+        {
+          ...common,
+          to: 'engine',
+          host,
+          port: port.published,
+          ...(companion !== '' && { companion }),
+        },
+      ];
+    });
+    return [...this.here(port), ...elsewhere];
+  }
+}
+
+const keyOf = ({ published, protocol }: ServedPort): string => `${published}/${protocol}`;
+
+const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
+
+function loopbackOnly(port: ServedPort): ServedPort | [] {
+  const addresses = addressesOf(port).filter(isLoopback);
+  const address = addresses.pop();
+  return address === undefined ? [] : { ...port, address, otherAddresses: addresses };
+}
+
+/** The addresses that every port names, leaving out the ports that name none. */
+function sharedAddresses(ports: readonly ServedPort[]): readonly string[] {
+  const [first = [], ...rest] = ports.map(addressesOf).filter(({ length }) => length > 0);
+  return first.filter((address) => rest.every((other) => other.includes(address)));
+}
+
+/** Empty for all addresses; undefined when the ports name different ones, and none of them is loopback. */
+function narrowest(ports: readonly ServedPort[]): string | undefined {
+  const named = [...new Set(ports.map(({ address }) => address))].filter((one) => one !== '');
+  const specific = named.filter((one) => one !== '0.0.0.0' && one !== '::');
+  if (specific.length > 1) return specific.findLast(isLoopback);
+  return specific[0] ?? named.at(-1) ?? '';
+}

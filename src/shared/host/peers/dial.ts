@@ -1,0 +1,189 @@
+/** Finds a task that takes a connection, wherever in the cluster (MSH1 to MSH3). */
+import type { Duplex } from 'node:stream';
+import { PortConfigProtocol } from '../../wire/gen/types.ts';
+import { CompanionPaths } from './companion-paths.ts';
+import { choose, Suspects } from './core/choose.ts';
+import { LEASE_SECONDS } from './core/restart-rules.ts';
+import type { Destination, ServedPort, Backend, Backends } from './core/backends.ts';
+import { Hold, HOLD_MS } from './hold.ts';
+import { PendingConnections } from './pending-connections.ts';
+import { datagramStream } from './datagrams.ts';
+import type { Peer, Peers } from './peers.ts';
+import { TaskSocket } from './task-socket.ts';
+
+/** What a task gets to take a connection. */
+const CONNECT_MS = 1000;
+const KEEPALIVE_MS = 60_000;
+
+/** Connects within a second; undefined when nobody takes the connection. */
+function reach(socket: TaskSocket, host: string, port: number): Promise<Duplex | undefined> {
+  return new Promise((resolve) => {
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, KEEPALIVE_MS);
+    socket.connect({ host, port });
+    const timer = setTimeout(() => socket.destroy(), CONNECT_MS);
+    socket.on('error', () => socket.destroy());
+    socket.once('connect', () => {
+      clearTimeout(timer);
+      resolve(socket);
+    });
+    socket.once('close', () => {
+      clearTimeout(timer);
+      resolve(undefined);
+    });
+  });
+}
+
+export class Dialler {
+  readonly #backends: Backends;
+  readonly #peers: Peers;
+  readonly #companions: CompanionPaths;
+  readonly #suspects = new Suspects();
+  readonly #holds = new Map<string, Hold>();
+  /** Ways of datagrams by task: nothing else would tell a client that his task has ended. */
+  readonly #datagrams = new Map<string, Set<Duplex>>();
+  readonly #pending = new PendingConnections();
+  #turn = 0;
+  #isEnded = false;
+
+  constructor(backends: Backends, peers: Peers) {
+    this.#backends = backends;
+    this.#peers = peers;
+    this.#companions = new CompanionPaths(peers);
+  }
+
+  /** A task came or went: who waits may have better luck. */
+  retry(): void {
+    for (const hold of this.#holds.values()) hold.release();
+  }
+
+  /** Clients of this task that come by UDP go to another from now on. */
+  leave(taskId: string): void {
+    for (const stream of this.#datagrams.get(taskId) ?? []) stream.destroy();
+  }
+
+  /** Resolves when these tasks have answered every connection that they have, or time is up. */
+  answered(taskIds: readonly string[], withinMs: number): Promise<void> {
+    return this.#pending.over(taskIds, withinMs);
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    for (const hold of this.#holds.values()) hold.end();
+  }
+
+  /**
+   * A task's side of the connection, as soon as one takes it; undefined when none does in time.
+   *
+   * @param mayWait asked before the connection is held
+   */
+  async anywhere(port: ServedPort, mayWait: () => boolean): Promise<Duplex | undefined> {
+    const holdMs = port.holdSeconds === 0 ? HOLD_MS : port.holdSeconds * 1000;
+    const startMs = performance.now();
+    for (;;) {
+      const found = await this.#try(() => this.#backends.everywhere(port), port, port.localFirst);
+      const hold = this.#holds.get(port.serviceId);
+      if (found !== undefined) {
+        hold?.release();
+        return found;
+      }
+      const isRestart = port.holdSeconds === 0 && this.#awaitsRestart(port);
+      const untilMs = startMs + (isRestart ? LEASE_SECONDS * 1000 : holdMs);
+      if (this.#isEnded || !mayWait() || !(await this.#wait(port.serviceId, untilMs)))
+        return undefined;
+    }
+  }
+
+  /** Whether the leader counts a task on a node that is down, or on this one before it has found the task again. */
+  #awaitsRestart(port: ServedPort): boolean {
+    const isDown = (backend: Backend): boolean =>
+      backend.to === 'peer' && !this.#peers.isConnected(backend.address);
+    return (
+      this.#backends.lacksOwnTasks(port.serviceId) || this.#backends.everywhere(port).some(isDown)
+    );
+  }
+
+  /** The same among this node's own tasks, for another node, which then asks elsewhere. */
+  async here(destination: Destination): Promise<Duplex | undefined> {
+    return this.#try(() => this.#backends.here(destination), destination, false);
+  }
+
+  async #wait(serviceId: string, untilMs: number): Promise<boolean> {
+    const hold = this.#holds.get(serviceId) ?? new Hold();
+    this.#holds.set(serviceId, hold);
+    const mayTry = await hold.wait(untilMs);
+    if (hold.size === 0) this.#holds.delete(serviceId);
+    return mayTry;
+  }
+
+  async #try(
+    currentBackends: () => readonly Backend[],
+    destination: Destination,
+    localFirst: boolean,
+  ): Promise<Duplex | undefined> {
+    const tried = new Set<string>();
+    this.#turn += 1;
+    for (;;) {
+      const question = { backends: currentBackends(), tried, suspects: this.#suspects, localFirst };
+      const backend = choose({ ...question, turn: this.#turn, nowMs: performance.now() });
+      if (backend === undefined) return undefined;
+      tried.add(backend.key);
+      const found = await this.#go(backend, destination);
+      if (found === undefined) this.#suspects.mark(backend.key, performance.now());
+      else this.#suspects.clear(backend.key);
+      if (found !== undefined) return found;
+    }
+  }
+
+  #go(backend: Backend, destination: Destination): Promise<Duplex | undefined> {
+    if (backend.to === 'peer') {
+      return this.#peers.reach({ nodeId: backend.key, address: backend.address }, destination);
+    }
+    if (backend.to === 'task' || backend.companion === undefined) {
+      return this.#direct(backend, destination);
+    }
+    const peer = { nodeId: backend.key, address: backend.companion };
+    return this.#toEquipped(peer, () => this.#direct(backend, destination), destination);
+  }
+
+  /** An engine with a companion is reached either way (MSH20). */
+  async #toEquipped(
+    peer: Peer,
+    viaEngine: () => Promise<Duplex | undefined>,
+    destination: Destination,
+  ): Promise<Duplex | undefined> {
+    if (!this.#companions.isPreferred(peer, performance.now())) {
+      return (await viaEngine()) ?? (await this.#peers.reach(peer, destination));
+    }
+    const found = await this.#peers.reach(peer, destination);
+    if (found === undefined) this.#companions.failed(peer, performance.now());
+    return found ?? (await viaEngine());
+  }
+
+  #direct(
+    backend: Exclude<Backend, { to: 'peer' }>,
+    destination: Destination,
+  ): Promise<Duplex | undefined> {
+    const isUdp = destination.protocol === PortConfigProtocol.UDP;
+    if (isUdp) return this.#datagram(backend);
+    const socket = TaskSocket.make();
+    if (backend.to === 'task') this.#pending.add(backend.key, socket.answered);
+    return reach(socket, backend.host, backend.port);
+  }
+
+  async #datagram({
+    key,
+    host,
+    port,
+  }: Exclude<Backend, { to: 'peer' }>): Promise<Duplex | undefined> {
+    const stream = await datagramStream(host, port);
+    if (stream === undefined) return undefined;
+    const all = this.#datagrams.get(key) ?? new Set();
+    this.#datagrams.set(key, all.add(stream));
+    stream.once('close', () => {
+      all.delete(stream);
+      if (all.size === 0) this.#datagrams.delete(key);
+    });
+    return stream;
+  }
+}

@@ -1,0 +1,56 @@
+/** This node's tasks as backends for HTTP requests. Only a task's own node has connections to it (EDG9). */
+import type { Target } from '../../../lanes/edge.ts';
+import { Suspects } from '../core/choose.ts';
+import { Endpoint } from './endpoint.ts';
+import { destinationKey, Rotation } from './rotation.ts';
+
+const keyOf = ({ taskId, target, host, port }: Target): string =>
+  `${taskId} ${target} ${host} ${port}`;
+
+export class Gateway {
+  readonly suspects = new Suspects();
+  #endpoints = new Map<string, Endpoint>();
+  /** Also the retired ones that still have requests, with their tasks. */
+  readonly #taskIds = new Map<Endpoint, string>();
+  readonly #finishing = new Map<string, PromiseWithResolvers<void>>();
+  #rotations = new Map<string, Rotation>();
+
+  /** Resolves once the task has no request in progress. */
+  async finish(taskId: string): Promise<void> {
+    if (!this.#isBusy(taskId)) return;
+    await this.#finishing.getOrInsert(taskId, Promise.withResolvers()).promise;
+  }
+
+  /** Undefined unless a route names the port and this node has a healthy task of the service. */
+  rotation(serviceId: string, port: number): Rotation | undefined {
+    return this.#rotations.get(destinationKey(serviceId, port));
+  }
+
+  setTargets(targets: readonly Target[]): void {
+    const before = this.#endpoints;
+    const after = (this.#endpoints = new Map<string, Endpoint>());
+    const groups = Map.groupBy(targets, (each) => destinationKey(each.serviceId, each.target));
+    this.#rotations = new Map();
+    for (const [destination, group] of groups) {
+      const endpoints = group.map((target) => before.get(keyOf(target)) ?? this.#open(target));
+      for (const endpoint of endpoints) after.set(endpoint.key, endpoint);
+      this.#rotations.set(destination, new Rotation(endpoints, this.suspects));
+    }
+    for (const [key, endpoint] of before) if (!after.has(key)) endpoint.retire();
+  }
+
+  #open(target: Target): Endpoint {
+    const endpoint = new Endpoint(keyOf(target), target, () => {
+      this.#taskIds.delete(endpoint);
+      if (!this.#finishing.has(target.taskId) || this.#isBusy(target.taskId)) return;
+      this.#finishing.get(target.taskId)?.resolve();
+      this.#finishing.delete(target.taskId);
+    });
+    this.#taskIds.set(endpoint, target.taskId);
+    return endpoint;
+  }
+
+  #isBusy(taskId: string): boolean {
+    return this.#taskIds.values().some((id) => id === taskId);
+  }
+}

@@ -1,0 +1,165 @@
+/**
+ * Takes connections of other nodes, for this node's own tasks alone: nothing is passed on twice, and
+ * nothing but what controllers opened is reached (MSH7).
+ */
+import {
+  createSecureServer,
+  type Http2SecureServer,
+  type Http2Session,
+  type Http2Stream,
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2';
+import { TLSSocket } from 'node:tls';
+import type { Duplex } from 'node:stream';
+import { PortConfigProtocol } from '../../wire/gen/types.ts';
+import { pipeBoth, cut } from './pipe-both.ts';
+import type { Destination } from './core/backends.ts';
+import { PEER, REQUEST_PATH } from './peer-limits.ts';
+import type { PeerRequests } from './peer-requests.ts';
+import { nodeOf } from './peers.ts';
+import type { PortLimits } from './port-limits.ts';
+import type { OnActivity, Traffic } from './traffic.ts';
+import { relayToVolumes, VOLUMES_PATH } from './volume-relay.ts';
+
+/** The node's certificate with its key, and the root that all others' must stand on; PEM. */
+export type ShownIdentity = {
+  readonly clusterId: string;
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string;
+};
+
+export type PeerServerOptions = {
+  readonly identity: ShownIdentity;
+  /** Whether the node was removed from the cluster. */
+  readonly isRevoked: (nodeId: string) => boolean;
+  readonly reach: (destination: Destination) => Promise<Duplex | undefined>;
+  readonly requests: Pick<PeerRequests, 'serve'>;
+  readonly host: { readonly limits: PortLimits; readonly traffic: Traffic };
+  /** Where the volumes thread accepts transfers. */
+  readonly transferSocket?: string | undefined;
+};
+
+export class PeerServer {
+  readonly #options: PeerServerOptions;
+  readonly #server: Http2SecureServer;
+  /** With the node at the other end; empty for somebody else. */
+  readonly #sessions = new Map<Http2Session, string>();
+  #clusterId: string;
+
+  constructor(options: PeerServerOptions) {
+    const { clusterId, ...secrets } = options.identity;
+    this.#options = options;
+    this.#clusterId = clusterId;
+    this.#server = createSecureServer({
+      ...secrets,
+      requestCert: true,
+      rejectUnauthorized: true,
+      minVersion: 'TLSv1.3',
+      settings: {
+        initialWindowSize: PEER.streamWindow,
+        maxConcurrentStreams: PEER.streams,
+      },
+      maxSessionMemory: PEER.sessionMegabytes,
+      streamResetBurst: PEER.resetsPerSecond,
+      streamResetRate: PEER.resetsPerSecond,
+    });
+    this.#server.on('session', (session) => {
+      this.#sessions.set(session, this.#callerOf(session));
+      session.setLocalWindowSize(PEER.sessionWindow);
+      session.on('error', () => session.destroy());
+      session.once('close', () => this.#sessions.delete(session));
+    });
+    this.#server.on('stream', (stream, headers) => {
+      if (isAnswerable(stream)) void this.#serve(stream, headers);
+    });
+    this.#server.on('tlsClientError', (_error, socket) => socket.destroy());
+  }
+
+  /** Resolves with the port. Rejects when it cannot be had. */
+  async listen(host: string, port: number): Promise<number> {
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    this.#server.once('error', reject);
+    this.#server.listen({ host, port }, resolve);
+    await promise.finally(() => this.#server.off('listening', resolve));
+    this.#server.off('error', reject);
+    this.#server.on('error', () => undefined);
+    const address = this.#server.address();
+    return typeof address === 'object' && address !== null ? address.port : 0;
+  }
+
+  renew({ clusterId, ...secrets }: ShownIdentity): void {
+    this.#clusterId = clusterId;
+    this.#server.setSecureContext({ ...secrets, minVersion: 'TLSv1.3' });
+  }
+
+  /** Other nodes send new connections elsewhere from now on; open ones continue. */
+  stopAccepting(): void {
+    this.#server.close();
+    for (const session of this.#sessions.keys()) session.close();
+  }
+
+  close(): void {
+    this.#server.close();
+    for (const session of this.#sessions.keys()) session.destroy();
+  }
+
+  #callerOf({ socket }: ServerHttp2Session): string {
+    const certificate = socket instanceof TLSSocket ? socket.getPeerCertificate() : undefined;
+    return certificate === undefined ? '' : nodeOf(certificate, this.#clusterId);
+  }
+
+  async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
+    stream.on('error', () => stream.destroy());
+    const refuse = (status: number): void => {
+      if (!stream.destroyed) stream.respond({ ':status': status }, { endStream: true });
+    };
+    const caller = (stream.session && this.#sessions.get(stream.session)) ?? '';
+    if (caller === '' || this.#options.isRevoked(caller)) {
+      refuse(403);
+      return;
+    }
+    const path = headers[':path'] ?? '';
+    if (path === REQUEST_PATH) {
+      const { requests, host } = this.#options;
+      if (!requests.serve(stream, headers, host.limits)) refuse(503);
+      return;
+    }
+    const { transferSocket } = this.#options;
+    if (path === VOLUMES_PATH && transferSocket !== undefined) {
+      relayToVolumes(stream, caller, transferSocket);
+      return;
+    }
+    const [, serviceId = '', protocol, target] = path.split('/');
+    const destination = { serviceId, protocol: Number(protocol), target: Number(target) };
+    const onActivity = this.#admit(stream, destination);
+    const task = onActivity && (await this.#options.reach(destination));
+    if (onActivity === undefined || task === undefined) {
+      refuse(503);
+    } else if (stream.destroyed) {
+      task.destroy();
+    } else {
+      stream.respond({ ':status': 200 });
+      onActivity(false);
+      pipeBoth(stream, task, (_bytes, isFromClient) => onActivity(isFromClient));
+    }
+  }
+
+  /** Counts the stream against its port's limit until it closes. Undefined if there is no room for it. */
+  #admit(stream: Duplex, destination: Destination): OnActivity | undefined {
+    const { limits, traffic } = this.#options.host;
+    if (destination.protocol === PortConfigProtocol.UDP) {
+      const flow = limits.flow(destination, () => cut(stream));
+      if (flow !== undefined) stream.once('close', flow.release);
+      return flow?.touch;
+    }
+    const free = limits.connection(destination);
+    if (free === undefined) return undefined;
+    stream.once('close', free);
+    return traffic.add(stream);
+  }
+}
+
+const isAnswerable = (stream: Http2Stream): stream is ServerHttp2Stream => 'respond' in stream;

@@ -1,0 +1,89 @@
+/** A request that came over HTTP/2. */
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import type { Readable } from 'node:stream';
+import { cutOff } from '../../shared/host/peers/http/streams.ts';
+import type { Client, ClientEvents, Connection, ResponseHead, Rest } from './incoming.ts';
+
+export class Http2Client implements Client {
+  readonly connection: Connection;
+  readonly method: string;
+  readonly authority: string;
+  readonly target: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly rawHeaders: readonly string[];
+  readonly hasBody: boolean;
+  /** Browsers open an HTTP/1.1 connection for a WebSocket, because extended CONNECT is not offered. */
+  readonly isWebSocket = false;
+  readonly #stream: ServerHttp2Stream;
+  #hasTrailers = false;
+
+  constructor(
+    connection: Connection,
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    rawHeaders: readonly string[],
+  ) {
+    this.connection = connection;
+    this.method = headers[':method'] ?? '';
+    this.authority = headers[':authority'] ?? headers.host ?? '';
+    this.target = headers[':path'] ?? '';
+    this.headers = headers;
+    this.rawHeaders = rawHeaders;
+    this.hasBody = !stream.endAfterHeaders && headers['content-length'] !== '0';
+    this.#stream = stream;
+  }
+
+  get isGone(): boolean {
+    return this.#stream.destroyed || this.#stream.closed;
+  }
+
+  watch(events: ClientEvents): void {
+    this.#stream.on('drain', () => events.onDrain()).on('close', () => events.onClose());
+  }
+
+  body(): Readable {
+    if (this.headers.expect !== undefined && !this.isGone) {
+      this.#stream.additionalHeaders({ ':status': 100 });
+    }
+    return this.#stream;
+  }
+
+  head(status: number, headers: ResponseHead, rest: Rest): void {
+    if (this.isGone) return;
+    this.#hasTrailers = rest === 'body and trailers';
+    headers[':status'] = String(status);
+    this.#stream.respond(headers, {
+      endStream: rest === 'nothing',
+      waitForTrailers: this.#hasTrailers,
+    });
+  }
+
+  write(chunk: Buffer): boolean {
+    // Node.js ends the stream with the headers if the status allows no body.
+    return this.isGone || this.#stream.writableEnded || this.#stream.write(chunk);
+  }
+
+  end(trailers: ResponseHead = {}): void {
+    const stream = this.#stream;
+    if (this.isGone) return;
+    if (this.#hasTrailers) stream.once('wantTrailers', () => this.#sendTrailers(trailers));
+    stream.end();
+  }
+
+  upgrade(): undefined {
+    return undefined;
+  }
+
+  cut(): void {
+    cutOff(this.#stream);
+  }
+
+  #sendTrailers(trailers: ResponseHead): void {
+    try {
+      this.#stream.sendTrailers(trailers);
+    } catch {
+      // They are invalid in HTTP/2, and the response is incomplete without them.
+      this.cut();
+    }
+  }
+}

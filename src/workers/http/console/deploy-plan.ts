@@ -1,0 +1,57 @@
+/** Plans the deploy of an upload, and starts a plan. Plans stay on the manager, because their steps contain secrets. */
+import { planDeploy } from '../../../shared/client/deploy/plan.ts';
+import { hasClientCode } from '../../../shared/client/errors.ts';
+import type { DeployInput, DeployPlan } from '../../../shared/console/protocol.ts';
+import { PROBLEMS_MAX } from '../../../shared/stack/problems.ts';
+import { ApiError } from '../docker/errors.ts';
+import type { Response } from '../docker/responses.ts';
+import type { ConsoleRequest } from '../api/handler.ts';
+import { changeRow, DeployRun, type Planned } from './deploy-run.ts';
+import { eventStream } from './event-stream.ts';
+import { requireAccess, requireWholeCluster } from './session.ts';
+import { SingleUse } from './single-use.ts';
+import { readInThread } from './upload-thread.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { warningText } from '../../../shared/client/deploy/volume-warnings.ts';
+
+const plans = new SingleUse<Planned>(600_000, 4);
+
+export function requireDeployer({ token }: ConsoleRequest): void {
+  requireAccess(token, 'admin', 'deploy');
+  requireWholeCluster(token, 'deploy');
+}
+
+export async function planUpload(request: ConsoleRequest, input: DeployInput): Promise<DeployPlan> {
+  const { cluster, token, signal } = request;
+  const { desired, errors, warnings } = await readInThread(input, signal);
+  const refusal = (texts: readonly string[]): DeployPlan => ({
+    id: null,
+    errors: texts.slice(0, PROBLEMS_MAX + 1),
+    warnings,
+    changes: [],
+  });
+  if (desired === undefined) return refusal(errors);
+  try {
+    const plan = await planDeploy(cluster, desired, { prune: input.prune });
+    if (plan.refusals.length > 0) return refusal(plan.refusals.map(({ text }) => text));
+    const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
+    const id = plans.add(token.id, { desired, plan, prune: input.prune });
+    return {
+      id,
+      errors,
+      warnings: [...warnings, ...cautions.map(warningText)],
+      changes: plan.changes.map(changeRow),
+    };
+  } catch (error) {
+    if (!hasClientCode(error, 'refused')) throw error;
+    return refusal(error.message.split('\n'));
+  }
+}
+
+export function applyPlan(request: ConsoleRequest, id: string): Response {
+  const planned = plans.take(id, request.token.id);
+  if (planned === undefined) {
+    throw new ApiError(404, 'the plan has expired or was already applied; make a new one');
+  }
+  return eventStream(request, (wake) => [new DeployRun(request, planned, wake)]);
+}

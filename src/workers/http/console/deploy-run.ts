@@ -1,0 +1,158 @@
+/** Applies a plan and follows its rollout. It runs to its end even if the page is closed. */
+import { apply, removeKeptNetworks } from '../../../shared/client/deploy/apply.ts';
+import type { Change, DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
+import { followRollout, type RolloutEvent } from '../../../shared/client/rollout.ts';
+import type {
+  DeployedService,
+  DeployOutcome,
+  PlannedChange,
+} from '../../../shared/console/protocol.ts';
+import { ApiError } from '../docker/errors.ts';
+import { reportedFailure } from '../api/errors.ts';
+import type { ConsoleRequest } from '../api/handler.ts';
+import { frame, type FrameSource } from './event-stream.ts';
+import { clipped } from './rows.ts';
+import { checkedControl } from '../../../shared/client/features.ts';
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { type Warning, warningText } from '../../../shared/client/deploy/volume-warnings.ts';
+
+/** As `skein stack deploy` waits by default. */
+const TIMEOUT_MS = 600_000;
+const DEPLOYS_MAX = 16;
+
+export type Planned = {
+  readonly desired: DesiredStack;
+  readonly plan: Plan;
+  readonly prune: boolean;
+};
+
+export const changeRow = ({ action, kind, name, details = [] }: Change): PlannedChange => ({
+  action,
+  kind,
+  name,
+  details,
+});
+
+const outcomeOf = ({ code }: ClientError): DeployOutcome =>
+  code === 'rolled-back' || code === 'paused' || code === 'timeout' ? code : 'failed';
+
+function after(before: DeployedService, event: RolloutEvent): DeployedService {
+  if (event.type === 'progress') {
+    const { ready, wanted, problem } = event.progress;
+    return { ...before, ready, wanted, reason: clipped(problem) };
+  }
+  if (event.type === 'task-failed') {
+    const lines = event.output.lines.map((line) => clipped(line.replace(/\r?\n$/, '')));
+    return {
+      ...before,
+      output: { task: event.task.name, lines, error: event.output.error ?? null },
+    };
+  }
+  if (event.type === 'converged') {
+    const { message = '', command = '' } = event.warning ?? {};
+    return { ...before, outcome: 'deployed', reason: message, command };
+  }
+  const reason = clipped(event.error.message);
+  const command = event.diagnosis?.command ?? '';
+  return { ...before, outcome: outcomeOf(event.error), reason, command };
+}
+
+let running = 0;
+
+export class DeployRun implements FrameSource {
+  isDone = false;
+  readonly #wake: () => void;
+  /** The frames that have not been taken. A later one replaces an earlier one with its key. */
+  readonly #pending = new Map<string, string>();
+  #hasEnded = false;
+
+  constructor({ cluster, onError }: ConsoleRequest, planned: Planned, wake: () => void) {
+    if (running >= DEPLOYS_MAX) {
+      throw new ApiError(
+        429,
+        `this manager follows its limit of ${DEPLOYS_MAX} deploys; try again later`,
+      );
+    }
+    running += 1;
+    this.#wake = wake;
+    void this.#run({ ...cluster, control: checkedControl(cluster) }, planned)
+      .catch((error: unknown) => {
+        const { code, message } = reportedFailure(error, onError);
+        // Only the library's own refusals and failures are a result. After any other error it is unknown.
+        const isResult = error instanceof ClientError && error.code !== 'unavailable';
+        return frame(
+          isResult
+            ? { type: 'result', outcome: 'failed', message }
+            : { type: 'error', code, message },
+        );
+      })
+      .then((last) => {
+        running -= 1;
+        this.#hasEnded = true;
+        return this.#set('result', last);
+      });
+  }
+
+  take(): string {
+    const text = [...this.#pending.values()].join('');
+    this.#pending.clear();
+    this.isDone = this.#hasEnded;
+    return text;
+  }
+
+  #set(key: string, text: string): void {
+    this.#pending.set(key, text);
+    this.#wake();
+  }
+
+  #warn(key: string, warnings: readonly Warning[]): void {
+    const texts = warnings.map(warningText);
+    if (texts.length > 0) this.#set(key, frame({ type: 'warnings', texts }));
+  }
+
+  /** Returns the last frame. */
+  async #run(
+    cluster: ConsoleRequest['cluster'],
+    { desired, plan, prune }: Planned,
+  ): Promise<string> {
+    const applied = await apply(cluster, plan);
+    this.#set('applied', frame({ type: 'applied', changes: applied.changes.map(changeRow) }));
+    const warnings = deployWarnings(cluster, desired);
+    this.#warn('ports', await warnings.afterApply(applied.services.map(({ id }) => id)));
+    const services = new Map<string, DeployedService>();
+    const failures: Extract<RolloutEvent, { type: 'failed' }>[] = [];
+    for await (const event of followRollout(cluster, applied.services, { timeoutMs: TIMEOUT_MS })) {
+      const { name } = event.service;
+      const empty = {
+        name,
+        outcome: null,
+        ready: 0,
+        wanted: 0,
+        reason: '',
+        command: '',
+        output: null,
+      };
+      const service = after(services.get(name) ?? empty, event);
+      if (event.type === 'failed') failures.push(event);
+      if (deepEqual(service, services.get(name))) continue;
+      services.set(name, service);
+      this.#set(`service ${name}`, frame({ type: 'service', service }));
+    }
+    const cause = failures.find(({ diagnosis }) => diagnosis?.code !== 'dependency-failed');
+    const { error } = cause ?? failures[0] ?? {};
+    if (error !== undefined) {
+      const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
+      return frame({
+        type: 'result',
+        outcome: outcomeOf(error),
+        message: clipped(error.message) + more,
+      });
+    }
+    this.#warn('volumes', await warnings.afterRollout());
+    if (prune) await removeKeptNetworks(cluster, desired, applied);
+    const count = services.size === 1 ? '1 service is' : `${services.size} services are`;
+    return frame({ type: 'result', outcome: 'deployed', message: `${count} up to date` });
+  }
+}

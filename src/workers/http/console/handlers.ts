@@ -1,0 +1,62 @@
+/** The handlers of the console's requests. */
+import { WebSocketServer } from 'ws';
+import {
+  type Calls,
+  type Streams,
+  TERMINAL_MESSAGE_BYTES,
+} from '../../../shared/console/protocol.ts';
+import { json, type Response } from '../docker/responses.ts';
+import type { ConsoleRequest, PublicRequest, Upgrade } from '../api/handler.ts';
+import { act } from './actions.ts';
+import { applyPlan, planUpload, requireDeployer } from './deploy-plan.ts';
+import { liveStream } from './live.ts';
+import { pastLines } from './logs.ts';
+import { parse } from './requests.ts';
+import { logIn, logOut, requireAccess, sessionOf } from './session.ts';
+import { issueTicket, TerminalSession } from './terminal.ts';
+
+export type TokenCall = Exclude<keyof Calls | keyof Streams, 'login'>;
+
+export const HANDLERS: Readonly<
+  Record<TokenCall, (request: ConsoleRequest) => Response | Promise<Response>>
+> = {
+  session: ({ token }) => json(sessionOf(token)),
+  logout: (request) => logOut(request).then(() => json({})),
+  action: async (request) => {
+    requireAccess(request.token, 'operator', 'change services or nodes');
+    await act(request, parse('action', request.body));
+    return json({});
+  },
+  logs: async (request) => {
+    requireAccess(request.token, 'logs', 'read logs');
+    return json(await pastLines(request, parse('logs', request.body)));
+  },
+  ticket: async (request) => {
+    requireAccess(request.token, 'exec', 'open a terminal');
+    return json(await issueTicket(request, parse('ticket', request.body)));
+  },
+  live: (request) => liveStream(request, parse('live', request.body)),
+  plan: async (request) => {
+    requireDeployer(request);
+    return json(await planUpload(request, parse('plan', request.body)));
+  },
+  apply: (request) => {
+    requireDeployer(request);
+    return applyPlan(request, parse('apply', request.body).plan);
+  },
+};
+
+export const login = async (request: PublicRequest): Promise<Response> =>
+  json({ token: await logIn(request, parse('login', request.body).code) });
+
+// Browsers send no pings, and answering them would queue output for a client that does not read.
+const sockets = new WebSocketServer({
+  noServer: true,
+  clientTracking: false,
+  autoPong: false,
+  maxPayload: TERMINAL_MESSAGE_BYTES,
+});
+
+export function openTerminal({ incoming, socket, head, onError }: Upgrade): void {
+  sockets.handleUpgrade(incoming, socket, head, (ws) => new TerminalSession(ws, onError));
+}

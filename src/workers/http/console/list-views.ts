@@ -1,0 +1,172 @@
+/** The views of the cluster's status, of all services and of all nodes. */
+import { clusterStatus, memberState } from '../../../shared/client/cluster-status.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { serviceRows } from '../../../shared/client/lists.ts';
+import { nodesInOrder } from '../../../shared/client/node-text.ts';
+import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
+import {
+  type ClusterView,
+  type NodesView,
+  PAGE_ROWS,
+  type ServicesView,
+} from '../../../shared/console/views.ts';
+import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
+import type { ProblemList } from '../../../shared/wire/gen/problems.ts';
+import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
+import { causesFirst, clipped, nodeRow, problemRow, serviceRow } from './rows.ts';
+import type { ViewContext, ViewSource } from './shared-view.ts';
+import { SideData } from './side-data.ts';
+
+/** Just under the interval at which an unchanged view is read again. */
+export const USAGE_MS = 4000;
+const NOTES_MAX = 10;
+
+export type ListQuery = { readonly filter: string; readonly offset: number };
+
+export class Problems extends SideData<ProblemList> {
+  constructor(context: ViewContext) {
+    super(context, 'problems', 1000);
+  }
+
+  follow({ problems }: Cluster): Promise<void> {
+    return this.refresh((signal) => problems.WatchProblems({}, { signal }));
+  }
+
+  /** Whether an object has a problem; undefined if that is unknown. */
+  tester(): (objectId: string) => boolean | undefined {
+    const ids = new Set(this.last?.problems.map(({ objectId }) => objectId));
+    return (id) => ids.has(id) || (this.value?.stale === false ? false : undefined);
+  }
+}
+
+export function notesOf(
+  problems: Problems,
+  usage: SideData<GetUsageResponse>,
+  ...others: readonly string[]
+): readonly string[] {
+  const all = new Set([
+    ...problems.notes,
+    ...others,
+    ...usage.notes,
+    ...(problems.value?.warnings ?? []),
+    ...(usage.value?.notes.map(({ text }) => text) ?? []),
+  ]);
+  const more = all.size > NOTES_MAX ? [`and ${all.size - NOTES_MAX} more`] : [];
+  return [...all.values().take(NOTES_MAX), ...more].map((text) => clipped(text));
+}
+
+function quorumOf(response: StatusResponse): ClusterView['quorum'] {
+  const { leader, works, answering, needed, problem, members } = clusterStatus(response);
+  const managers = members.map((row) => ({
+    id: row.nodeId,
+    name: row.name,
+    address: row.address,
+    state: memberState(row),
+    isLeader: row.leads,
+    isReachable: row.answers,
+    lag: row.lag ?? null,
+    error: row.error,
+  }));
+  return {
+    leader: leader?.name ?? null,
+    works,
+    answering,
+    needed,
+    problem: problem ?? null,
+    managers,
+  };
+}
+
+export function clusterView(context: ViewContext, isLimited: boolean): ViewSource<ClusterView> {
+  const problems = new Problems(context);
+  const { signal } = context;
+  return {
+    read: async (cluster) => {
+      void problems.follow(cluster);
+      const status = isLimited
+        ? undefined
+        : await cluster.operations.Status({ withPeers: true }, { signal });
+      return () => ({
+        manager: status?.manager.hostname ?? '',
+        quorum: status === undefined ? null : quorumOf(status),
+        problemCount: problems.value?.problems.length ?? null,
+      });
+    },
+  };
+}
+
+export function servicesView(context: ViewContext, query: ListQuery): ViewSource<ServicesView> {
+  const problems = new Problems(context);
+  const usage = new SideData<GetUsageResponse>(context, 'usage', USAGE_MS);
+  return {
+    scope: () => ({ kinds: ['service', 'task', 'node'] }),
+    read: async (cluster) => {
+      const [page] = await Promise.all([
+        cluster.pages.ListServicePage(query, { signal: context.signal }),
+        problems.follow(cluster),
+      ]);
+      const unordered = await serviceRows(cluster, page.services);
+      const byId = new Map(unordered.map((row) => [row.service.id, row]));
+      const serviceIds = page.services.map(({ id }) => id);
+      const rows = serviceIds.flatMap((id) => byId.get(id) ?? []);
+      if (rows.length > 0) {
+        void usage.refresh((signal) => cluster.usage.GetUsage({ serviceIds }, { signal }));
+      }
+      return () => {
+        const hasProblem = problems.tester();
+        const used = new Map(usage.value?.services.map((each) => [each.serviceId, each.used]));
+        return {
+          problems: causesFirst(problems.last?.problems ?? [])
+            .slice(0, PAGE_ROWS)
+            .map(problemRow),
+          problemCount: problems.value?.problems.length ?? null,
+          services: rows.map((row) =>
+            serviceRow(row, hasProblem(row.service.id), used.get(row.service.id)),
+          ),
+          paging: { offset: page.offset, total: page.matching },
+          serviceCount: page.total,
+          notes: notesOf(problems, usage),
+        };
+      };
+    },
+  };
+}
+
+export function nodesView(
+  context: ViewContext,
+  { filter, offset }: ListQuery,
+): ViewSource<NodesView> {
+  const problems = new Problems(context);
+  const matches = wordFilter(filter);
+  // It also has the task counts, which show the progress of a drain.
+  const usage = new SideData<GetUsageResponse>(context, 'usage', 0);
+  return {
+    scope: () => ({ kinds: ['task', 'node'] }),
+    read: async (cluster) => {
+      const [{ nodes }] = await Promise.all([
+        cluster.control.ListNodes({}, { signal: context.signal }),
+        problems.follow(cluster),
+      ]);
+      const matching = nodes.filter((node) => {
+        const { name, address, role, status, availability } = nodeRow(node, undefined);
+        return matches([name, address, role, status, availability]);
+      });
+      const { rows, paging } = pageOf(nodesInOrder(matching), offset);
+      const request = { nodeIds: rows.map(({ id }) => id), withNodes: true };
+      if (rows.length > 0)
+        void usage.refresh((signal) => cluster.usage.GetUsage(request, { signal }));
+      return () => {
+        const hosts = new Map(usage.value?.nodes.map((each) => [each.nodeId, each]));
+        const own =
+          problems.last?.problems.filter(({ kind }) => kind !== 'service' && kind !== 'volume') ??
+          [];
+        return {
+          problems: own.slice(0, PAGE_ROWS).map(problemRow),
+          nodes: rows.map((node) => nodeRow(node, hosts.get(node.id))),
+          paging,
+          notes: notesOf(problems, usage),
+        };
+      };
+    },
+  };
+}

@@ -1,0 +1,178 @@
+/** The rows of the console's views. Counts and states come from the functions that the CLI uses. */
+import { eventDetails, requesterText } from '../../../shared/client/event-text.ts';
+import type * as lists from '../../../shared/client/lists.ts';
+import {
+  availabilityWord,
+  managerWord,
+  statusMessage,
+  statusWord,
+} from '../../../shared/client/node-text.ts';
+import { servedPortTexts } from '../../../shared/client/published-ports.ts';
+import { modeWord, replicasText } from '../../../shared/client/service-text.ts';
+import { slotName } from '../../../shared/client/task-order.ts';
+import { doubtOf, errorText, imageOf, stateWord } from '../../../shared/client/task-text.ts';
+import type {
+  Amounts,
+  EventRow,
+  Health,
+  NodeRow,
+  ProblemRow,
+  ServiceRow,
+  TaskRow,
+} from '../../../shared/console/views.ts';
+import { scheduleOf } from '../../../shared/model/schedule.ts';
+import { isStopped } from '../../../shared/model/stopped.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import { unpinned } from '../../../shared/spec/image-names.ts';
+import { wordFor } from '../../../shared/spec/message-json.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { HistoryEvent } from '../../../shared/wire/gen/events.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { Problem } from '../../../shared/wire/gen/problems.ts';
+import { NodeRole, TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
+import type { CpuAndMemory, HostUsage } from '../../../shared/wire/gen/usage.ts';
+
+const { UPDATING, ROLLBACK_STARTED } = UpdateStatusUpdateState;
+
+const TEXT_MAX = 2000;
+
+/** Nodes and users choose these texts, so a page of rows would otherwise have no bounded size. */
+export const clipped = (text: string, max = TEXT_MAX): string =>
+  text.length > max ? `${text.slice(0, max).toWellFormed()}…` : text;
+
+export const timeOf = (time: Parameters<typeof millisOf>[0]): number | null =>
+  Math.round(millisOf(time)) || null;
+
+/** Rounded, so that noise causes no patch. */
+export const cores = (cpus: number): number => Math.round(cpus * 1000) / 1000;
+
+export const amountsOf = (used: CpuAndMemory | undefined): Amounts =>
+  used === undefined
+    ? { cpu: null, memory: null }
+    : { cpu: cores(used.cpus), memory: used.memoryBytes };
+
+export const problemRow = (problem: Problem): ProblemRow => ({
+  id: problem.key,
+  code: problem.code,
+  kind: problem.kind,
+  name: problem.name,
+  stack: problem.stack,
+  since: timeOf(problem.since),
+  tasks: problem.tasks,
+  reason: clipped(problem.reason),
+  command: problem.command,
+});
+
+/** Problems of nodes and of the cluster come first, because they cause those of services. */
+export const causesFirst = (problems: readonly Problem[]): Problem[] =>
+  problems.toSorted((a, b) => Number(a.kind === 'service') - Number(b.kind === 'service'));
+
+/** @param hasProblem undefined while the problems are unknown */
+export function healthOf(row: lists.ServiceRow, hasProblem: boolean | undefined): Health {
+  const { service, status, haltedUpdate } = row;
+  if (status === undefined) return 'unknown';
+  const { runningTasks: running, desiredTasks: desired, completedTasks: completed } = status;
+  if (hasProblem === true || haltedUpdate !== undefined) return running > 0 ? 'degraded' : 'down';
+  if (hasProblem === undefined) return 'unknown';
+  const { spec, updateStatus } = service;
+  if (spec.mode?.case === 'replicatedJob' || spec.mode?.case === 'globalJob') {
+    if (running > 0) return 'changing';
+    if (scheduleOf(spec) !== undefined) return 'idle';
+    const total =
+      spec.mode.case === 'globalJob' ? desired + completed : spec.mode.value.totalCompletions;
+    return completed < total ? 'changing' : 'completed';
+  }
+  if (running === 0 && (desired === 0 || isStopped(spec))) return 'idle';
+  if (updateStatus?.state === UPDATING || updateStatus?.state === ROLLBACK_STARTED)
+    return 'changing';
+  if (running + completed !== desired) return 'changing';
+  return running === 0 ? 'completed' : 'healthy';
+}
+
+export function serviceRow(
+  row: lists.ServiceRow,
+  hasProblem: boolean | undefined,
+  used: CpuAndMemory | undefined,
+): ServiceRow {
+  const { service, status, mesh } = row;
+  const { id, spec, meta, updateStatus } = service;
+  return {
+    id,
+    name: spec.annotations.name,
+    stack: clipped(stackOf(service) ?? ''),
+    mode: modeWord(service),
+    running: status?.runningTasks ?? null,
+    desired: status?.desiredTasks ?? null,
+    replicas: clipped(replicasText(row)),
+    health: healthOf(row, hasProblem),
+    update:
+      updateStatus === undefined
+        ? null
+        : {
+            state: wordFor(UpdateStatusUpdateState, updateStatus.state).replaceAll('_', '-'),
+            message: clipped(updateStatus.message),
+          },
+    image: clipped(unpinned(containerOf(spec).image)),
+    updatedAt: timeOf(meta.updatedAt),
+    ports: servedPortTexts(service, mesh).map((text) => clipped(text)),
+    used: amountsOf(used),
+  };
+}
+
+export function taskRow(row: lists.TaskRow, used: CpuAndMemory | undefined): TaskRow {
+  const { task, node } = row;
+  const { state, timestamp, runtimeStatus } = task.status;
+  return {
+    id: task.id,
+    name: slotName(task),
+    node: clipped(node?.description?.hostname || task.nodeId),
+    image: clipped(unpinned(imageOf(task))),
+    state: stateWord(state),
+    desiredState: stateWord(task.desiredState),
+    doubt: doubtOf(row) ?? null,
+    since: timeOf(timestamp),
+    reason: clipped(errorText(row)),
+    exitCode: state < TaskState.COMPLETE ? null : (runtimeStatus?.value.exitCode ?? null),
+    used: amountsOf(used),
+  };
+}
+
+export function eventRow(event: HistoryEvent, id: string): EventRow {
+  const { kind, action, name, attributes, by } = event;
+  const isGap = kind === 'gap';
+  return {
+    id,
+    time: millisOf(event.time),
+    what: isGap ? 'gap' : `${kind} ${action}`,
+    name,
+    details: clipped(
+      isGap
+        ? `earlier events may be missing: ${attributes['reason']}`
+        : eventDetails(event).join(' '),
+    ),
+    by: by === undefined ? '' : requesterText(by),
+  };
+}
+
+export function nodeRow(node: Node, usage: HostUsage | undefined): NodeRow {
+  const { id, description, status } = node;
+  const resources = description?.resources;
+  return {
+    id,
+    name: clipped(description?.hostname || id),
+    address: clipped(status.addr),
+    role: wordFor(NodeRole, node.role),
+    status: statusWord(node),
+    availability: availabilityWord(node),
+    manager: managerWord(node),
+    message: clipped(statusMessage(node)),
+    engine: clipped(description?.engine?.engineVersion ?? ''),
+    used: amountsOf(usage?.used),
+    reserved: amountsOf(usage?.reserved),
+    total: amountsOf(
+      resources && { cpus: resources.nanoCpus / 1e9, memoryBytes: resources.memoryBytes },
+    ),
+    tasks: usage?.runningTasks ?? null,
+  };
+}

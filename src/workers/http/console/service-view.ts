@@ -1,0 +1,189 @@
+/** The view of one service. */
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { differencesOf } from '../../../shared/client/deploy/differences.ts';
+import { diagnoseTask, taskDiagnoser } from '../../../shared/client/diagnose-task.ts';
+import { serviceRows, type TaskRow } from '../../../shared/client/lists.ts';
+import {
+  type Amounts,
+  type EventRow,
+  PAGE_ROWS,
+  type ServiceView,
+  type UsageSeries,
+} from '../../../shared/console/views.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { containerOf, withContainer, withTask } from '../../../shared/spec/edit.ts';
+import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import type { Resources } from '../../../shared/wire/gen/types.ts';
+import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
+import { notesOf, Problems, USAGE_MS } from './list-views.ts';
+import { clipped, cores, eventRow, problemRow, serviceRow, taskRow, timeOf } from './rows.ts';
+import type { ViewContext, ViewSource } from './shared-view.ts';
+import { SideData } from './side-data.ts';
+
+const EVENTS = { rows: 50, spanMs: 7 * 86_400_000 } as const;
+const SPAN_MS = { hour: 3_600_000, day: 86_400_000 } as const;
+
+const MISSING: ServiceView = {
+  service: null,
+  problems: [],
+  tasks: [],
+  paging: { offset: 0, total: 0 },
+  history: [],
+  historyCount: 0,
+  usage: null,
+  events: [],
+  notes: [],
+};
+
+type Query = {
+  readonly name: string;
+  readonly offset: number;
+  readonly range: keyof typeof SPAN_MS;
+  /** Whether the token is limited to a stack. */
+  readonly isLimited: boolean;
+};
+
+type Events = { readonly rows: readonly EventRow[]; readonly warnings: readonly string[] };
+
+async function* eventsOf(
+  { events }: Cluster,
+  service: string,
+  signal: AbortSignal,
+): AsyncGenerator<Events> {
+  const request = { service, follow: true, since: timestampOf(Date.now() - EVENTS.spanMs) };
+  const warnings = new Set<string>();
+  let rows: readonly EventRow[] = [];
+  let [count, isLive] = [0, false];
+  for await (const response of events.ReadHistory(request, { signal })) {
+    const added = response.events.slice(-EVENTS.rows).map((each) => eventRow(each, `${count++}`));
+    rows = [...added.toReversed(), ...rows].slice(0, EVENTS.rows);
+    for (const warning of response.warnings) warnings.add(warning);
+    isLive ||= response.endOfPast;
+    if (isLive) yield { rows, warnings: [...warnings] };
+  }
+}
+
+async function seriesOf(
+  { usage }: Cluster,
+  serviceId: string,
+  spanMs: number,
+  signal: AbortSignal,
+): Promise<UsageSeries> {
+  const request = { of: 'services', serviceIds: [serviceId], spanMs };
+  const { startMs, stepMs, steps, series } = await usage.GetUsageHistory(request, { signal });
+  const byTime = new Map(series[0]?.points.map((point) => [point.timeMs, point]));
+  const times = Array.from({ length: steps }, (_, at) => startMs + at * stepMs);
+  const points = times.map((time) => byTime.get(time));
+  return {
+    times,
+    cpu: points.map((point) => (point === undefined ? null : cores(point.cpus))),
+    memory: points.map((point) => point?.memoryBytes ?? null),
+  };
+}
+
+const targetsOf = ({ task }: ServiceSpec): string => task.networks.map((n) => n.target).join();
+
+/** Registry logins are left out for every role, as the values of variables are. */
+async function differencesIn({ control }: Cluster, { previousSpec, spec }: Service) {
+  if (previousSpec === undefined) return null;
+  const hasMoved = targetsOf(previousSpec) !== targetsOf(spec);
+  const { networks } = hasMoved ? await control.ListNetworks({}) : { networks: [] };
+  const names = new Map(networks.map((each) => [each.id, each.spec.annotations.name]));
+  const shown = (each: ServiceSpec): ServiceSpec =>
+    withTask(
+      containerOf(each).pullOptions ? withContainer(each, { pullOptions: undefined }) : each,
+      {
+        networks: each.task.networks.map((n) => ({
+          ...n,
+          target: names.get(n.target) ?? n.target,
+        })),
+      },
+    );
+  return differencesOf(shown(previousSpec), shown(spec)).slice(0, PAGE_ROWS);
+}
+
+/** A stack's token gets the scheduler's own words, because the fuller diagnosis describes nodes. */
+async function taskRowMaker({ control }: Cluster, tasks: readonly Task[], isLimited: boolean) {
+  const { nodes } = await control.ListNodes({});
+  const byId = new Map(nodes.map((node) => [node.id, node]));
+  const diagnose = isLimited ? undefined : await taskDiagnoser(control, tasks, nodes);
+  return (task: Task): TaskRow => {
+    const node = byId.get(task.nodeId);
+    return { task, node, diagnosis: diagnose ? diagnose(task) : diagnoseTask(task, node) };
+  };
+}
+
+const perTask = (resources: Resources | undefined): Amounts => ({
+  cpu: (resources?.nanoCpus ?? 0) / 1e9 || null,
+  memory: resources?.memoryBytes || null,
+});
+
+function settingsOf({ meta, spec, previousSpec }: Service) {
+  const { mode, annotations, task } = spec;
+  return {
+    createdAt: timeOf(meta.createdAt),
+    labels: Object.entries(annotations.labels)
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .slice(0, PAGE_ROWS)
+      .map(([key, value]) => [clipped(key), clipped(value)] as const),
+    scale: mode?.case === 'replicated' ? Number(mode.value.replicas) : null,
+    canRollBack: previousSpec !== undefined,
+    reserved: perTask(task.resources?.reservations),
+    limit: perTask(task.resources?.limits),
+  };
+}
+
+export function serviceView(context: ViewContext, query: Query): ViewSource<ServiceView> {
+  const problems = new Problems(context);
+  const usage = new SideData<GetUsageResponse>(context, 'usage', USAGE_MS);
+  const series = new SideData<UsageSeries>(context, 'usage', 2 * USAGE_MS);
+  const events = new SideData<Events>(context, 'events', 1000);
+  let serviceId: string | undefined;
+  return {
+    scope: () =>
+      serviceId === undefined
+        ? { kinds: ['service'] }
+        : { kinds: ['service', 'task', 'node'], serviceIds: [serviceId] },
+    read: async (cluster) => {
+      const filters = { names: [query.name] };
+      const [service] = (await cluster.control.ListServices({ filters })).services;
+      serviceId = service?.id;
+      if (service === undefined) return () => MISSING;
+      const { id } = service;
+      const [[row], page, differences] = await Promise.all([
+        serviceRows(cluster, [service]),
+        cluster.pages.ListTaskPage({ serviceId: id, offset: query.offset }),
+        differencesIn(cluster, service),
+        problems.follow(cluster),
+      ]);
+      if (row === undefined) return () => MISSING;
+      const rowOf = await taskRowMaker(cluster, page.tasks, query.isLimited);
+      const request = { serviceIds: [id], withTasks: true };
+      void usage.refresh((signal) => cluster.usage.GetUsage(request, { signal }));
+      void series.refresh((signal) => seriesOf(cluster, id, SPAN_MS[query.range], signal));
+      void events.refresh((signal) => eventsOf(cluster, service.spec.annotations.name, signal));
+      return () => {
+        const used = new Map(usage.value?.tasks.map((each) => [each.taskId, each.used]));
+        const sum = usage.value?.services.find((each) => each.serviceId === id)?.used;
+        const own = problems.last?.problems.filter(({ objectId }) => objectId === id) ?? [];
+        const missing = [...series.notes, ...events.notes, ...(events.value?.warnings ?? [])];
+        return {
+          service: {
+            ...serviceRow(row, problems.tester()(id), sum),
+            ...settingsOf(service),
+            differences,
+          },
+          problems: own.map(problemRow),
+          tasks: page.tasks.map((task) => taskRow(rowOf(task), used.get(task.id))),
+          paging: { offset: page.offset, total: page.total },
+          history: page.history.map((task) => taskRow(rowOf(task), undefined)),
+          historyCount: page.historyTotal,
+          usage: series.value ?? null,
+          events: events.value?.rows ?? [],
+          notes: notesOf(problems, usage, ...missing),
+        };
+      };
+    },
+  };
+}

@@ -1,0 +1,80 @@
+/** The view of all named volumes. */
+import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
+import { PAGE_ROWS, type VolumeRow, type VolumesView } from '../../../shared/console/views.ts';
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
+import { newestCopyOf, operationText } from '../../../shared/model/volume-moves.ts';
+import { modeName } from '../../../shared/model/volumes.ts';
+import { wordFor } from '../../../shared/spec/message-json.ts';
+import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import { type ListQuery, Problems } from './list-views.ts';
+import { clipped, problemRow, timeOf } from './rows.ts';
+import type { ViewContext, ViewSource } from './shared-view.ts';
+
+const USERS_MAX = 20;
+
+function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
+  const { id, name, record, settings } = volume;
+  const copy = record && newestCopyOf(record);
+  const hasCopies = copy !== undefined || (settings?.copies?.count ?? 0) > 0;
+  const hasBackups = volume.backupAt !== undefined || settings?.backup !== undefined;
+  const has = (prefix: string): boolean => codes.some((code) => code.startsWith(prefix));
+  return {
+    id: id || `name:${name}`,
+    name,
+    node: volume.hostname,
+    mode: modeName(volume.mode),
+    size: volume.size?.bytes ?? null,
+    users: volume.usedBy.slice(0, USERS_MAX),
+    userCount: volume.usedBy.length,
+    state: wordFor(NamedVolumeStatus, volume.status),
+    operation: clipped(record === undefined ? '' : operationText(record, volume.progress)),
+    copy: hasCopies
+      ? {
+          at: timeOf(copy?.capturedAt),
+          place: copy?.place?.hostname ?? '',
+          hasProblem: has('copy-'),
+        }
+      : null,
+    backup: hasBackups
+      ? {
+          at: timeOf(volume.backupAt),
+          place: settings?.backup?.to ?? '',
+          hasProblem: has('backup-'),
+        }
+      : null,
+  };
+}
+
+export function volumesView(
+  context: ViewContext,
+  { filter, offset }: ListQuery,
+): ViewSource<VolumesView> {
+  const problems = new Problems(context);
+  const matches = wordFilter(filter);
+  return {
+    // Sizes and progress are not in the store, so they arrive with the periodic reads.
+    scope: () => ({ kinds: ['service', 'node'] }),
+    read: async (cluster) => {
+      const [{ volumes }] = await Promise.all([
+        cluster.volumes.ListNamedVolumes({}, { signal: context.signal }),
+        problems.follow(cluster),
+      ]);
+      const matching = volumes
+        .filter(({ name, hostname, usedBy }) => matches([name, hostname, ...usedBy]))
+        .toSorted((a, b) => byAlphabet(a.name, b.name) || byAlphabet(a.id, b.id));
+      const { rows, paging } = pageOf(matching, offset);
+      return () => {
+        const own = problems.last?.problems.filter(({ kind }) => kind === 'volume') ?? [];
+        const byVolume = Map.groupBy(own, ({ objectId }) => objectId);
+        const codesOf = (id: string) => byVolume.get(id)?.map(({ code }) => code) ?? [];
+        return {
+          problems: own.slice(0, PAGE_ROWS).map(problemRow),
+          volumes: rows.map((volume) => volumeRow(volume, codesOf(volume.id))),
+          paging,
+          volumeCount: volumes.length,
+          notes: problems.notes.map((text) => clipped(text)),
+        };
+      };
+    },
+  };
+}
