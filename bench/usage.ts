@@ -1,6 +1,6 @@
 /**
  * What usage and logs cost on a node with quiet containers: the CPU time of a process that runs only the node's
- * records part, while a manager would be asking for the figures every 5 seconds. Each container logs a line a minute.
+ * telemetry part, while a manager would be asking for the figures every 5 seconds. Each container logs a line a minute.
  *
  * `npm run bench -- usage [CONTAINERS]`
  */
@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '../src/main/log.ts';
-import { Records } from '../src/main/telemetry/thread.ts';
+import { Telemetry } from '../src/main/telemetry/thread.ts';
 import { LOG_STORE } from '../src/shared/model/log-store.ts';
 import { USAGE } from '../src/shared/model/usage.ts';
 import { GetNodeUsageResponse } from '../src/shared/wire/gen/usage.ts';
@@ -42,7 +42,7 @@ async function run(session: Session): Promise<void> {
   undo.add('remove the files', () => rmSync(directory, { recursive: true }));
   const engine = await startEngine(join(directory, 'engine'), session, undo);
   const count = engine === undefined ? 0 : Number(session.args[0] ?? GOAL.containers);
-  const records = new Records({
+  const telemetry = new Telemetry({
     directory,
     key: randomBytes(32),
     logStoreBytes: LOG_STORE.bytesDefault,
@@ -50,19 +50,19 @@ async function run(session: Session): Promise<void> {
     log: silentLog,
   });
   await using stack = new AsyncDisposableStack();
-  stack.defer(() => records.stop());
-  await records.start();
+  stack.defer(() => telemetry.stop());
+  await telemetry.start();
   for (let index = 0; index < count; index++) {
     const [name, service] = [`task${index}`, `service${index % 20}`];
     await engine?.docker('run', '-d', `--name=${name}`, '--network=none', 'busybox', ...QUIET);
     const names = { serviceId: service, serviceName: service, slotName: name, stack: '' };
     const place = { kind: 'container', container: name } as const;
-    records.put({ taskId: name, ...names, place, storesLogs: true, hasEnded: false });
+    telemetry.put({ taskId: name, ...names, place, storesLogs: true, hasEnded: false });
   }
   const measuresAll = async (): Promise<boolean> => {
     const [message] = await Promise.all([
-      records.calls.call('usage', undefined),
-      records.disks.read(),
+      telemetry.calls.call('usage', undefined),
+      telemetry.disks.read(),
     ]);
     const { host, tasks } = GetNodeUsageResponse.decode(message);
     return host !== undefined && tasks.length === count;

@@ -44,7 +44,7 @@ import { MixedImages } from '../images/registries/mixed-images.ts';
 import { registriesJobs, registriesService } from '../images/registries/component.ts';
 import { readEdgeSupply } from '../https/supply.ts';
 import { EdgeService } from '../https/edge-service.ts';
-import { Routes } from '../mesh/service.ts';
+import { MeshService } from '../mesh/service.ts';
 import type { Listener } from '../rpc/listener.ts';
 import type { LocalCall } from '../rpc/local-calls.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
@@ -266,7 +266,7 @@ export class ManagerComponents {
     const clusterId = security.identity.organization;
     const authority = new CertificateAuthority({ store, clusterId, env, log });
     const broker = new LogBroker(store, clusterEnv);
-    const routes = new Routes(store);
+    const routes = new MeshService(store);
     const edge = new EdgeService(store, readEdgeSupply);
     const companions = (this.#companions = new Companions({
       store,

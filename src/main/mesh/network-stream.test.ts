@@ -11,11 +11,11 @@ import { NetworkChanges } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
-import { Routes } from './service.ts';
+import { MeshService } from './service.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { type NetworkRoutes, NetworkStream } from './network-stream.ts';
 
-function clientOf({ implementation }: Routes, nodeId: string): NetworkRoutes {
+function clientOf({ implementation }: MeshService, nodeId: string): NetworkRoutes {
   const call = async (name: string, request: unknown, sink?: unknown) => {
     const found = implementation.methods.find(({ method }) => method.path.endsWith(`/${name}`));
     return Reflect.apply(found?.handler ?? assert.fail(name), undefined, [
@@ -51,7 +51,7 @@ test('a task is stopped only after every node on its network has applied its rem
     const networks = [{ network: { id: 'net' }, addresses: ['10.0.0.5/24'] }];
     tx.tasks.create(Task.create({ id: 't', nodeId: 'a', ...running, networks }));
   });
-  const routes = new Routes(store);
+  const routes = new MeshService(store);
   routes.start();
   t.after(() => routes.stop());
 

@@ -15,7 +15,7 @@ import { RouteTable } from '../../shared/model/route-table.ts';
 import { realEnv } from '../env.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import type { Store } from '../store/transaction.ts';
-import { RouteIndex } from './core/port-index.ts';
+import { PortIndex } from './core/port-index.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
 
 const READY = { state: NodeStatusState.READY, addr: '10.0.0.1' };
@@ -46,7 +46,7 @@ class Follower {
   readonly table = new RouteTable();
   #known = 0;
 
-  receive(index: RouteIndex): void {
+  receive(index: PortIndex): void {
     const news = index.newsSince(this.#known);
     this.#known = index.edition;
     if (news !== undefined) this.table.merge(RouteChanges.decode(news));
@@ -61,8 +61,8 @@ class Follower {
   }
 }
 
-function indexOf(store: Store): RouteIndex {
-  const index = store.view((view) => new RouteIndex(view));
+function indexOf(store: Store): PortIndex {
+  const index = store.view((view) => new PortIndex(view));
   store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
   return index;
 }

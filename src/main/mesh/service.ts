@@ -12,7 +12,7 @@ import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { RouteIndex } from './core/port-index.ts';
+import { PortIndex } from './core/port-index.ts';
 import { type Known, MachineIndex } from './core/machines.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
 import { VirtualIpIndex } from './core/virtual-ip-index.ts';
@@ -24,13 +24,13 @@ const GATHER_MS = 100;
 const gatherMs = (streams: number): number => Math.max(GATHER_MS, streams);
 
 type Indexes = {
-  readonly routes: RouteIndex;
+  readonly routes: PortIndex;
   readonly neighbours: NeighbourIndex;
   readonly machines: MachineIndex;
   readonly virtualIps: VirtualIpIndex;
 };
 
-export class Routes {
+export class MeshService {
   readonly implementation: Implementation;
   readonly #store: Store;
   readonly #reported = new Map<string, readonly PortState[]>();
@@ -64,7 +64,7 @@ export class Routes {
   start(): void {
     const store = this.#store;
     const { routes, neighbours, machines, virtualIps } = (this.#indexes = store.view((view) => ({
-      routes: new RouteIndex(view),
+      routes: new PortIndex(view),
       neighbours: new NeighbourIndex(view),
       machines: new MachineIndex(view),
       virtualIps: new VirtualIpIndex(view),

@@ -32,7 +32,7 @@ import type { TaskThreads } from '../agent/tasks.ts';
 import { askStatus } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
-import type { Records } from '../telemetry/thread.ts';
+import type { Telemetry } from '../telemetry/thread.ts';
 import { Channel, type ChannelTarget } from '../rpc/client.ts';
 import { StartAvailability } from './availability.ts';
 import { ClockBehindError, waitForClock } from './clock-wait.ts';
@@ -198,8 +198,8 @@ export class Node {
     return this.#worker?.controllers;
   }
 
-  get records(): Records | undefined {
-    return this.#worker?.records;
+  get telemetry(): Telemetry | undefined {
+    return this.#worker?.telemetry;
   }
 
   /** What serves published ports, for tests that kill it. */

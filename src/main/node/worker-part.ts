@@ -30,7 +30,7 @@ import { AssignedTasks, type RecordedExecutor } from '../telemetry/assigned-task
 import { Disks } from '../telemetry/disks.ts';
 import { nodeLogServices } from '../telemetry/node-logs.ts';
 import { diskUsageService, nodeUsageService } from '../telemetry/node-usage.ts';
-import { Records } from '../telemetry/thread.ts';
+import { Telemetry } from '../telemetry/thread.ts';
 import type { Channel } from '../rpc/client.ts';
 import type { Implementation } from '../rpc/service.ts';
 import { VolumeAgent } from '../volumes/worker/volume-agent.ts';
@@ -93,7 +93,7 @@ export class WorkerPart implements Component {
   controllers: TaskThreads | undefined;
   mesh: NodeMesh | undefined;
   volumes: VolumeAgent | undefined;
-  records: Records | undefined;
+  telemetry: Telemetry | undefined;
   /** The Docker Engine that runs this node's tasks, if one does. */
   engineSocket: string | undefined;
   readonly #options: WorkerOptions;
@@ -234,33 +234,33 @@ export class WorkerPart implements Component {
   async #startRecords(executor: RecordedExecutor, database: TaskDatabase): Promise<void> {
     const { taskKey: key, logStoreBytes = LOG_STORE.bytesDefault, log } = this.#options;
     const engineSocket = executor.kind === 'docker' ? (executor.socketPath ?? SOCKET) : undefined;
-    const records = new Records({
+    const telemetry = new Telemetry({
       directory: this.#directory,
       key,
       logStoreBytes,
       engineSocket,
       log,
     });
-    const tasks = new AssignedTasks(records, executor, {
+    const tasks = new AssignedTasks(telemetry, executor, {
       awaitsRunning: executor.kind === 'docker',
     });
     await this.#components.start({
-      name: 'records',
-      services: [...nodeLogServices(records), nodeUsageService(records)],
+      name: 'telemetry',
+      services: [...nodeLogServices(telemetry), nodeUsageService(telemetry)],
       start: async () => {
-        await records.start();
+        await telemetry.start();
         for (const { bytes } of database.all()) tasks.restore(bytes);
       },
-      stop: () => records.stop(),
+      stop: () => telemetry.stop(),
       onStatuses: (updates) => {
         for (const { taskId, status } of updates) {
           tasks.update(taskId, status, () => database.get(taskId));
         }
       },
       onRunning: (taskId, container) => tasks.running(taskId, container),
-      onRemoved: (ids) => ids.forEach((id) => records.remove(id)),
+      onRemoved: (ids) => ids.forEach((id) => telemetry.remove(id)),
     });
-    this.records = records;
+    this.telemetry = telemetry;
   }
 
   async #startControllers(
@@ -286,7 +286,7 @@ export class WorkerPart implements Component {
       },
     };
     if (executor === undefined) return noControllers({ env, ...events });
-    const { records } = this;
+    const { telemetry } = this;
     const markersDir = join(this.#directory, 'volumes');
     const threads = new TaskThreads({
       nodeId: security.identity.nodeId,
@@ -300,7 +300,7 @@ export class WorkerPart implements Component {
       threads: taskThreads,
       onSocket: this.#options.onSocket,
       onImageEndpoint: async () => (await this.#loadImageEndpoint()).address(),
-      beforeRemoval: records?.hasLogStore === true ? (id) => records.drain(id) : undefined,
+      beforeRemoval: telemetry?.hasLogStore === true ? (id) => telemetry.drain(id) : undefined,
       log,
       source: {
         tasks: () => database.all(),
@@ -359,7 +359,7 @@ export class WorkerPart implements Component {
       name: 'volumes',
       follow: (channel, signal) => volumes.follow(channel, signal),
     });
-    const disks = async () => (await this.records?.disks.read()) ?? [];
+    const disks = async () => (await this.telemetry?.disks.read()) ?? [];
     const images = engineImagesService({ socketPath, directory: this.#pulledDir, disks, log });
     await this.#components.start({ name: 'engine images', services: [images] });
     await this.#startVolumeWork(socketPath);

@@ -5,22 +5,22 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { silentLog } from '../log.ts';
 import { AssignedTasks } from './assigned-tasks.ts';
-import { Records } from './thread.ts';
+import { Telemetry } from './thread.ts';
 
 const TASK = Task.encode(
   Task.create({ id: 't1', spec: { runtime: { case: 'container', value: { image: 'db' } } } }),
 );
 
-/** `passed` gets what would reach the records thread. */
+/** `passed` gets what would reach the telemetry thread. */
 function open(t: TestContext, awaitsRunning: boolean) {
   const options = { directory: '/unused', key: new Uint8Array(), engineSocket: undefined };
-  const records = new Records({ ...options, logStoreBytes: 0, log: silentLog });
+  const telemetry = new Telemetry({ ...options, logStoreBytes: 0, log: silentLog });
   const passed: RecordedTask[] = [];
-  t.mock.method(records, 'put', (task: RecordedTask) => void passed.push(task));
-  const tasks = new AssignedTasks(records, { kind: 'docker' }, { awaitsRunning });
+  t.mock.method(telemetry, 'put', (task: RecordedTask) => void passed.push(task));
+  const tasks = new AssignedTasks(telemetry, { kind: 'docker' }, { awaitsRunning });
   const report = (state: TaskState): void =>
     tasks.update('t1', TaskStatus.create({ state }), () => TASK);
-  return { records, tasks, passed, report };
+  return { telemetry, tasks, passed, report };
 }
 
 test('[DOC70] a starting task is recorded once its container runs, which is before it is healthy', (t) => {
@@ -39,7 +39,7 @@ test('a container that was never seen running is recorded when its task ends or 
   assert.partialDeepStrictEqual(failed.passed, [{ hasEnded: true }]);
   const removed = open(t, true);
   removed.report(TaskState.STARTING);
-  await removed.records.drain('t1');
+  await removed.telemetry.drain('t1');
   assert.partialDeepStrictEqual(removed.passed, [{ hasEnded: true }]);
 });
 

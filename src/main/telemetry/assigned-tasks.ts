@@ -1,4 +1,4 @@
-/** Passes a node's tasks to the records thread. */
+/** Passes a node's tasks to the telemetry thread. */
 import { join } from 'node:path';
 import type { RecordedTask, RunningContainer, TaskPlace } from '../../shared/lanes/telemetry.ts';
 import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
@@ -7,7 +7,7 @@ import { storesLogs } from '../../shared/model/log-store.ts';
 import { taskName } from '../../shared/model/names.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
-import type { Records } from './thread.ts';
+import type { Telemetry } from './thread.ts';
 
 export type RecordedExecutor = Exclude<ExecutorChoice, { kind: 'simulated' }>;
 
@@ -20,14 +20,14 @@ const mayHaveStarted = ({ state }: TaskStatus): boolean =>
   state >= TaskState.STARTING && state !== TaskState.REJECTED;
 
 export class AssignedTasks {
-  readonly #records: Records;
+  readonly #telemetry: Telemetry;
   readonly #executor: Runtime;
   readonly #awaitsRunning: boolean;
 
   /** @param awaitsRunning `running` is called for each container, so the thread need not poll one that is starting */
-  constructor(records: Records, executor: Runtime, { awaitsRunning = false } = {}) {
+  constructor(telemetry: Telemetry, executor: Runtime, { awaitsRunning = false } = {}) {
     this.#awaitsRunning = awaitsRunning;
-    this.#records = records;
+    this.#telemetry = telemetry;
     this.#executor = executor;
   }
 
@@ -35,22 +35,22 @@ export class AssignedTasks {
   restore(bytes: Uint8Array): void {
     const task = Task.decode(bytes);
     const recorded = this.#recorded(task, task.status);
-    if (recorded !== undefined) this.#records.put(recorded);
+    if (recorded !== undefined) this.#telemetry.put(recorded);
   }
 
   update(taskId: string, status: TaskStatus, stored: () => Uint8Array | undefined): void {
-    const known = this.#records.task(taskId);
+    const known = this.#telemetry.task(taskId);
     const bytes = known === undefined && mayHaveStarted(status) ? stored() : undefined;
     const task = known ?? (bytes && this.#recorded(Task.decode(bytes), status));
     if (task === undefined) return;
-    if (this.#awaitsRunning && status.state === TaskState.STARTING) this.#records.hold(task);
-    else this.#records.put({ ...task, hasEnded: hasEnded(status) });
+    if (this.#awaitsRunning && status.state === TaskState.STARTING) this.#telemetry.hold(task);
+    else this.#telemetry.put({ ...task, hasEnded: hasEnded(status) });
   }
 
   running(taskId: string, running: RunningContainer): void {
-    const task = this.#records.task(taskId);
+    const task = this.#telemetry.task(taskId);
     if (task?.place.kind !== 'container') return;
-    this.#records.put({ ...task, place: { ...task.place, running } });
+    this.#telemetry.put({ ...task, place: { ...task.place, running } });
   }
 
   #recorded(task: Task, status: TaskStatus): RecordedTask | undefined {

@@ -8,26 +8,26 @@ import {
   SearchLogsResponse,
 } from '../../shared/wire/gen/log_store.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
-import type { Records } from './thread.ts';
+import type { Telemetry } from './thread.ts';
 
 /** Empty without a log store: managers then know from the link's greeting that there is none. */
-export function nodeLogServices(records: Records): readonly Implementation[] {
-  if (!records.hasLogStore) return [];
+export function nodeLogServices(telemetry: Telemetry): readonly Implementation[] {
+  if (!telemetry.hasLogStore) return [];
   let lastSearch = 0;
   const service = implement('NodeLogs', {
     async SearchNodeLogs(request, _caller, sink) {
       const problem = searchProblem(request);
       if (problem !== undefined) throw new RpcError(Code.INVALID_ARGUMENT, problem);
-      if (!records.isStarted && !request.follow) {
+      if (!telemetry.isStarted && !request.follow) {
         return await sink.write(SearchLogsResponse.create({ endOfPast: true }));
       }
       const search = (lastSearch += 1);
-      const close = (): void => void records.send({ t: 'closeSearch', search });
+      const close = (): void => void telemetry.send({ t: 'closeSearch', search });
       sink.signal.addEventListener('abort', close, { once: true });
       try {
         const message = SearchLogsRequest.encode(request);
-        let answer = await records.calls.call('search', { search, message });
-        for (; !answer.isLast; answer = await records.calls.call('more', search)) {
+        let answer = await telemetry.calls.call('search', { search, message });
+        for (; !answer.isLast; answer = await telemetry.calls.call('more', search)) {
           await sink.write(new Encoded(answer.message));
         }
         await sink.write(new Encoded(answer.message));
@@ -36,13 +36,13 @@ export function nodeLogServices(records: Records): readonly Implementation[] {
       }
     },
     async ListNodeEndedTasks(request) {
-      if (!records.isStarted) return { tasks: [], notes: [] };
+      if (!telemetry.isStarted) return { tasks: [], notes: [] };
       const message = ListEndedTasksRequest.encode(request);
-      return new Encoded(await records.calls.call('endedTasks', message));
+      return new Encoded(await telemetry.calls.call('endedTasks', message));
     },
     async SetLogRetention({ keepMs }) {
       if (!isValidKeep(keepMs)) throw new RpcError(Code.INVALID_ARGUMENT, 'invalid retention time');
-      await records.setKeep(keepMs);
+      await telemetry.setKeep(keepMs);
       return {};
     },
   });

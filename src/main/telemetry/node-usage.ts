@@ -5,14 +5,14 @@ import { Encoded } from '../../shared/rpc/service.ts';
 import { GetNodeHistoryRequest, GetNodeUsageResponse } from '../../shared/wire/gen/usage.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Disks } from './disks.ts';
-import type { Records } from './thread.ts';
+import type { Telemetry } from './thread.ts';
 
-export const nodeUsageService = (records: Records): Implementation =>
+export const nodeUsageService = (telemetry: Telemetry): Implementation =>
   implement('NodeUsage', {
     async GetNodeUsage() {
       const [message, disks] = await Promise.all([
-        records.calls.call('usage', undefined),
-        records.disks.read(),
+        telemetry.calls.call('usage', undefined),
+        telemetry.disks.read(),
       ]);
       return { ...GetNodeUsageResponse.decode(message), disks };
     },
@@ -20,11 +20,11 @@ export const nodeUsageService = (records: Records): Implementation =>
       if (!isValidWindow(request, request.ids.length)) {
         throw new RpcError(Code.INVALID_ARGUMENT, 'invalid range of usage history');
       }
-      if (!records.isStarted) return { series: [] };
+      if (!telemetry.isStarted) return { series: [] };
       const message = GetNodeHistoryRequest.encode(request);
-      return new Encoded(await records.calls.call('usageHistory', message));
+      return new Encoded(await telemetry.calls.call('usageHistory', message));
     },
-    GetNodeDisks: async () => ({ disks: await records.disks.read() }),
+    GetNodeDisks: async () => ({ disks: await telemetry.disks.read() }),
   });
 
 /** For a node without an executor. It samples nothing, but a manager stops when its disk is full. */

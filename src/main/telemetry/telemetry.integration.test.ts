@@ -75,9 +75,9 @@ describe('the log store of a cluster', () => {
     await t.test(
       '[REC3] [REC7] the last lines of a crashed and of a stopped task outlive their services',
       async () => {
-        const disks = await nodes.nodes.get('w1')?.records?.disks.read();
+        const disks = await nodes.nodes.get('w1')?.telemetry?.disks.read();
         assert.partialDeepStrictEqual(disks, [{ kind: 'state' }]);
-        assert.equal(nodes.nodes.get('w1')?.records?.isStarted, false);
+        assert.equal(nodes.nodes.get('w1')?.telemetry?.isStarted, false);
         const crash = 'echo starting; printf "fatal: no config" >&2; exit 3';
         const stack = '--label=com.docker.stack.namespace=shop';
         await create('shop_crash', 'w1', crash, '--restart-condition=none', stack);
@@ -143,7 +143,7 @@ describe('the log store of a cluster', () => {
           }
         };
         await readMore();
-        await nodes.nodes.get('w1')?.records?.kill();
+        await nodes.nodes.get('w1')?.telemetry?.kill();
         await readMore();
         await nodes.stop('w1');
         await startWorker('w1');

@@ -1,5 +1,5 @@
 /**
- * The main side of the records thread. It depends on no agent: its owner says which tasks there are.
+ * The main side of the telemetry thread. It depends on no agent: its owner says which tasks there are.
  * The thread starts with the first task, or at once if it has run before and left logs or a usage history.
  */
 import { existsSync } from 'node:fs';
@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { writeFileAtomic } from '../../shared/host/files.ts';
 import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
 import type {
-  FromRecords,
+  FromTelemetry,
   RecordedTask,
-  RecordsCalls,
-  RecordsThreadData,
-  ToRecords,
+  TelemetryCalls,
+  TelemetryThreadData,
+  ToTelemetry,
 } from '../../shared/lanes/telemetry.ts';
 import { isValidKeep, LOG_STORE } from '../../shared/model/log-store.ts';
 import type { Log } from '../log.ts';
@@ -26,7 +26,7 @@ const DRAIN_MS = 10_000;
 /** A container can log faster than its log is read. After this time the reader skips to the last lines. */
 const HURRY_MS = 5000;
 
-export type RecordsOptions = {
+export type TelemetryOptions = {
   /** The log store is `logs` in it, the retention time `log-keep`, and the usage history `usage`. */
   readonly directory: string;
   /** A secret of the node, from which the store's key is derived. */
@@ -44,29 +44,29 @@ type Known = {
   readonly drained: PromiseWithResolvers<void>;
 };
 
-export class Records {
+export class Telemetry {
   readonly disks: Disks;
   /** A call starts the thread if necessary. */
-  readonly calls = new Caller<RecordsCalls>(
+  readonly calls = new Caller<TelemetryCalls>(
     {
       send: (message) => {
         if (this.#pool === undefined) this.#startThread();
         return this.send(message);
       },
     },
-    () => threadStopped('records'),
+    () => threadStopped('telemetry'),
   );
-  readonly #options: RecordsOptions;
+  readonly #options: TelemetryOptions;
   readonly #logDirectory: string;
   readonly #keepFile: string;
   readonly #usageFile: string;
   readonly #tasks = new Map<string, Known>();
-  #pool: ThreadPool<ToRecords, FromRecords> | undefined;
+  #pool: ThreadPool<ToTelemetry, FromTelemetry> | undefined;
   #keepMs: number = LOG_STORE.keepMsDefault;
   #keepSaved: Promise<void> = Promise.resolve();
   #isStopped = false;
 
-  constructor(options: RecordsOptions) {
+  constructor(options: TelemetryOptions) {
     this.#options = options;
     this.#logDirectory = join(options.directory, 'logs');
     this.#keepFile = join(options.directory, 'log-keep');
@@ -145,7 +145,7 @@ export class Records {
   }
 
   /** Returns false while there is no thread. */
-  send(message: ToRecords): boolean {
+  send(message: ToTelemetry): boolean {
     return this.#pool?.lane(0)?.send(message) ?? false;
   }
 
@@ -158,12 +158,13 @@ export class Records {
     if (this.#isStopped) return;
     const { engineSocket, key, logStoreBytes: bytesMax, log } = this.#options;
     const logStore = { directory: this.#logDirectory, key, bytesMax };
-    const data: RecordsThreadData = {
+    const data: TelemetryThreadData = {
       engineSocket,
       usageFile: this.#usageFile,
       logStore: this.hasLogStore ? logStore : undefined,
     };
     this.#pool = new ThreadPool({
+      // The thread's label in metrics, which dashboards depend on.
       name: 'records',
       entry: workerEntry('telemetry'),
       threads: 1,
@@ -174,18 +175,18 @@ export class Records {
       onEnd: () => this.calls.failAll(),
     });
     this.#pool.start().catch((error: unknown) => {
-      log.error({ error }, 'cannot start the records thread; retrying with the next task');
+      log.error({ error }, 'cannot start the telemetry thread; retrying with the next task');
       this.#pool = undefined;
     });
   }
 
-  #feed(lane: Outlet<ToRecords>): void {
+  #feed(lane: Outlet<ToTelemetry>): void {
     lane.send({ t: 'keep', keepMs: this.#keepMs });
     for (const { task, isHeld } of this.#tasks.values())
       if (!isHeld) lane.send({ t: 'task', task });
   }
 
-  #handle(message: FromRecords): void {
+  #handle(message: FromTelemetry): void {
     if (message.t === 'reply') this.calls.receive(message);
     else this.#tasks.get(message.taskId)?.drained.resolve();
   }

@@ -1,5 +1,5 @@
 /**
- * Messages of the records thread, which keeps what a node records about its tasks.
+ * Messages of the telemetry thread, which keeps what a node records about its tasks.
  *
  * The thread knows no agent and no manager. A new thread receives `keep` and every task again.
  */
@@ -32,7 +32,7 @@ export type RecordedTask = {
   readonly hasEnded: boolean;
 };
 
-export type RecordsThreadData = {
+export type TelemetryThreadData = {
   /** Undefined on a node without containers. */
   readonly engineSocket: string | undefined;
   readonly usageFile: string;
@@ -46,7 +46,7 @@ export type RecordsThreadData = {
 export type SearchPage = { readonly message: Uint8Array; readonly isLast: boolean };
 
 /** Protobuf messages are those of log_store.proto and usage.proto. A call that fails does so with ABORTED. */
-export type RecordsCalls = {
+export type TelemetryCalls = {
   /** Opens a search with a `SearchLogsRequest`, and returns its first page. */
   search(request: { readonly search: number; readonly message: Uint8Array }): SearchPage;
   more(search: number): SearchPage;
@@ -58,7 +58,7 @@ export type RecordsCalls = {
   usageHistory(request: Uint8Array): Uint8Array;
 };
 
-export type ToRecords =
+export type ToTelemetry =
   /** A task is starting, or has changed. Its container need not exist yet. */
   | { readonly t: 'task'; readonly task: RecordedTask }
   /** Nothing of the task is left on the node. Its stored logs stay. */
@@ -69,6 +69,6 @@ export type ToRecords =
   | CallMessage
   | { readonly t: 'closeSearch'; readonly search: number };
 
-export type FromRecords =
+export type FromTelemetry =
   /** The task has ended and its log was read to the end. */
   { readonly t: 'drained'; readonly taskId: string } | ReplyMessage;

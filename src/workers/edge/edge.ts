@@ -10,7 +10,7 @@ import { Shares } from '../../shared/host/peers/core/shares.ts';
 import { Gateway } from '../../shared/host/peers/http/gateway.ts';
 import { type PeerIdentity, Peers } from '../../shared/host/peers/peers.ts';
 import { Certificates } from './certificates.ts';
-import { answer, type Client } from './incoming.ts';
+import { answer, type Incoming } from './incoming.ts';
 import { requestHeaders } from './core/headers.ts';
 import { Router } from './core/router.ts';
 import { Destinations } from './destinations.ts';
@@ -171,7 +171,7 @@ export class Edge {
     this.#send({ t: 'listeners', listeners });
   }
 
-  #serve(client: Client): void {
+  #serve(client: Incoming): void {
     const { authority, target, headers, method, hasBody, isWebSocket } = client;
     const { address, serverName } = client.connection;
     const isTls = serverName !== undefined;

@@ -11,7 +11,7 @@ import {
   type TaskRequest,
 } from '../../shared/host/peers/http/attempt.ts';
 import { cutOff, join } from '../../shared/host/peers/http/streams.ts';
-import { answer, type Client, type ClientEvents } from './incoming.ts';
+import { answer, type Incoming, type IncomingEvents } from './incoming.ts';
 import { responseHeaders } from './core/headers.ts';
 import type { Answer } from './core/router.ts';
 import type { Destinations } from './destinations.ts';
@@ -36,9 +36,9 @@ export type ExchangeContext = {
   readonly onFailure: (serviceId: string, status: number, reason: string) => void;
 };
 
-export class Exchange implements Receiver, ClientEvents {
+export class Exchange implements Receiver, IncomingEvents {
   readonly #context: ExchangeContext;
-  readonly #client: Client;
+  readonly #client: Incoming;
   readonly #request: TaskRequest;
   #maxBodyBytes = 0;
   #onOver: (() => void) | undefined;
@@ -53,7 +53,7 @@ export class Exchange implements Receiver, ClientEvents {
   #hasHead = false;
   #isOver = false;
 
-  constructor(context: ExchangeContext, client: Client, request: TaskRequest) {
+  constructor(context: ExchangeContext, client: Incoming, request: TaskRequest) {
     this.#context = context;
     this.#client = client;
     this.#request = request;

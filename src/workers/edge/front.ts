@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { Shares } from '../../shared/host/peers/core/shares.ts';
 import { type Certificates, TLS_OPTIONS } from './certificates.ts';
-import type { Client } from './incoming.ts';
+import type { Incoming } from './incoming.ts';
 import { Http1Server } from './http1-server.ts';
 import { Http2Server } from './http2-server.ts';
 import type { EdgeLimits } from './limits.ts';
@@ -17,7 +17,7 @@ const addressOf = ({ remoteAddress = '' }: Socket): string =>
 export type FrontOptions = {
   readonly limits: EdgeLimits;
   readonly certificates: Certificates;
-  readonly onRequest: (client: Client) => void;
+  readonly onRequest: (client: Incoming) => void;
   readonly onLimit: (address: string, connections: number) => void;
 };
 

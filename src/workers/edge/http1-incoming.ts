@@ -1,12 +1,12 @@
 /** A request that came over HTTP/1.1. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
-import type { Client, ClientEvents, Connection, ResponseHead } from './incoming.ts';
+import type { Incoming, IncomingEvents, Connection, ResponseHead } from './incoming.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 const ABSOLUTE = /^https?:\/\/([^/?]*)\/?(.*)$/is;
 
-export class Http1Client implements Client {
+export class Http1Incoming implements Incoming {
   readonly connection: Connection;
   readonly method: string;
   readonly authority: string;
@@ -42,7 +42,7 @@ export class Http1Client implements Client {
     return this.#response.destroyed;
   }
 
-  watch(events: ClientEvents): void {
+  watch(events: IncomingEvents): void {
     this.#response.on('drain', () => events.onDrain()).on('close', () => events.onClose());
   }
 

@@ -2,8 +2,8 @@
 import { createServer, type IncomingMessage, type Server, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { answer, type Client, type Connection } from './incoming.ts';
-import { hasBody, Http1Client } from './http1-incoming.ts';
+import { answer, type Incoming, type Connection } from './incoming.ts';
+import { hasBody, Http1Incoming } from './http1-incoming.ts';
 import type { EdgeLimits } from './limits.ts';
 
 type State = Connection & { pipelined: number };
@@ -15,11 +15,11 @@ const isWebSocket = ({ method, headers }: IncomingMessage): boolean =>
 export class Http1Server {
   readonly #server: Server;
   readonly #limits: EdgeLimits;
-  readonly #onRequest: (client: Client) => void;
+  readonly #onRequest: (client: Incoming) => void;
   readonly #states = new WeakMap<Duplex, State>();
   #isClosing = false;
 
-  constructor(limits: EdgeLimits, onRequest: (client: Client) => void) {
+  constructor(limits: EdgeLimits, onRequest: (client: Incoming) => void) {
     this.#limits = limits;
     this.#onRequest = onRequest;
     this.#server = createServer({
@@ -69,7 +69,7 @@ export class Http1Server {
 
   #serve(state: State, request: IncomingMessage, response: ServerResponse): void {
     if (this.#isClosing) response.shouldKeepAlive = false;
-    const client = new Http1Client(state, request, response, false);
+    const client = new Http1Incoming(state, request, response, false);
     const coding = request.headers['transfer-encoding']?.toLowerCase() ?? 'chunked';
     if (coding === 'chunked') this.#onRequest(client);
     else answer(client, { status: 501, text: 'unsupported transfer coding\n' });
@@ -90,6 +90,6 @@ export class Http1Server {
     socket.unshift(head);
     socket.on('drain', () => response.emit('drain'));
     response.once('finish', () => socket.destroySoon());
-    this.#onRequest(new Http1Client(state, request, response, true));
+    this.#onRequest(new Http1Incoming(state, request, response, true));
   }
 }

@@ -2,9 +2,9 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Readable } from 'node:stream';
 import { cutOff } from '../../shared/host/peers/http/streams.ts';
-import type { Client, ClientEvents, Connection, ResponseHead, Rest } from './incoming.ts';
+import type { Incoming, IncomingEvents, Connection, ResponseHead, Rest } from './incoming.ts';
 
-export class Http2Client implements Client {
+export class Http2Incoming implements Incoming {
   readonly connection: Connection;
   readonly method: string;
   readonly authority: string;
@@ -37,7 +37,7 @@ export class Http2Client implements Client {
     return this.#stream.destroyed || this.#stream.closed;
   }
 
-  watch(events: ClientEvents): void {
+  watch(events: IncomingEvents): void {
     this.#stream.on('drain', () => events.onDrain()).on('close', () => events.onClose());
   }
 

@@ -7,8 +7,8 @@ import {
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import { ignoreError } from '../../shared/host/peers/http/streams.ts';
-import { answer, type Client, type Connection } from './incoming.ts';
-import { Http2Client } from './http2-incoming.ts';
+import { answer, type Incoming, type Connection } from './incoming.ts';
+import { Http2Incoming } from './http2-incoming.ts';
 import type { EdgeLimits } from './limits.ts';
 
 /** The defaults of 64 KiB would limit an upload to that much per round trip. */
@@ -23,11 +23,11 @@ type State = {
 
 export class Http2Server {
   readonly #limits: EdgeLimits;
-  readonly #onRequest: (client: Client) => void;
+  readonly #onRequest: (client: Incoming) => void;
   readonly #sessions = new Map<ServerHttp2Session, State>();
   readonly #sweeper: NodeJS.Timeout;
 
-  constructor(limits: EdgeLimits, onRequest: (client: Client) => void) {
+  constructor(limits: EdgeLimits, onRequest: (client: Incoming) => void) {
     this.#limits = limits;
     this.#onRequest = onRequest;
     this.#sweeper = setInterval(() => this.#sweep(), limits.headersMs / 10).unref();
@@ -61,7 +61,7 @@ export class Http2Server {
         // With an unread body, a stream that the client has reset does not close by itself.
         if (!stream.endAfterHeaders)
           stream.on('aborted', () => setImmediate(() => stream.destroy()));
-        const client = new Http2Client(connection, stream, headers, raw);
+        const client = new Http2Incoming(connection, stream, headers, raw);
         // Until the client has acknowledged the settings, the limit in them is 64 KiB.
         const bytes = raw.reduce((sum, { length }) => sum + length, 0);
         if (bytes <= headerBytes) this.#onRequest(client);

@@ -14,14 +14,14 @@ export type ResponseHead = Record<string, string | string[]>;
 /** What follows a response's headers. */
 export type Rest = 'nothing' | 'body' | 'body and trailers';
 
-export type ClientEvents = {
+export type IncomingEvents = {
   /** The client can take more data. */
   onDrain(): void;
   /** The response is complete, or the client has gone. May be called twice. */
   onClose(): void;
 };
 
-export type Client = {
+export type Incoming = {
   readonly connection: Connection;
   readonly method: string;
   readonly authority: string;
@@ -32,7 +32,7 @@ export type Client = {
   readonly isWebSocket: boolean;
   /** Also true after the `end` event of a body that was cut off. */
   readonly isGone: boolean;
-  watch(events: ClientEvents): void;
+  watch(events: IncomingEvents): void;
   /** Sends `100 Continue` if the client waits for it. */
   body(): Readable;
   /** @throws if the headers are invalid in the client's protocol */
@@ -45,7 +45,7 @@ export type Client = {
   cut(): void;
 };
 
-export function answer(client: Client, { status, text, location }: Answer): void {
+export function answer(client: Incoming, { status, text, location }: Answer): void {
   const body = Buffer.from(text);
   const headers = {
     'content-type': 'text/plain',

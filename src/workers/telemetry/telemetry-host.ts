@@ -1,13 +1,13 @@
-/** Passes the lane's messages to the parts of the records thread. */
+/** Passes the lane's messages to the parts of the telemetry thread. */
 import assert from 'node:assert/strict';
 import { abortedWith, type Handlers, Responder } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type {
-  FromRecords,
-  RecordsCalls,
-  RecordsThreadData,
+  FromTelemetry,
+  TelemetryCalls,
+  TelemetryThreadData,
   SearchPage,
-  ToRecords,
+  ToTelemetry,
 } from '../../shared/lanes/telemetry.ts';
 import {
   ListEndedTasksRequest,
@@ -33,12 +33,12 @@ const encodePage = ({ response, isLast }: Page): SearchPage => ({
   isLast,
 });
 
-export class RecordsHost {
-  readonly #calls: Responder<RecordsCalls>;
+export class TelemetryHost {
+  readonly #calls: Responder<TelemetryCalls>;
   readonly #logs: LogStore | undefined;
   readonly #usage: Sampler;
 
-  constructor(data: RecordsThreadData, send: (message: FromRecords | LogMessage) => boolean) {
+  constructor(data: TelemetryThreadData, send: (message: FromTelemetry | LogMessage) => boolean) {
     const { engineSocket, logStore, usageFile } = data;
     this.#calls = new Responder({ send }, this.#handlers(), { failureOf: abortedWith });
     const docker =
@@ -72,7 +72,7 @@ export class RecordsHost {
       });
   }
 
-  handle(message: ToRecords): void {
+  handle(message: ToTelemetry): void {
     switch (message.t) {
       case 'task':
         this.#logs?.put(message.task);
@@ -101,7 +101,7 @@ export class RecordsHost {
     await Promise.all([this.#logs?.close(), this.#usage.close()]);
   }
 
-  #handlers(): Handlers<RecordsCalls> {
+  #handlers(): Handlers<TelemetryCalls> {
     const logs = (): LogStore => this.#logs ?? assert.fail('the log store is turned off');
     return {
       search: async ({ search, message }) => {

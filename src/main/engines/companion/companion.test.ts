@@ -25,7 +25,7 @@ test('[CMP3] only healthy tasks are open, and a complete list removes the others
   const [open, removed] = [new Set<string>(), new Set<string>()];
   const tasks = new EngineTasks({
     assigned: { update: () => undefined },
-    records: { drain: () => Promise.resolve(), remove: (id) => removed.add(id) },
+    telemetry: { drain: () => Promise.resolve(), remove: (id) => removed.add(id) },
     mesh: {
       open: ({ taskId }) => open.add(taskId),
       close: (id) => open.delete(id),

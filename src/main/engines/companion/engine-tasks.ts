@@ -5,12 +5,12 @@ import { Task } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigPublishMode, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { EnginePulls } from '../../images/pulled/engine-pulls.ts';
 import type { AssignedTasks } from '../../telemetry/assigned-tasks.ts';
-import type { Records } from '../../telemetry/thread.ts';
+import type { Telemetry } from '../../telemetry/thread.ts';
 import type { CompanionThread } from './thread.ts';
 
 export type TaskConsumers = {
   readonly assigned: Pick<AssignedTasks, 'update'>;
-  readonly records: Pick<Records, 'drain' | 'remove'>;
+  readonly telemetry: Pick<Telemetry, 'drain' | 'remove'>;
   readonly mesh: Pick<CompanionThread, 'open' | 'close' | 'revoke'>;
   readonly pulls?: Pick<EnginePulls, 'update' | 'remove'>;
 };
@@ -62,12 +62,12 @@ export class EngineTasks {
   }
 
   #remove(taskId: string): void {
-    const { records, mesh } = this.#consumers;
+    const { telemetry, mesh } = this.#consumers;
     this.#known.delete(taskId);
     this.#healthy.delete(taskId);
     this.#consumers.pulls?.remove(taskId);
     mesh.close(taskId);
     // The container may still be stopping, and writing its last lines.
-    void records.drain(taskId).then(() => records.remove(taskId));
+    void telemetry.drain(taskId).then(() => telemetry.remove(taskId));
   }
 }

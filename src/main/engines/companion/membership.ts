@@ -14,7 +14,7 @@ import type { Log } from '../../log.ts';
 import { AssignedTasks } from '../../telemetry/assigned-tasks.ts';
 import { nodeLogServices } from '../../telemetry/node-logs.ts';
 import { nodeUsageService } from '../../telemetry/node-usage.ts';
-import { Records } from '../../telemetry/thread.ts';
+import { Telemetry } from '../../telemetry/thread.ts';
 import { transferSocketIn, VolumeWork } from '../../volumes/worker/volume-work.ts';
 import { hostRoot } from './container.ts';
 import { Channel } from '../../rpc/client.ts';
@@ -51,7 +51,7 @@ export class Membership {
     const { recordsDirectory: directory, key, instance } = state;
     const { randBelow } = realEnv;
     this.#identity = identity;
-    const records = new Records({ directory, key, logStoreBytes, engineSocket, log });
+    const telemetry = new Telemetry({ directory, key, logStoreBytes, engineSocket, log });
     const transferSocket = transferSocketIn(directory);
     const thread = new CompanionThread(
       { engineSocket, listen, transferSocket },
@@ -69,17 +69,17 @@ export class Membership {
       meshPort: async () => thread.meshPort,
       log,
     }));
-    const assigned = new AssignedTasks(records, { kind: 'docker' });
+    const assigned = new AssignedTasks(telemetry, { kind: 'docker' });
     const images = { socketPath: engineSocket, directory: join(directory, 'pulled-images'), log };
     const pulls = new EnginePulls(images);
-    const tasks = new EngineTasks({ assigned, records, mesh: thread, pulls });
+    const tasks = new EngineTasks({ assigned, telemetry, mesh: thread, pulls });
     this.#thread = thread;
     this.#links = new ManagerLinks({
       services: [
         nodeAccess(thread.access),
-        ...nodeLogServices(records),
-        nodeUsageService(records),
-        engineImagesService({ ...images, disks: () => records.disks.read() }),
+        ...nodeLogServices(telemetry),
+        nodeUsageService(telemetry),
+        engineImagesService({ ...images, disks: () => telemetry.disks.read() }),
         ...volumes.services,
       ],
       identity: () => this.#identity,
@@ -96,7 +96,7 @@ export class Membership {
       managers: () => this.#managers.map(({ address }) => address),
       onUpdate: (update) => {
         if (update.remove)
-          onRemove?.(Promise.all([records.stop(), thread.stop(), volumes.thread.stop()]));
+          onRemove?.(Promise.all([telemetry.stop(), thread.stop(), volumes.thread.stop()]));
         else tasks.apply(update);
       },
       beside: (channel, signal) => volumes.follow(channel, signal),
@@ -108,7 +108,7 @@ export class Membership {
       log,
     });
     this.#components = [
-      { name: 'records', start: () => records.start(), stop: () => records.stop() },
+      { name: 'telemetry', start: () => telemetry.start(), stop: () => telemetry.stop() },
       { name: 'thread', start: () => thread.start(), stop: () => thread.stop() },
       { name: 'pulls', start: () => pulls.start(), stop: () => pulls.stop() },
       { name: 'volumes', start: () => volumes.thread.start(), stop: () => volumes.thread.stop() },

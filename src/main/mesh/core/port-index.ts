@@ -40,7 +40,7 @@ const isHealthy = ({ state, desiredState }: Healthy): boolean =>
 /** How many things that are gone are remembered, for nodes that may not know it yet. */
 const GONE_MAX = 1000;
 
-export class RouteIndex {
+export class PortIndex {
   readonly #services = new Map<string, Published>();
   /** Healthy tasks of published services, by node. */
   readonly #load = new Map<string, number>();

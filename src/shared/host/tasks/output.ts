@@ -1,4 +1,4 @@
-/** How a task's output is read, from any executor. */
+/** The output of tasks and of executors. */
 import type { Timestamp } from '../../wire/gen/well-known.ts';
 
 export type LogOptions = {
@@ -21,12 +21,9 @@ export type LogRecord = {
   /** The line goes on in the next record of this stream. */
   readonly goesOn?: boolean;
 };
-/** Where the thread's news go: it has no logger of its own. */
+
+/** Sends lines to the main thread's log. */
 export type ExecutorLog = {
   readonly warn: (fields: Readonly<Record<string, unknown>>, text: string) => void;
   readonly info: (fields: Readonly<Record<string, unknown>>, text: string) => void;
 };
-
-/** What an executor asks of the node: see `NodeCalls`. */
-export type EndingAmong = (taskIds: readonly string[]) => Promise<readonly string[]>;
-export type AskForSocket = (mode: ApiSocketMode) => Promise<SocketOffer>;

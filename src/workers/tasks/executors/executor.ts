@@ -82,3 +82,7 @@ export type ExecutorNode = {
   readonly nodeId: string;
   readonly hostname: string;
 };
+
+/** What an executor asks of the node: see `NodeCalls`. */
+export type EndingAmong = (taskIds: readonly string[]) => Promise<readonly string[]>;
+export type AskForSocket = (mode: ApiSocketMode) => Promise<SocketOffer>;
