@@ -185,8 +185,8 @@ describe('mesh', () => {
 
   test('[MSH2] a node that accepts and then says nothing is passed over', async (t) => {
     // With these limits out of reach, only the check for silence can end the attempt.
-    for (const limit of ['answerMs', 'checkMs'] as const)
-      t.mock.property(PEER as Record<typeof limit, number>, limit, 3_600_000);
+    for (const limit of ['answerMs', 'checkMs'])
+      t.mock.property<Record<string, number>, string>(PEER, limit, 3_600_000);
     await using mesh = new TestMesh(['127.0.0.1']);
     await mesh.identify(cluster, 'entry');
     const silent = createServer((socket) => socket.on('error', () => undefined));
