@@ -1,7 +1,7 @@
 /**
- * The `ResourceAllocator` service: a Docker Engine asks for it when somebody attaches a container of his own to a
- * network of the cluster (`docker run --network`). The container is then a task without a service, on the
- * node that asked: addresses and all else come as for any other task.
+ * The `ResourceAllocator` service. Docker Engine calls it to attach a standalone container to a cluster network
+ * (`docker run --network`). The container becomes a task without a service on the calling node, and is allocated
+ * like any other task.
  */
 import type { Env } from '../../shared/kit/env.ts';
 import { timestampOf } from '../../shared/model/time.ts';
@@ -21,7 +21,7 @@ export type AttachmentsOptions = {
 
 const refusal = (code: Code, text: string): RpcError => new RpcError(code, text);
 
-/** By its id or its whole name. */
+/** Finds a network by its ID or full name. */
 function networkOf(view: View, target: string): Network {
   const network = view.networks.get(target) ?? view.networks.byName(target);
   if (network === undefined) throw refusal(Code.NOT_FOUND, `network ${target} not found`);
@@ -55,7 +55,7 @@ export function attachments({ store, env }: AttachmentsOptions): Implementation 
     if (id === '') throw refusal(Code.INVALID_ARGUMENT, 'invalid argument');
     await store.update((tx) => {
       const task = tx.tasks.get(id);
-      // Others are no business of an engine's.
+      // An engine may not remove a service's task.
       if (task === undefined || task.serviceId !== '') {
         throw refusal(Code.NOT_FOUND, `attachment ${id} not found`);
       }

@@ -174,7 +174,7 @@ const routedServices = (view: View) =>
     ports: routedPorts(spec.annotations.labels).map((target) => ({ target })),
   }));
 
-/** What the companion has not been sent yet; it counts as sent afterwards. */
+/** Returns the changes that the companion has not received, and marks them as sent. */
 function updateFor(view: View, companion: Connected): CompanionUpdate {
   const { key, changedTasks, sentRevoked, isFirstUpdate: complete, isToRemove: remove } = companion;
   const ids = [...changedTasks];

@@ -24,7 +24,7 @@ export class GatewayLink {
     this.#send({ t: 'targets', targets });
   }
 
-  /** Resolves when a task that is no target any more has no request in progress, or the thread has ended. */
+  /** Resolves when a task that is no longer a target has finished its requests, or the thread has exited. */
   async finish(taskId: string): Promise<void> {
     if (this.#targets !== undefined) await ifAnswered(this.#calls.call('finish', taskId));
   }

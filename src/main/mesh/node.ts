@@ -34,7 +34,7 @@ import { parseTimerMs } from '../../shared/model/quantities.ts';
 
 /** How a node serves published ports. */
 export type MeshSettings = {
-  /** Addresses of this machine on which they are published; none to leave that to other nodes. */
+  /** The addresses to publish ports on. If empty, only other nodes publish them. */
   readonly publish: readonly string[];
   /** Where other nodes reach this one's tasks. */
   readonly listen: { readonly host: string; readonly port: number };
@@ -54,13 +54,13 @@ export type NodeMeshOptions = {
   readonly log: Log;
 };
 
-/** For other nodes to hear that a task ends, before it does. */
+/** The time for other nodes to learn that a task is about to stop. */
 const DRAIN_MS = 250;
-/** How long a task may take besides to answer, be it with a first word, connections that it has already. */
+/** The additional time for a task to start responding on its open connections. */
 const ANSWER_MS = 2000;
 /** How long a task may take to finish the requests that came by HTTP routes. */
 const REQUESTS_MS = 30_000;
-/** The least time between two reports of the ports. */
+/** The minimum interval between port reports. */
 const REPORT_PERIOD_MS = 1000;
 
 /** Replaces `DRAIN_MS` and `REQUESTS_MS`. An invalid value, which an older leader may have stored, does not. */
@@ -76,13 +76,13 @@ export class NodeMesh {
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
   readonly #unwatch: () => void;
-  /** Tasks that are about to end, until their controllers have been told. */
+  /** Tasks that are draining, until their controllers have received the stop. */
   readonly #ending = new Map<string, Promise<void>>();
-  /** Resolves when this node has containers on a network: only then do others there matter. */
+  /** Resolves when this node first has a container on a network. Until then it needs no remote tasks. */
   readonly #isBridged = Promise.withResolvers<void>();
   /** Undefined until the node first serves a port. */
   #ports: readonly MeshPort[] | undefined;
-  /** Why nft has failed its trial, although the mesh may have seen no error. */
+  /** The error of nft's self-test, which can fail even if the mesh has seen no error. */
   #nftTrial = '';
   #onPortsChanged: (() => void) | undefined;
 
@@ -105,7 +105,7 @@ export class NodeMesh {
     this.#unwatch = security.watch(() => this.#thread.renew());
   }
 
-  /** What runs in the thread: for tests that kill it. */
+  /** For tests that kill the thread. */
   get thread(): MeshThread {
     return this.#thread;
   }
@@ -146,7 +146,7 @@ export class NodeMesh {
     this.#thread.named(tasks);
   }
 
-  /** Whether containers that ask at this bridge are answered. */
+  /** Resolves with whether DNS is served on the bridge. */
   async bridge(bridge: Bridge): Promise<boolean> {
     this.#isBridged.resolve();
     const problem = await this.#thread.bridge(bridge);
@@ -159,7 +159,7 @@ export class NodeMesh {
     return false;
   }
 
-  /** Tasks that have ended take no connections. */
+  /** Removes terminated tasks from the mesh. */
   statuses(updates: readonly StatusUpdate[]): void {
     const over = updates.filter(({ status }) => status.state > TaskState.RUNNING);
     if (over.length > 0) this.#thread.gone(over.map(({ taskId }) => taskId));
@@ -169,7 +169,7 @@ export class NodeMesh {
     this.#thread.gone(taskIds);
   }
 
-  /** The same controllers, which hear of a task's end once it gets no new connections. */
+  /** Wraps the controllers, so that a task is drained before it is stopped. */
   guard(controllers: AgentControllers): AgentControllers {
     return {
       assign: (tasks) => this.#assign(controllers, tasks),
@@ -193,7 +193,7 @@ export class NodeMesh {
     if (hasBridges || this.#options.runsContainers === true) {
       const { canServeVirtualIps, problem: failure } = await this.#thread.nftables();
       const problem = failure || this.#nftTrial;
-      // For the next description: the trial must not delay the node's start.
+      // Used by the next description: the self-test must not delay the node's start.
       void programStatus('nft').then((status) => (this.#nftTrial = status.problem));
       if (hasBridges && canServeVirtualIps)
         plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
@@ -227,7 +227,7 @@ export class NodeMesh {
     return this.#thread.isOpen(taskId) || this.edge?.mayHaveRequests(taskId) === true;
   }
 
-  /** What concerns one task is done in the order in which it came. */
+  /** Queues work for a task, to run in order after its drain. */
   #later(taskId: string, drainMs: number | undefined, work: () => Promise<void>): void {
     const before = this.#ending.get(taskId) ?? this.#drain(taskId, drainMs);
     const done = before.then(work).catch((error: unknown) => {

@@ -37,7 +37,7 @@ export type MeshThreadOptions = MeshThreadData & {
   readonly log: Log;
   /** What the node knew before its restart; empty unless given. */
   readonly tables?: MeshTables;
-  /** All ports of this node, when something about them changed. */
+  /** Called with all of this node's ports when any has changed. */
   readonly onPorts: (ports: readonly MeshPort[]) => void;
 };
 
@@ -110,7 +110,7 @@ export class MeshThread {
     await this.#pool.kill(0);
   }
 
-  /** Where other nodes reach this one's tasks, once it is known; 0 when they do not. */
+  /** The mesh port, once it is known; 0 if the node does not listen on one. */
   async port(): Promise<number> {
     await this.#listening.promise;
     return this.#port;
@@ -159,7 +159,7 @@ export class MeshThread {
     this.#send({ t: 'open', tasks });
   }
 
-  /** Whether the task is found: by a published port, or by name. */
+  /** Whether the task is reachable through a published port or DNS. */
   isOpen(taskId: string): boolean {
     return this.#open.has(taskId) || this.#named.get(taskId)?.isHealthy === true;
   }

@@ -1,14 +1,13 @@
 /**
- * The key that seals a manager's raft log. It is kept with the node's TLS key, in headers of the key
- * file (NODE8), and with it stands how far a rotation has come:
+ * The key that encrypts a manager's raft log. It is stored in the headers of the node's TLS key file (NODE8),
+ * together with the progress of a rotation:
  *
- * 1. `raft-dek-needs-rotation` and the new key in `raft-dek-pending` stand in the key file before
- *    anything is sealed with that key;
- * 2. all that is written from then on, and bit by bit all that was written before, is sealed with it;
- * 3. when nothing needs the old key any more, the pending key becomes `raft-dek`, and the marks go.
+ * 1. `raft-dek-needs-rotation` and the new key, `raft-dek-pending`, are written before that key is used.
+ * 2. New entries are encrypted with the new key, and old entries are gradually re-encrypted.
+ * 3. When nothing needs the old key, the pending key becomes `raft-dek` and both headers are removed.
  *
- * Each step is one write. Whatever a crash comes between, the next start has the keys to read all of
- * the log, and goes on with the rotation.
+ * Each step is one write. After a crash at any point, the next start can decrypt the whole log and resumes the
+ * rotation.
  */
 import {
   MaybeEncryptedRecord,
@@ -27,23 +26,23 @@ const HEADER = {
   needsRotation: 'raft-dek-needs-rotation',
 } as const;
 
-/** Set once the log that the key seals holds a cluster: without that log the key is of no use. */
+/** Set once the raft log contains a cluster. From then on, a missing log is an error. */
 const BOOTSTRAPPED = 'skein-founded';
 
-/** Set while a manager that joins has not been let in by the others. */
+/** Set until the other managers have admitted a joining manager. */
 const JOINING = 'skein-joining';
 
-/** Set while the log is being wiped, so that a start after a crash goes on with that. */
+/** Set while the log is being wiped, so that the wipe resumes after a crash. */
 const WIPING = 'skein-wiping';
 
-/** The raft ids under which the node has taken part, in hexadecimal. */
+/** The raft IDs that the node has had, in hexadecimal. */
 const HELD = 'skein-raft-ids';
 
 export type DataKeys = {
   readonly current: Uint8Array;
-  /** What is to take its place: it seals all that is written. */
+  /** The replacement key during a rotation. It encrypts all new writes. */
   readonly pending: Uint8Array | undefined;
-  /** Whether a rotation was begun or asked for, and is not done. */
+  /** Whether a rotation has been requested and is incomplete. */
   readonly needsRotation: boolean;
 };
 
@@ -61,7 +60,7 @@ function decodeKey(header: string | undefined): Uint8Array | undefined {
   return data;
 }
 
-/** What stands in a key file that nobody wrote there, in words; undefined when all is well. */
+/** Describes a corrupt header in a key file; undefined if there is none. */
 export function headerProblem(headers: Headers): string | undefined {
   const names = [...Object.values(HEADER), BOOTSTRAPPED, JOINING, WIPING, HELD, TASK_KEY_HEADER];
   for (const [name, value] of Object.entries(headers)) {
@@ -94,13 +93,13 @@ export function dataKeysOf(headers: Headers): DataKeys | undefined {
   return { current, pending, needsRotation: asked || pending !== undefined };
 }
 
-/** The log in `directory`. A pending key seals from the moment it stands in the key file. */
+/** Opens the log in `directory`. A pending key encrypts writes as soon as it is in the key file. */
 export const openRaftLog = (directory: string, { current, pending }: DataKeys): LmdbLog =>
   pending === undefined
     ? new LmdbLog(directory, current)
     : new LmdbLog(directory, pending, current);
 
-/** Asks for a rotation, and makes the key that it is for, unless there is one. */
+/** Requests a rotation, and generates a pending key unless there is one. */
 function rotationBegun(headers: Headers): Headers {
   const keys = dataKeysOf(headers);
   if (keys === undefined) throw new Error('the key file contains no raft encryption key');
@@ -108,43 +107,43 @@ function rotationBegun(headers: Headers): Headers {
   return { ...headers, [HEADER.pending]: pending, [HEADER.needsRotation]: 'true' };
 }
 
-/** The pending key is the only one. */
+/** Makes the pending key the current key. */
 function rotationDone(headers: Headers): Headers {
   const { [HEADER.pending]: pending, [HEADER.needsRotation]: _, ...others } = headers;
   if (pending === undefined) throw new Error('the pending raft encryption key is missing');
   return { ...others, [HEADER.current]: pending };
 }
 
-/** Headers of a fresh data key of a manager that joins: its log is empty until it was let in. */
+/** Headers of a fresh data key for a joining manager, whose log is empty until it is admitted. */
 export const newJoiningHeaders = (): Headers => ({ ...newDataKeyHeaders(), [JOINING]: 'true' });
 
-/** Whether the manager with this key is to be let in by others, and never founds a cluster. */
+/** Whether this manager must join an existing cluster, and never bootstrap one. */
 export const isJoining = (headers: Headers): boolean => headers[JOINING] === 'true';
 
 /** Whether the log of this key has held a cluster. */
 export const isBootstrapped = (headers: Headers): boolean => headers[BOOTSTRAPPED] === 'true';
 
-/** The members that a node with this key has ever been: that outlives their logs. */
+/** The raft IDs that this node has had. They are kept when a log is wiped. */
 export const raftIdsHeld = (headers: Headers): ReadonlySet<bigint> =>
   new Set((headers[HELD]?.split(' ') ?? []).map((hex) => BigInt(`0x${hex}`)));
 
-/** The headers of a key whose log holds a cluster, of which the node is this member. */
+/** The headers once the log contains a cluster in which the node has this raft ID. */
 export function bootstrappedHeaders(headers: Headers, raftId: bigint): Headers {
   const { [JOINING]: _, ...others } = headers;
   const held = [...new Set([...raftIdsHeld(headers), raftId])].map((id) => id.toString(16));
   return { ...others, [BOOTSTRAPPED]: 'true', [HELD]: held.join(' ') };
 }
 
-/** Whether nothing of the log that the key sealed may be used again. */
+/** Whether the log is being wiped, and so must not be used. */
 export const isWiping = (headers: Headers): boolean => headers[WIPING] === 'true';
 
-/** The headers while the log is being wiped: nobody who had that log joins any more. */
+/** The headers while the log is being wiped. This cancels a pending join. */
 export function wipingHeaders(headers: Headers): Headers {
   const { [JOINING]: _, ...others } = headers;
   return { ...others, [WIPING]: 'true' };
 }
 
-/** The headers of a node that keeps no log: everything about its key is gone. */
+/** The headers of a node without a raft log. */
 export function withoutDataKey(headers: Headers): Headers {
   const ours: ReadonlySet<string> = new Set([
     ...Object.values(HEADER),
@@ -155,7 +154,7 @@ export function withoutDataKey(headers: Headers): Headers {
   return Object.fromEntries(Object.entries(headers).filter(([name]) => !ours.has(name)));
 }
 
-/** Whether a log may be there. */
+/** Whether a raft log may exist. */
 export const hasDataKey = (headers: Headers): boolean => headers[HEADER.current] !== undefined;
 
 /** The part of the raft log that rotation needs. */
@@ -180,9 +179,9 @@ export class DataKeyRotation {
   }
 
   /**
-   * Makes a new key, seals the whole log with it, in the background of all else, and resolves when
-   * the old key is gone. A call while one runs waits for that one.
-   * @throws when a write fails, or the node stops: the next start goes on
+   * Generates a key, re-encrypts the log in the background, and resolves when the old key is deleted. Concurrent
+   * calls share one rotation.
+   * @throws if a write fails or the node stops; the next start resumes the rotation
    */
   rotate(): Promise<void> {
     return (this.#running ??= this.#rotate().finally(() => {
@@ -190,7 +189,7 @@ export class DataKeyRotation {
     }));
   }
 
-  /** Goes on with a rotation that a crash or a stop has cut short. */
+  /** Resumes a rotation that a crash or a stop interrupted. */
   async resume(): Promise<void> {
     const stored = await this.#options.keys.load();
     if (dataKeysOf(stored?.headers ?? {})?.needsRotation !== true || this.#stopped) return;
@@ -202,7 +201,7 @@ export class DataKeyRotation {
   /** Resolves when nothing is being written; the log may be closed then. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#running?.catch(() => undefined); // its caller hears of it
+    await this.#running?.catch(() => undefined); // the caller of `rotate` gets the error
   }
 
   async #rotate(): Promise<void> {

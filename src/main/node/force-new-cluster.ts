@@ -1,9 +1,9 @@
 /**
- * `--force-new-cluster`: when the others are lost for good, their last manager goes on alone, with the
- * cluster's id and root, all nodes and all objects (NODE13, NODE14).
+ * `--force-new-cluster`: after a permanent loss of quorum, one manager continues as the only member, with the
+ * cluster's ID, root CA, nodes and objects (NODE13, NODE14).
  *
- * A second cluster of the same nodes would be worse than none, so it is refused while the first one can
- * still be had, and where a flag that was only left on the command line would split it.
+ * To prevent a split brain, it is refused while the old cluster can still reach a quorum, and if a flag left over
+ * on the command line would split the cluster.
  */
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
 import type { Headers } from '../ca/encrypted-headers.ts';
@@ -13,7 +13,7 @@ import type { Answering } from '../raft/ask-status.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { type GroupInLog, soleMember, type SoleMember } from '../raft/log/sole-member.ts';
 
-/** Set while the manager was started last with the flag. */
+/** Set if the manager's last start had the flag. */
 const FORCED = 'skein-forced';
 
 const isForced = (headers: Headers): boolean => headers[FORCED] === 'true';
@@ -27,7 +27,7 @@ function unforcedHeaders(headers: Headers): Headers {
   return others;
 }
 
-/** The cluster cannot or must not be made one of this manager alone. */
+/** Forcing a new cluster is impossible or unsafe. */
 export class ForceRefusedError extends Error {
   override readonly name = 'ForceRefusedError';
 
@@ -37,21 +37,20 @@ export class ForceRefusedError extends Error {
 }
 
 export type ForceOptions = {
-  /** Open, and of a manager that does not run. */
+  /** Must be open, with its manager stopped. */
   readonly raftLog: LmdbLog;
   readonly keys: Pick<KeyFiles, 'load' | 'updateHeaders'>;
   readonly nodeId: string;
   readonly clusterId: string;
-  /** Where this manager is reached from now on; empty when only its listener will tell. */
+  /** This manager's new address; empty if it is not known until the manager listens. */
   readonly address: string;
-  /** The managers at these addresses that answer. */
+  /** Queries the managers at these addresses, and returns those that respond. */
   readonly askStatus: (addresses: readonly string[]) => Promise<readonly Answering[]>;
   readonly log: Log;
 };
 
 /**
- * Makes the group in the log one of this manager alone. Doing it again is harmless: a crash on the way
- * leaves the log as it was, or done.
+ * Makes this manager the only member of the raft group. It is idempotent, and atomic across a crash.
  * @throws ForceRefusedError
  */
 export async function forceNewCluster(options: ForceOptions): Promise<void> {
@@ -69,13 +68,13 @@ export async function forceNewCluster(options: ForceOptions): Promise<void> {
   }
   const others = [...group.members.keys()].filter((raftId) => raftId !== member.raftId);
   if (others.length > 0) await assertLost(options, member.raftId, group);
-  // Writes of one turn are one transaction: where the others were reached goes with them.
+  // Writes in one event-loop iteration share a transaction, so the others' addresses are removed with them.
   if (persist !== null) await Promise.all([raftLog.save(persist), raftLog.saveMember(self)]);
   await keys.updateHeaders(forcedHeaders);
   log.warn({ removed: others.length }, 'forced a new cluster with this manager as its only member');
 }
 
-/** The manager starts without the flag: the next time it is given, it is meant. */
+/** Call at a start without the flag, so that its next use counts as deliberate. */
 export async function forgetForce(keys: Pick<KeyFiles, 'load' | 'updateHeaders'>): Promise<void> {
   const stored = await keys.load();
   if (stored !== undefined && isForced(stored.headers)) await keys.updateHeaders(unforcedHeaders);
@@ -101,7 +100,7 @@ async function assertLost(
   const addresses = [...members.values()].flatMap((member) =>
     member === undefined || member.raftId === own ? [] : [member.addr],
   );
-  // An engine has shown the cluster's certificate, and does not tell more.
+  // A Docker Engine presents the cluster's certificate but sends no report.
   const answering = (await askStatus(addresses)).filter(
     ({ report }) =>
       report === undefined || (report.clusterId === clusterId && members.has(report.raftId)),

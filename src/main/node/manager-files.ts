@@ -1,7 +1,6 @@
 /**
- * What a node keeps for its manager: the raft log, and the key of that log among the headers of the
- * node's own key. One without the other is of no use, so each step leaves something from which the
- * next start finds its way.
+ * A manager's files: the raft log, and its encryption key in the headers of the node's key file. Each is useless
+ * without the other, so every step leaves a state from which the next start can recover.
  */
 import assert from 'node:assert/strict';
 import { hkdfSync } from 'node:crypto';
@@ -40,7 +39,7 @@ import {
 } from './data-key.ts';
 import { loadTaskKey } from './task-key.ts';
 
-/** The raft log of a manager is gone, and with it the cluster as this manager knew it. */
+/** A manager's raft log is missing, and with it this manager's copy of the cluster state. */
 export class LogLostError extends Error {
   override readonly name = 'LogLostError';
 
@@ -55,9 +54,9 @@ export class LogLostError extends Error {
 /** What a manager starts with. */
 export type OpenLog = {
   readonly log: LmdbLog;
-  /** Other managers have to let this one in first. */
+  /** Other managers must admit this one first. */
   readonly joins: boolean;
-  /** The root with its key when the cluster is to be founded in the log. */
+  /** The root CA and its key, if a new cluster is to be bootstrapped in the log. */
   readonly bootstrapped?: RootCa;
 };
 
@@ -73,9 +72,8 @@ export class ManagerFiles {
   }
 
   /**
-   * The log that is there, or an empty one of a manager that joins. Undefined when a cluster is to be
-   * founded.
-   * @throws LogLostError; DamagedFileError; Error when the log's key is missing
+   * Opens the existing log, or an empty one for a joining manager. Undefined if a cluster must be bootstrapped.
+   * @throws LogLostError; DamagedFileError; Error if the log's key is missing
    */
   async open(): Promise<OpenLog | undefined> {
     const stored = await this.#keys.load();
@@ -101,7 +99,7 @@ export class ManagerFiles {
     }
   }
 
-  /** A wrong key and a damaged log look alike: both files are named then. */
+  /** A wrong key cannot be distinguished from a corrupt log, so the error names both files. */
   #openLog(dataKeys: DataKeys): LmdbLog {
     try {
       return openRaftLog(this.#directory, dataKeys);
@@ -118,16 +116,15 @@ export class ManagerFiles {
   }
 
   /**
-   * Makes the identity and the empty log of a new cluster. It exists once the log knows its member;
-   * whatever an earlier attempt has left was acknowledged to nobody, and an old certificate would not
-   * fit beside the new root.
+   * Creates the identity and the empty log of a new cluster. The cluster exists only once the log has its member,
+   * so an earlier attempt's files can be deleted; its certificate would not match the new root CA.
    */
   async found(env: Env): Promise<OpenLog & { readonly security: SecurityContext }> {
     for (const leftover of [this.#directory, join(this.#stateDir, 'certificates')]) {
       await rm(leftover, { recursive: true, force: true });
     }
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
-    // The log's key comes with the identity: one without the other would be of no use.
+    // The log's key is written together with the identity.
     const headers = newDataKeyHeaders();
     const { security, root } = await foundCluster(this.#keys, env, headers);
     const dataKeys = dataKeysOf(headers);
@@ -137,8 +134,8 @@ export class ManagerFiles {
   }
 
   /**
-   * From now on an empty log is a lost one, and no reason to found a cluster anew; and this node may
-   * have promised something as this member.
+   * From now on an empty log means data loss and must not bootstrap a new cluster. Also records the raft ID, under
+   * which this node may have voted.
    */
   async markBootstrapped(raftId: bigint): Promise<void> {
     const stored = await this.#keys.load();
@@ -147,7 +144,6 @@ export class ManagerFiles {
     await this.#keys.updateHeaders((headers) => bootstrappedHeaders(headers, raftId));
   }
 
-  /** The members that this node has ever been. */
   async raftIdsHeld(): Promise<ReadonlySet<bigint>> {
     return raftIdsHeld((await this.#keys.load())?.headers ?? {});
   }
@@ -170,27 +166,27 @@ export class ManagerFiles {
     return new DataKeyRotation({ keys: this.#keys, raftLog, log });
   }
 
-  /** Keeps the files locked as the cluster wants it. */
+  /** Applies the cluster's autolock setting to the files. */
   lock(store: LockOptions['store'], rotation: DataKeyRotation, log: Log): Lock {
     const rotateDataKey = (): Promise<void> => rotation.rotate();
     return new Lock({ store, keys: this.#keys, rotateDataKey, log });
   }
 
-  /** Goes on with a wiping that a crash broke off; a worker keeps nothing of a manager. */
+  /** Completes a wipe that a crash interrupted, and removes a manager's leftover files from a worker. */
   async settle(role: Role): Promise<void> {
     const headers = (await this.#keys.load())?.headers ?? {};
     const leftover = hasDataKey(headers) || existsSync(this.#directory);
     if (isWiping(headers) || (role === Role.WORKER && leftover)) await this.wipe(role);
   }
 
-  /** Takes away a log that a node without an identity has left: no key opens it any more. */
+  /** Removes the log of a node without an identity, because no key can decrypt it. */
   async removeLeftover(): Promise<void> {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
   /**
-   * Takes away the log, which must be closed, and its key. A node that is a manager all the same has a
-   * new key then, and joins as somebody new.
+   * Removes the log, which must be closed, and its key. A node that remains a manager gets a new key and joins as a
+   * new member.
    */
   async wipe(role: Role): Promise<void> {
     await this.#keys.updateHeaders(wipingHeaders);
@@ -200,7 +196,7 @@ export class ManagerFiles {
       if (role === Role.MANAGER || isJoining(kept)) return joiningHeaders(kept);
       return withoutDataKey(kept);
     });
-    // Nobody tells a worker when the unlock key changes, and it keeps nothing that it would be for.
+    // A worker does not receive new unlock keys, and has no raft key to protect.
     if (role === Role.WORKER) await this.#keys.relock(undefined);
   }
 }
@@ -210,13 +206,10 @@ const joiningHeaders = (kept: Headers): Headers => ({
   ...newJoiningHeaders(),
 });
 
-/**
- * What the key file carries with a new certificate: a worker that becomes a manager has the key of its
- * log from the same moment on.
- */
+/** The key file's headers for a new certificate. A promoted worker gets its raft encryption key in the same write. */
 export function headersOnRenewal(before: Role, next: Role, kept: Headers): Headers {
   if (next !== Role.MANAGER || before === Role.MANAGER) return kept;
   if (!isWiping(kept)) return joiningHeaders(kept);
-  // The old log has still to go.
+  // The old log must still be wiped.
   return { ...wipingHeaders(kept), ...newJoiningHeaders() };
 }

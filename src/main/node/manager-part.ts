@@ -1,9 +1,8 @@
 /**
- * The manager of a node, for as long as the node is one: starts it when the node's certificate says so,
- * stops it when it no longer does or when the group has removed it, and then wipes what it kept
- * (NODE10).
+ * Runs a node's manager: starts it when the certificate has the manager role, stops it when the role changes or the
+ * raft group removes it, and then wipes its files (NODE10).
  *
- * Events only mark; one loop acts. What the node's agent runs is touched by nothing of this.
+ * Events only set a flag, and a single loop acts on it. The agent's tasks are not affected.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs } from '../../shared/kit/backoff.ts';
@@ -24,7 +23,6 @@ import type { GetListenerResponse } from '../../shared/wire/gen/console.ts';
 
 export type HostPort = { readonly host: string; readonly port: number };
 
-/** How this node's manager runs, whenever it is one. */
 export type ManagerSettings = {
   readonly listen: HostPort;
   readonly advertise: HostPort;
@@ -34,17 +32,17 @@ export type ManagerSettings = {
   /** Undefined: the manager has no HTTP listener. */
   readonly console?: ConsoleSettings | undefined;
   readonly tickMs: number;
-  /** In ticks; those of the raft core when not given. */
+  /** In ticks. Default: the raft core's values. */
   readonly raft?: { readonly heartbeatTicks: number; readonly electionTicks: number };
-  /** Where plugins are looked for; where Docker Engines look when not given. */
+  /** Default: Docker Engine's plugin directories. */
   readonly pluginDirectories?: readonly string[] | undefined;
-  /** Of the cluster that it founds, if it does. */
+  /** Used only when bootstrapping a cluster. */
   readonly addressPools?: readonly string[];
 };
 
 /** How long a removed manager waits to learn that it is a worker, before and after it asks for a new certificate. */
 const ROLE_CHANGE_MS = 16_000;
-/** After a failed start. */
+/** The backoff after a failed start. */
 const RESTART = { firstMs: 2000, maxMs: 60_000 } as const;
 
 export type ManagerPartOptions = {
@@ -56,22 +54,22 @@ export type ManagerPartOptions = {
   readonly settings: ManagerSettings;
   /** Absent if the manager has no HTTP listener. */
   readonly httpListener?: (() => GetListenerResponse) | undefined;
-  /** Of the node that founds a cluster. */
+  /** Used only when bootstrapping a cluster. */
   readonly availability: NodeSpecAvailability;
   readonly env: Env;
   readonly log: Log;
-  /** The node has to ask what it is now. */
+  /** Requests a new certificate, to learn the node's current role. */
   readonly renew: () => void;
-  /** The manager runs, or runs no more. */
+  /** Called when the manager has started or stopped. */
   readonly onChange: () => void;
-  /** Somebody on this machine wants the node to leave the cluster, and may. */
+  /** Called for an authorized local request to leave the cluster. */
   readonly onLeave: () => void;
-  /** The volumes whose only data this node has. */
+  /** The volumes whose only copy is on this node. */
   readonly heldVolumes?: () => Promise<readonly string[]>;
   readonly onFatal: (error: unknown) => void;
 };
 
-/** A manager that was started, with what works on its log. */
+/** A started manager. `stop` also stops the components that use its log. */
 type Running = { readonly manager: Manager; readonly stop: () => Promise<void> };
 
 export class ManagerPart {
@@ -83,7 +81,7 @@ export class ManagerPart {
   /** The control socket while no manager has it. */
   #socket: AsyncDisposable | undefined;
   #removed = false;
-  /** Aborted once the cluster wants the node as a manager, though its group has removed it. */
+  /** Aborted when the desired role is manager again after the raft group has removed the node. */
   #wantedAgain = new AbortController();
   #failures = 0;
   #supervising: Promise<void> | undefined;
@@ -101,7 +99,7 @@ export class ManagerPart {
     return this.#options.security.identity.role;
   }
 
-  /** Runs the manager with what was opened. Rejects, with everything undone, when it cannot run. */
+  /** Starts the manager on an open log. If that fails, it cleans up and rejects. */
   async start(opened: OpenLog): Promise<void> {
     const { security, files, remotes, settings, availability, env, log } = this.#options;
     const { log: raftLog, joins, bootstrapped } = opened;
@@ -134,7 +132,7 @@ export class ManagerPart {
       onFatal: this.#options.onFatal,
     });
     this.#starting = manager;
-    // A promotion may be taken back while the others do not let this one in.
+    // The promotion may be reverted while this manager waits to be admitted.
     const unwatch = security.watch(({ role }) => role === Role.WORKER && void manager.stop());
     try {
       const raftId = raftLog.member()?.raftId;
@@ -166,14 +164,14 @@ export class ManagerPart {
     this.#options.onChange();
   }
 
-  /** From now on the manager comes and goes with the role of this node. */
+  /** From now on, starts and stops the manager as the node's role changes. */
   supervise(): void {
     const unwatch = this.#options.security.watch(() => this.#flag.set());
     this.#supervising ??= this.#supervise().finally(unwatch);
     this.#flag.set();
   }
 
-  /** The cluster says what this node is to be. */
+  /** Receives the node's desired role from the cluster. */
   receive(desired: Role): void {
     if (this.#removed && desired === Role.MANAGER) this.#wantedAgain.abort();
   }
@@ -187,7 +185,7 @@ export class ManagerPart {
     await this.#closeSocket();
   }
 
-  /** Without it the node can do all but leave on request. */
+  /** A failure is not fatal: a worker needs the socket only for requests to leave. */
   async #openSocket(): Promise<void> {
     const { settings, security, log, onLeave, heldVolumes } = this.#options;
     const path = settings.controlSocket;
@@ -265,7 +263,7 @@ export class ManagerPart {
     } else if (this.#removed || !isManager) await this.#end(this.#running);
   }
 
-  /** Starts the manager, or sees to another attempt later. */
+  /** Starts the manager, or schedules a retry. */
   async #tryStart(): Promise<void> {
     const { files, log } = this.#options;
     try {
@@ -275,7 +273,7 @@ export class ManagerPart {
       await this.start(opened);
       this.#failures = 0;
       log.info({ node: this.#nodeId }, 'this node is now a manager');
-      // Whatever happened meanwhile.
+      // The role may have changed during the start.
       this.#flag.set();
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
@@ -288,7 +286,7 @@ export class ManagerPart {
     }
   }
 
-  /** The node is no manager any more, or no member of the group. */
+  /** Stops the manager after a demotion or its removal from the raft group. */
   async #end(running: Running): Promise<void> {
     const { remotes, files, onChange, log } = this.#options;
     const removed = this.#removed;
@@ -303,9 +301,8 @@ export class ManagerPart {
   }
 
   /**
-   * The group has removed this manager, so the node is meant to be a worker: to start the manager again
-   * would only join the group anew. Unless that is what is wanted by now: the cluster says so, or it
-   * shows in time.
+   * A manager that the raft group has removed is probably being demoted, and a restart would only rejoin the group.
+   * Waits for the worker role, until the cluster promotes the node again or the wait times out.
    */
   async #untilWorker(): Promise<void> {
     const { renew, log } = this.#options;
@@ -336,6 +333,6 @@ export class ManagerPart {
   #markLater(afterMs: number): void {
     const { signal } = this.#stopping;
     const marked = sleep(afterMs, undefined, { signal }).then(() => this.#flag.set());
-    marked.catch(() => undefined); // this node stops
+    marked.catch(() => undefined); // the node is stopping
   }
 }

@@ -1,4 +1,4 @@
-/** Runs an outside program to its end, with a timeout or an abort signal. */
+/** Runs an external program to completion, with a timeout or an abort signal. */
 import { spawn, spawnSync } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { whyOf } from '../kit/why.ts';

@@ -1,8 +1,7 @@
 /**
- * Where Docker Engines find each other. Each engine dials port 7946 of every manager, expecting a member
- * of the engines' gossip there, and knows only its own containers until it has met another engine. A
- * Skein manager does not gossip: it passes the connection on to another engine, and reads nothing of it.
- * From then on engines talk directly.
+ * Lets Docker Engines discover each other. Each engine dials port 7946 of every manager to join the gossip cluster,
+ * and knows only its own containers until it has joined. A Skein manager does not gossip: it forwards the
+ * connection, unread, to another engine. After that the engines communicate directly.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -11,11 +10,11 @@ import type { Commit, Store } from '../../store/transaction.ts';
 import { type Engine, engineOf, isSeedWanted, targetsFor } from './core/choose.ts';
 
 export const GOSSIP = {
-  /** Engines dial no other. */
+  /** Fixed in Docker Engine. */
   port: 7946,
-  /** How soon a port that was in use is tried again. */
+  /** The retry interval if the port is in use. */
   retryMs: 60_000,
-  /** Some hundred bytes are exchanged, once a minute an engine. */
+  /** Each engine exchanges a few hundred bytes once a minute. */
   connections: 64,
   connectMs: 2000,
   lifetimeMs: 10_000,
@@ -24,11 +23,11 @@ export const GOSSIP = {
 
 export type GossipSeedOptions = {
   readonly store: Pick<Store, 'view' | 'watch'>;
-  /** On which address of this machine. */
+  /** The address to listen on. */
   readonly host: string;
   readonly randBelow: (limit: number) => number;
   readonly log: Log;
-  /** Where engines gossip; for tests. */
+  /** Overrides the gossip port, for tests. */
   readonly port?: number;
 };
 
@@ -47,7 +46,7 @@ export class GossipSeed {
     return this.#options.port ?? GOSSIP.port;
   }
 
-  /** Listens as soon as and for as long as engines need it. */
+  /** Listens whenever engines need a seed. */
   start(): void {
     this.#unwatch = this.#options.store.watch((commit) => {
       if (concernsEngines(commit)) this.#settle();
@@ -75,7 +74,7 @@ export class GossipSeed {
     else if (this.#server === undefined) this.#listen();
   }
 
-  /** An engine that comes to this machine binds the port in the next moment. */
+  /** Closes immediately: an engine that joins on this host is about to bind the port. */
   #release(): void {
     this.#server?.close();
     this.#server = undefined;
@@ -87,7 +86,7 @@ export class GossipSeed {
     const server = createServer({ allowHalfOpen: true }, (caller) => this.#pass(caller));
     server.maxConnections = GOSSIP.connections;
     server.on('error', (error) => {
-      // Whoever has the port may be an engine, which is a seed itself.
+      // The port may belong to an engine, which is a seed itself.
       log.info(
         { error: error.message, port: this.#port },
         'cannot listen on the gossip port; Docker Engines cannot discover each other through this manager',
@@ -98,7 +97,7 @@ export class GossipSeed {
     this.#server = server;
   }
 
-  /** Connects the caller with the first engine that answers. */
+  /** Forwards the caller to the first engine that accepts. */
   #pass(caller: Socket): void {
     this.#guard(caller);
     const from = (caller.remoteAddress ?? '').replace(/^::ffff:/, '');
@@ -123,7 +122,7 @@ export class GossipSeed {
     tryNext();
   }
 
-  /** No connection lasts, and none ends the process. */
+  /** Limits the socket's lifetime, and keeps its errors from crashing the process. */
   #guard(socket: Socket): void {
     this.#open.add(socket);
     const timer = setTimeout(() => socket.destroy(), GOSSIP.lifetimeMs);
@@ -146,7 +145,7 @@ function pipeBoth(a: Socket, b: Socket): void {
   }
 }
 
-/** Whether an engine came, went or moved. */
+/** Whether an engine was added or removed, or changed its address. */
 function concernsEngines({ changes }: Commit): boolean {
   return changes.some((change) => {
     if (change.kind !== 'node' || engineOf(change.object) === undefined) return false;

@@ -34,7 +34,7 @@ export const edgeRoutes = ({ id, spec }: Service): EdgeRoute[] =>
     plainHttp: route.tls === 'off',
   }));
 
-/** Without tasks. A port that expects the PROXY protocol or has an address of its own is no way to an engine. */
+/** Without tasks. An engine cannot be reached through a port with the PROXY protocol or its own address. */
 export function edgeService(service: Service): EdgeService {
   const { name, labels } = service.spec.annotations;
   const published = routePorts(service).filter(

@@ -1,7 +1,7 @@
 /**
- * Which tasks the networks of the cluster have on each machine, so that Skein's workers can carry packets
- * between them: each is told of the networks that its own engine has tasks on. Clusters without such
- * workers cost a look at each change. Pure.
+ * Indexes the tasks of each cluster network by host, so that Skein's workers can tunnel packets between hosts. A
+ * worker receives only the networks on which its engine has tasks. Without such workers, the cost is one check per
+ * change. Pure.
  */
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
@@ -26,7 +26,7 @@ type Endpoint = {
   readonly key: string | undefined;
   /** It or its engine does not respond: its tasks may be kept, but DNS does not return them. */
   readonly isUnresponsive: boolean;
-  /** Its Docker Engine is down, so nobody knows whether its containers still run. */
+  /** Its Docker Engine is down, so the state of its containers is unknown. */
   readonly isEngineDown: boolean;
   /** For templates in the hostnames of its tasks. */
   readonly node: Node;
@@ -36,12 +36,12 @@ type Endpoint = {
 type Site = {
   address: string;
   readonly tasks: Map<string, NeighbourTask>;
-  /** When it last changed. */
+  /** The edition of its last change. */
   edition: number;
   encoded: Uint8Array | undefined;
 };
 
-/** The edition that somebody knows of each network. */
+/** The edition of each network that a node has received. */
 export type Known = ReadonlyMap<string, number>;
 
 export class MachineIndex {
@@ -66,7 +66,7 @@ export class MachineIndex {
     this.#publishKeys();
   }
 
-  /** Takes what was committed; `view` is the state after it. Returns whether any node may have to hear of it. */
+  /** Applies a commit; `view` is the state after it. Returns whether any node may need an update. */
   commit(changes: readonly Change[], view: View): boolean {
     const before = this.#edition;
     for (const change of changes) {
@@ -74,7 +74,7 @@ export class MachineIndex {
       const endpoint = this.#endpoints.get(change.object.nodeId);
       if (endpoint !== undefined) this.#task(endpoint, change.object, change.action === 'remove');
     }
-    // After the tasks: what is left of a node's is found in the view.
+    // After the tasks, because a node's remaining tasks are read from the view.
     for (const { kind, action, object } of changes) {
       if (kind === 'node') this.#node(object.id, action === 'remove' ? undefined : object, view);
       if (kind === 'network' && action === 'remove') this.#removed.add(object.id);
@@ -107,8 +107,8 @@ export class MachineIndex {
   }
 
   /**
-   * What a node is to hear that knows this, encoded, and what it knows then; undefined when there is no
-   * news. A node that knows nothing yet gets an answer in any case, and so does any node with `always`.
+   * The encoded changes since `known`, and the editions that the node has afterwards. Undefined if nothing has
+   * changed, unless this is the node's first message or `always` is set.
    */
   newsFor(
     nodeId: string,
@@ -130,7 +130,7 @@ export class MachineIndex {
     };
   }
 
-  /** Encoded, each as a message of its own: such messages may stand one behind the other. */
+  /** Each changed site is encoded as a separate message; protobuf merges concatenated messages. */
   #newer(networkId: string, exceptHost: string, since: number): Uint8Array[] {
     const found: Uint8Array[] = [];
     for (const [id, site] of this.#sites.get(networkId) ?? []) {
@@ -282,7 +282,7 @@ const encryptedNetworks = ({ networks }: Task): readonly string[] =>
     network !== undefined && isEncrypted(network.spec) && !network.spec.ingress ? [network.id] : [],
   );
 
-/** Where others find the task, on networks that may cross from its machine to another. */
+/** The task's names and addresses on the networks that its host can tunnel. */
 function placesBetween(task: Task, { key, node }: Endpoint): NeighbourTask['places'] {
   const local = key === undefined ? encryptedNetworks(task) : [];
   const places = namedAttachments(task, reportedIdentity(task, node));

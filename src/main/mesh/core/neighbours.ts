@@ -1,6 +1,6 @@
 /**
- * Workers of one Docker Engine share its bridges, and so the names by which containers find each other
- * there: each is told of the others' tasks. A node that has its engine for itself costs nothing. Pure.
+ * Workers that share a Docker Engine also share its bridges and their DNS names, so each receives the others'
+ * tasks. A node with an engine of its own costs nothing. Pure.
  */
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { namedAttachments, reportedIdentity } from '../../../shared/model/named-places.ts';
@@ -18,7 +18,7 @@ export class NeighbourIndex {
     for (const node of view.nodes.all()) this.#node(node.id, node);
   }
 
-  /** Takes what was committed. Returns whether any node may have to hear of it. */
+  /** Applies a commit. Returns whether any node may need an update. */
   commit(changes: readonly Change[]): boolean {
     let isNews = false;
     for (const change of changes) {
@@ -32,14 +32,14 @@ export class NeighbourIndex {
     return isNews;
   }
 
-  /** What a node is to hear, encoded. */
+  /** The encoded tasks of a node's neighbours. */
   tasksFor(nodeId: string, view: View): Uint8Array {
     const rows = this.#beside(nodeId).flatMap((id) => view.tasks.byNode(id));
     const tasks = rows.filter(isThere).map((row) => reported(row, view.nodes.get(row.nodeId)));
     return Neighbours.encode(Neighbours.create({ tasks }));
   }
 
-  /** Other nodes with the engine of this one. */
+  /** The other nodes that share this node's engine. */
   #beside(nodeId: string): readonly string[] {
     const host = this.#hostOf.get(nodeId);
     const nodes = host === undefined ? undefined : this.#hosts.get(host);

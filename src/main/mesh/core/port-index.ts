@@ -1,9 +1,8 @@
 /**
- * Which way published ports lead, kept up with the store: which services have any, and on which nodes
- * how many of their tasks are healthy. Clusters without published ports cost a look at each change.
+ * Indexes the backends of published ports: the services that have such ports, and their healthy tasks per node.
+ * Without published ports, the cost is one check per change.
  *
- * Everything carries the edition in which it last changed, so that each node is sent just what is news
- * to it. Pure.
+ * Each entry has the edition of its last change, so that nodes receive incremental updates. Pure.
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { companionAddress, engineAddress, meshAddress } from '../../../shared/model/engines.ts';
@@ -20,7 +19,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 
-/** What a node is sent, or was sent before: nothing is kept of an empty `value` but that it has gone. */
+/** An entry without a `value` is a tombstone. */
 type Entry<T> = { readonly edition: number; readonly value: T | undefined };
 
 /** A service with published ports. */
@@ -33,11 +32,11 @@ type Published = {
 
 type Healthy = Pick<TaskRow, 'state' | 'desiredState' | 'nodeId'>;
 
-/** Whether a task takes connections: RUNNING is healthy, and one that is to end takes no new ones. */
+/** Whether a task accepts new connections: RUNNING implies healthy, and it must not be shutting down. */
 const isHealthy = ({ state, desiredState }: Healthy): boolean =>
   state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
 
-/** How many things that are gone are remembered, for nodes that may not know it yet. */
+/** How many tombstones are kept for nodes that have not received them yet. */
 const GONE_MAX = 1000;
 
 export class PortIndex {
@@ -49,12 +48,11 @@ export class PortIndex {
   readonly #revoked = new Map<string, Entry<true>>();
   readonly #companionPorts = new Map<string, number>();
   #edition = 1;
-  /** Who knows less than this edition is told everything. */
+  /** A node that has an older edition gets the complete table. */
   #floor = 1;
-  /** What was made for this edition, by the edition that the reader had. */
+  /** The encoded updates to the current edition, by the edition that they start from. */
   #made = new Map<number, Uint8Array | undefined>();
 
-  /** All that the store holds. */
   constructor(view: View) {
     for (const service of view.services.all()) this.#service(service, view);
     for (const cluster of view.clusters.all()) this.#bar(cluster);
@@ -64,7 +62,7 @@ export class PortIndex {
     return this.#edition;
   }
 
-  /** Takes what was committed; `view` is the state after it. Returns whether anything is news. */
+  /** Applies a commit; `view` is the state after it. Returns whether anything changed. */
   commit(changes: readonly Change[], view: View): boolean {
     const before = this.#edition;
     for (const change of changes) {
@@ -97,8 +95,8 @@ export class PortIndex {
   }
 
   /**
-   * The encoded message for a node that knows everything up to an edition, 0 for one that knows nothing;
-   * undefined when there is no news. Nodes that know the same share it.
+   * The encoded changes after an edition (0 for the complete table); undefined if there are none. Nodes at the same
+   * edition share the message.
    */
   newsSince(known: number): Uint8Array | undefined {
     if (!this.#made.has(known)) this.#made.set(known, this.#make(known));
@@ -131,7 +129,7 @@ export class PortIndex {
     return this.#edition;
   }
 
-  /** Nodes that were removed may not reach the tasks of others any more. */
+  /** Removed nodes may no longer connect to other nodes' tasks. */
   #bar({ blacklistedCertificates }: Cluster): void {
     for (const id of Object.keys(blacklistedCertificates)) {
       if (!this.#revoked.has(id)) this.#revoked.set(id, { edition: this.#news(), value: true });
@@ -179,7 +177,7 @@ export class PortIndex {
     this.#weigh(task.nodeId, by, view);
   }
 
-  /** Only nodes to which a port leads are spoken of. */
+  /** Only nodes with backends are listed. */
   #weigh(nodeId: string, by: number, view: View): void {
     const before = this.#load.get(nodeId) ?? 0;
     const now = before + by;
@@ -219,7 +217,7 @@ const routeOf = (id: string, { name, ports, tasks }: Published): RouteService =>
   tasks: [...tasks].map(([nodeId, count]) => ({ nodeId, count })),
 });
 
-/** How a node is reached; one that is down is not, unless it is held: other nodes may still reach that. */
+/** A node's addresses. Undefined if it is down, unless it is held: other nodes may still reach it then. */
 function routeNode(node: Node, companionPort: number): RouteNode | undefined {
   if (isGivenUp(node)) return undefined;
   const peer = meshAddress(node) ?? '';

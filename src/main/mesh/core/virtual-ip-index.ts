@@ -44,7 +44,7 @@ export class VirtualIpIndex {
     for (const node of view.nodes.all()) this.#node(node.id, node, view);
   }
 
-  /** Takes what was committed; `view` is the state after it. Returns whether anything changed. */
+  /** Applies a commit; `view` is the state after it. Returns whether anything changed. */
   commit(changes: readonly Change[], view: View): boolean {
     const before = this.#edition;
     this.#services.commit(changes);

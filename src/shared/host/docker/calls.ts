@@ -1,8 +1,8 @@
-/** Calls to the engine, with its errors in the tasks engine's terms. */
+/** Calls to Docker Engine, with its errors translated to task errors. */
 import type { Cancellation } from '../tasks/cancellation.ts';
 import { CancelledError, FatalError, TemporaryError } from '../tasks/errors.ts';
 
-/** What the engine answered to a call that it refused. */
+/** An error response from the engine. */
 export class EngineError extends FatalError {
   readonly statusCode: number;
 
@@ -12,7 +12,7 @@ export class EngineError extends FatalError {
   }
 }
 
-/** Connection errors: the engine is away, perhaps only for now. */
+/** Connection errors: the engine is unreachable, perhaps temporarily. */
 const AWAY = new Set([
   'ECONNREFUSED',
   'ECONNRESET',
@@ -23,11 +23,7 @@ const AWAY = new Set([
   'ERR_STREAM_PREMATURE_CLOSE',
 ]);
 
-/**
- * Makes a call.
- *
- * @throws CancelledError, TemporaryError when the engine does not answer, EngineError when it refuses
- */
+/** @throws CancelledError; TemporaryError if the engine is unreachable; EngineError for an error response */
 export async function call<T>(make: () => Promise<T>, cancellation?: Cancellation): Promise<T> {
   const cancelled = (): boolean => cancellation?.cancelled ?? false;
   if (cancelled()) throw new CancelledError();
@@ -39,7 +35,7 @@ export async function call<T>(make: () => Promise<T>, cancellation?: Cancellatio
   }
 }
 
-/** The same, for a call whose object may not be there. */
+/** Like `call`, but undefined if the object does not exist. */
 export async function callOptional<T>(
   make: () => Promise<T>,
   cancellation?: Cancellation,
@@ -47,7 +43,7 @@ export async function callOptional<T>(
   return ignoring([404], call(make, cancellation));
 }
 
-/** What is awaited; undefined when the engine refuses with one of these status codes. */
+/** Undefined if the engine responds with one of these status codes. */
 export async function ignoring<T>(
   codes: readonly number[],
   awaited: Promise<T>,

@@ -10,7 +10,7 @@ export const engineClient = (options: Docker.DockerOptions): EngineClient =>
   withApiVersion(withoutVariables(process.env, 'DOCKER_', () => new Docker(options)));
 
 /**
- * Left alone, dockerode repeats the whole body in the query string, where the engine's debug log and proxies record
+ * By default dockerode repeats the whole body in the query string, where the engine's debug log and proxies record
  * the environment variables.
  */
 export function createContainer(

@@ -15,14 +15,14 @@ type Descriptor = {
   };
 };
 
-/** The managers write these, so their form is known. */
+/** The managers write these, so they need no validation. */
 export type Manifest =
   | { readonly config: Descriptor; readonly layers: readonly Descriptor[] }
   | { readonly manifests: readonly Descriptor[] };
 
 export type EnginePlatform = { readonly OSType: string; readonly Architecture: string };
 
-/** What the size field of a tar header holds. */
+/** The largest value of a tar header's size field. */
 const FILE_BYTES_MAX = 8 ** 11 - 1;
 
 const pathOf = ({ digest }: Descriptor): string => digest.replace(':', '-');

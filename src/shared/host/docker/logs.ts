@@ -12,7 +12,7 @@ const HEADER_BYTES = 8;
 /** The engine splits longer lines into pieces, and puts a timestamp before each. */
 const PIECE_BYTES = 16 * 1024;
 
-/** Reads a log. Ends when the engine ends it; aborting `signal` ends it too. */
+/** Streams a log until the engine ends it or `signal` aborts. */
 export async function* containerLogs(
   docker: Docker,
   { id, hasTty }: { readonly id: string; readonly hasTty: boolean },
@@ -65,7 +65,7 @@ function openLog(
 
 type Frame = { readonly stream: LogRecord['stream']; readonly data: Buffer };
 
-/** Cuts a stream into frames: stream number, three zeros, length (big-endian), data. */
+/** Splits a stream into frames: stream number, three zeros, length (big-endian), data. */
 export async function* frames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
   let rest: Buffer = Buffer.alloc(0);
   for await (const chunk of stream) {
@@ -82,7 +82,7 @@ export async function* frames(stream: AsyncIterable<unknown>): AsyncGenerator<Fr
   }
 }
 
-/** Cuts the log of a container with a TTY into the frames that it would have without one. */
+/** Splits the log of a container with a TTY into the frames that it would have without one. */
 export async function* ttyFrames(stream: AsyncIterable<unknown>): AsyncGenerator<Frame> {
   // latin1 keeps one character per byte.
   let rest = '';
@@ -124,7 +124,7 @@ function recordOf({ stream, data }: Frame): LogRecord {
 
 const TIME = /^(.*?)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/;
 
-/** `2026-01-02T03:04:05.123456789Z`, to the nanosecond. Some log drivers tell the host's own time, with its offset. */
+/** Parses `2026-01-02T03:04:05.123456789Z`. Some log drivers use the host's local time, with an offset. */
 export function timestampOfText(text: string): Timestamp {
   const [, whole = '', fraction = '', zone = 'Z'] = TIME.exec(text) ?? [];
   return {

@@ -1,8 +1,7 @@
 /**
- * A task's networks on an engine that is in no swarm of its own. The host's network and the engine's
- * predefined ones are used as they are. A network of the cluster is stood in for by a bridge on this
- * engine, one for each network, with the network's own subnet and the task's own address; `tunnel.ts` leads
- * from there to other machines. Ingress is left out.
+ * A task's networks on an engine that is not in swarm mode. The host network and the engine's predefined networks
+ * are used directly. Each cluster network is a local bridge with the network's subnet and the task's address; a
+ * tunnel connects it to other hosts. The ingress network is ignored.
  */
 import type Docker from 'dockerode';
 import { containerLabelsOf, hostSetting } from '../../model/host-access.ts';
@@ -11,11 +10,11 @@ import { macOf } from '../../model/tunnels.ts';
 import type { NetworkAttachment, Task } from '../../wire/gen/objects.ts';
 
 export const NETWORK_LABEL = 'skein.network.id';
-/** Says who tells the bridge's containers of each other: `mesh`, or without it the engine. */
+/** Which DNS server the bridge's containers use: `mesh`, or the engine's if the label is absent. */
 export const NAMES_LABEL = 'skein.network.names';
 
 export type NetworkSettings = {
-  /** What the container is created with: a network's name, or the engine's default. */
+  /** The container's network mode: a network's name, or the engine's default. */
   readonly mode: string;
   /** Attachments to Skein's bridges; the first one is the network of `mode`. */
   readonly bridges: readonly NetworkAttachment[];
@@ -27,7 +26,7 @@ export function networkSettings(task: Task): NetworkSettings {
   const usable = task.networks.filter(({ network }) => network?.spec.ingress === false);
   const predefined = usable.find(isPredefined);
   if (predefined !== undefined) {
-    // The engine's own networks cannot be combined with others by this means.
+    // A predefined network cannot be combined with others.
     const name = predefined.network?.spec.annotations.name ?? 'default';
     return { mode: name, bridges: [] };
   }
@@ -67,12 +66,12 @@ export function networkingConfig(
   return { NetworkingConfig: { EndpointsConfig: Object.fromEntries(endpoints) } };
 }
 
-/** The name of the bridge that stands for a network on this engine. */
+/** The name of a cluster network's bridge on this engine. */
 export function bridgeName({ network }: NetworkAttachment): string {
   return `skein-${network?.id ?? ''}`;
 }
 
-/** Under which names and at which address the task is found in a network. */
+/** The task's aliases and addresses on a network. */
 export function endpointSettings(
   task: Task,
   attachment: NetworkAttachment,
@@ -91,7 +90,7 @@ export function endpointSettings(
   };
 }
 
-/** What the engine is asked to create for a network; its driver's options come from elsewhere. */
+/** The options for creating a network's bridge. The caller adds the driver options. */
 export function bridgeSettings(
   attachment: NetworkAttachment,
   hasNames: boolean,

@@ -9,7 +9,7 @@ export type PullRequest = {
   /** The client's encoded credentials, or ''. */
   readonly auth: string;
   readonly signal: AbortSignal;
-  /** Called for each report that shows an advance, and not for repeated ones. */
+  /** Called for each progress report, except repeated ones. */
   readonly onProgress?: (report: PullLine) => void;
 };
 
@@ -34,7 +34,7 @@ export async function pull(docker: Docker, request: PullRequest): Promise<void> 
   await followProgress(await call(async () => docker.createImage(options)), onProgress);
 }
 
-/** Reads the reports of a pull or a load to their end. @throws the error among them */
+/** Consumes the progress stream of a pull or a load. @throws the error that it reports */
 export async function followProgress(
   stream: NodeJS.ReadableStream,
   onProgress?: PullRequest['onProgress'],

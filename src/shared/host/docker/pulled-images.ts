@@ -1,4 +1,4 @@
-/** Notes the images that tasks have brought onto the engine, in the format of `src/main/images/pulled/ledger.ts`. */
+/** Records the images that tasks have pulled, in the format of `src/main/images/pulled/ledger.ts`. */
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
@@ -16,7 +16,7 @@ export class PulledImages {
     this.#log = log;
   }
 
-  /** Runs `pull`, and notes the image if the reference named none before, or another one. */
+  /** Runs `pull`, and records the image if the reference is new or now resolves to another image. */
   async during(reference: string, pull: () => Promise<void>): Promise<void> {
     const earlier = await this.#idOf(reference);
     await pull();

@@ -1,8 +1,7 @@
 /**
- * How this machine reaches a container for the ports that the whole cluster answers on (SPEC.md, rule
- * DOC12). Where the engine's bridges are this machine's, the container's own address does. Behind a
- * virtual machine or another user's namespace, as with Docker Desktop and rootless engines, the engine is
- * asked to bring such ports to 127.0.0.1.
+ * How this host reaches a container's ingress ports (SPEC.md, rule DOC12). It uses the container's address if the
+ * engine's bridges are in this network namespace. Otherwise, as with Docker Desktop and rootless engines, the
+ * engine publishes the ports on 127.0.0.1.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import type Docker from 'dockerode';
@@ -19,7 +18,7 @@ const LOOPBACK = '127.0.0.1';
 
 type PortBindings = Record<string, { HostIp?: string; HostPort: string }[]>;
 
-/** What the container's creation has to say of such ports; nothing where its own address does. */
+/** The port bindings for creating the container; empty if its address is reachable. */
 export async function ingressBindings(
   task: Task,
   inspectNetwork: (name: string) => Promise<Bridge | undefined>,
@@ -37,22 +36,21 @@ export async function ingressBindings(
   return Object.fromEntries(ports.map((port) => [port, [{ HostIp: LOOPBACK, HostPort: '' }]]));
 }
 
-/** What is asked of a network of the engine. */
 type Bridge = Pick<Docker.NetworkInspectInfo, 'Id' | 'Options'>;
 
 const BRIDGE_NAME_OPTION = 'com.docker.network.bridge.name';
 
-/** The interface that the engine makes for a bridge. */
+/** The name of a bridge's network interface. */
 export const bridgeInterface = ({ Id, Options }: Bridge): string =>
   Options?.[BRIDGE_NAME_OPTION] ?? `br-${Id.slice(0, 12)}`;
 
-/** Whether the engine's bridges are this machine's. */
+/** Whether the engine's bridges are in this network namespace. */
 export async function hasBridgesHere(docker: Docker): Promise<boolean> {
   const bridges = await call(() => docker.listNetworks({ filters: { driver: ['bridge'] } }));
   return bridges.length === 0 || bridges.some(isHere);
 }
 
-/** Node's own list lacks bridges before their first container. */
+/** `os.networkInterfaces()` omits a bridge until it has a container. */
 const INTERFACES = '/proc/net/dev';
 
 export function hasInterface(device: string): boolean {
@@ -62,7 +60,7 @@ export function hasInterface(device: string): boolean {
 
 const isHere = (bridge: Bridge): boolean => hasInterface(bridgeInterface(bridge));
 
-/** The part of the engine's word on a container that is used. */
+/** The fields of a container inspection that are used here. */
 type Inspected = {
   readonly HostConfig: { readonly NetworkMode?: string | undefined };
   readonly NetworkSettings: {
@@ -79,7 +77,7 @@ function hostOf({ NetworkSettings: settings, HostConfig }: Inspected): string {
   return Object.values(settings.Networks).find((n) => n.IPAddress)?.IPAddress ?? '';
 }
 
-/** Where the running container answers on any TCP port. */
+/** The address of a running container, for any TCP port. */
 export function containerAddress(found: Inspected): TaskAddress {
   const mapped = Object.entries(found.NetworkSettings.Ports ?? {}).flatMap(([key, bindings]) => {
     const local = bindings?.find(({ HostIp }) => HostIp === LOOPBACK);
@@ -89,7 +87,7 @@ export function containerAddress(found: Inspected): TaskAddress {
   return { host: hostOf(found), mapped };
 }
 
-/** Where the running container answers. */
+/** The local addresses of a running container's ingress ports. */
 export function containerPorts(task: Task, found: Inspected): LocalPort[] {
   const { NetworkSettings: settings } = found;
   const host = hostOf(found);

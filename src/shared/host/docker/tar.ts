@@ -1,4 +1,4 @@
-/** Writes small tar archives (ustar), as the engine takes them for an image or for a container's files. */
+/** Writes small tar archives (ustar) for the engine: images, and files for containers. */
 import assert from 'node:assert/strict';
 
 export type TarEntry = {

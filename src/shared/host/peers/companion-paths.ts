@@ -5,7 +5,6 @@ const PROBE_EVERY_MS = 5000;
 
 export class CompanionPaths {
   readonly #peers: Pick<Peers, 'isConnected' | 'connect'>;
-  /** When each unreachable address was last tried. */
   readonly #triedMs = new Map<string, number>();
 
   constructor(peers: Pick<Peers, 'isConnected' | 'connect'>) {

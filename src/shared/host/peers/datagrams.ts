@@ -1,6 +1,6 @@
 /**
- * Datagrams as a stream, each after two bytes of its length: so UDP takes the same ways to a task as TCP
- * does, also to other nodes (MSH10).
+ * Frames datagrams with a two-byte length prefix, so that UDP reaches local and remote tasks over the same streams
+ * as TCP (MSH10).
  */
 import { createSocket } from 'node:dgram';
 import { Duplex } from 'node:stream';
@@ -14,7 +14,7 @@ export function framed(datagram: Buffer): Buffer {
   return frame;
 }
 
-/** Finds the datagrams in what arrives, however it is cut. */
+/** Reassembles datagrams from arbitrary chunks. */
 export class Unframer {
   #rest: Buffer = Buffer.alloc(0);
 
@@ -30,7 +30,7 @@ export class Unframer {
   }
 }
 
-/** A socket of its own to where a task takes datagrams; its errors end the stream. */
+/** A stream over a dedicated UDP socket to a task. A socket error ends the stream. */
 export function datagramStream(host: string, port: number): Promise<Duplex | undefined> {
   const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
   const unframer = new Unframer();
@@ -40,7 +40,7 @@ export function datagramStream(host: string, port: number): Promise<Duplex | und
       for (const datagram of unframer.take(chunk)) socket.send(datagram, () => undefined);
       done();
     },
-    // Nobody ends a conversation of datagrams by halves.
+    // UDP has no half-close.
     final: (done) => {
       done();
       stream.destroy();
@@ -57,7 +57,7 @@ export function datagramStream(host: string, port: number): Promise<Duplex | und
       stream.destroy();
     });
     socket.on('message', (datagram) => {
-      // Whoever reads too slowly loses some, as from a network.
+      // Drop datagrams if the reader is too slow, as a network would.
       if (stream.readableLength < stream.readableHighWaterMark) stream.push(framed(datagram));
     });
     socket.connect(port, host, () => resolve(stream));

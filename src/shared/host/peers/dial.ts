@@ -1,4 +1,4 @@
-/** Finds a task that takes a connection, wherever in the cluster (MSH1 to MSH3). */
+/** Connects to a task anywhere in the cluster (MSH1 to MSH3). */
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import { CompanionPaths } from './companion-paths.ts';
@@ -11,11 +11,10 @@ import { datagramStream } from './datagrams.ts';
 import type { Peer, Peers } from './peers.ts';
 import { TaskSocket } from './task-socket.ts';
 
-/** What a task gets to take a connection. */
 const CONNECT_MS = 1000;
 const KEEPALIVE_MS = 60_000;
 
-/** Connects within a second; undefined when nobody takes the connection. */
+/** Undefined if the connection fails or exceeds `CONNECT_MS`. */
 function reach(socket: TaskSocket, host: string, port: number): Promise<Duplex | undefined> {
   return new Promise((resolve) => {
     socket.setNoDelay(true);
@@ -40,7 +39,7 @@ export class Dialler {
   readonly #companions: CompanionPaths;
   readonly #suspects = new Suspects();
   readonly #holds = new Map<string, Hold>();
-  /** Ways of datagrams by task: nothing else would tell a client that his task has ended. */
+  /** UDP streams by task. UDP does not signal that a task has stopped, so `leave` closes them. */
   readonly #datagrams = new Map<string, Set<Duplex>>();
   readonly #pending = new PendingConnections();
   #turn = 0;
@@ -52,17 +51,17 @@ export class Dialler {
     this.#companions = new CompanionPaths(peers);
   }
 
-  /** A task came or went: who waits may have better luck. */
+  /** Retries the held connections. Call when the tasks have changed. */
   retry(): void {
     for (const hold of this.#holds.values()) hold.release();
   }
 
-  /** Clients of this task that come by UDP go to another from now on. */
+  /** Moves this task's UDP clients to other tasks. */
   leave(taskId: string): void {
     for (const stream of this.#datagrams.get(taskId) ?? []) stream.destroy();
   }
 
-  /** Resolves when these tasks have answered every connection that they have, or time is up. */
+  /** Resolves when these tasks have responded on all their connections, or after `withinMs`. */
   answered(taskIds: readonly string[], withinMs: number): Promise<void> {
     return this.#pending.over(taskIds, withinMs);
   }
@@ -73,9 +72,8 @@ export class Dialler {
   }
 
   /**
-   * A task's side of the connection, as soon as one takes it; undefined when none does in time.
-   *
-   * @param mayWait asked before the connection is held
+   * Connects to any task of the service; undefined if none accepts in time.
+   * @param mayWait called before the connection is held
    */
   async anywhere(port: ServedPort, mayWait: () => boolean): Promise<Duplex | undefined> {
     const holdMs = port.holdSeconds === 0 ? HOLD_MS : port.holdSeconds * 1000;
@@ -103,7 +101,7 @@ export class Dialler {
     );
   }
 
-  /** The same among this node's own tasks, for another node, which then asks elsewhere. */
+  /** Connects to a local task on behalf of another node, which tries elsewhere if this fails. */
   async here(destination: Destination): Promise<Duplex | undefined> {
     return this.#try(() => this.#backends.here(destination), destination, false);
   }
@@ -146,7 +144,7 @@ export class Dialler {
     return this.#toEquipped(peer, () => this.#direct(backend, destination), destination);
   }
 
-  /** An engine with a companion is reached either way (MSH20). */
+  /** Connects through an engine or its companion, with the other as the fallback (MSH20). */
   async #toEquipped(
     peer: Peer,
     viaEngine: () => Promise<Duplex | undefined>,

@@ -1,12 +1,12 @@
 /**
- * Connections that no task can take yet (MSH3). They are not all tried again at once: the one that has
- * waited longest tries, and when a task takes it, so do the others.
+ * A queue of connections that no task can accept yet (MSH3). Only the oldest retries; when it succeeds, the others
+ * are released.
  */
 
-/** How long a task may be awaited: long enough for the only replica to be replaced. */
+/** How long a connection waits for a task: long enough to replace a service's only replica. */
 export const HOLD_MS = 10_000;
 
-/** How often the one in front tries. */
+/** The retry interval of the oldest connection. */
 const PERIOD_MS = 50;
 
 type Waiter = { readonly untilMs: number; readonly go: (mayTry: boolean) => void };
@@ -19,11 +19,11 @@ export class Hold {
     return this.#waiters.length;
   }
 
-  /** Resolves when it is worth to try again; with false when time is up. */
+  /** Resolves with true when the caller should retry, and with false at the deadline. */
   wait(untilMs: number): Promise<boolean> {
     this.#timer ??= setInterval(() => this.#tick(), PERIOD_MS);
     return new Promise((resolve) => {
-      // Whoever tried in vain goes back to his place.
+      // Ordered by deadline, so a connection keeps its position after a failed retry.
       const at = this.#waiters.findIndex((other) => other.untilMs > untilMs);
       const waiter = { untilMs, go: resolve };
       if (at < 0) this.#waiters.push(waiter);
@@ -31,7 +31,7 @@ export class Hold {
     });
   }
 
-  /** A task takes connections. */
+  /** Lets all connections retry. */
   release(): void {
     const waiters = this.#waiters;
     this.#waiters = [];
@@ -39,7 +39,7 @@ export class Hold {
     for (const { go } of waiters) go(true);
   }
 
-  /** Nobody need wait any more. */
+  /** Fails all waiting connections. */
   end(): void {
     const waiters = this.#waiters;
     this.#waiters = [];

@@ -1,10 +1,10 @@
-/** What both ends of a connection between nodes keep to. */
+/** Timeouts and limits for both ends of a connection between nodes. */
 export const PEER = {
-  /** Time for a node to say whether a task takes a connection: it may have to ask several. */
+  /** How long a node may take to accept a stream: it may have to try several tasks. */
   answerMs: 5000,
-  /** After this time without a word the node is asked whether it is there, and has as long again to say so. */
+  /** A node that has not responded for this long is pinged, with the same timeout. */
   silenceMs: 700,
-  /** How often the same is asked while connections go on. */
+  /** The ping interval while streams are open. */
   checkMs: 5000,
   idleMs: 60_000,
   streamWindow: 1 << 20,

@@ -1,6 +1,6 @@
 /**
- * Takes connections of other nodes, for this node's own tasks alone: nothing is passed on twice, and
- * nothing but what controllers opened is reached (MSH7).
+ * Accepts connections from other nodes. It connects them only to ports that local tasks have opened, and never
+ * forwards them to a third node (MSH7).
  */
 import {
   createSecureServer,
@@ -23,7 +23,7 @@ import type { PortLimits } from './port-limits.ts';
 import type { OnActivity, Traffic } from './traffic.ts';
 import { relayToVolumes, VOLUMES_PATH } from './volume-relay.ts';
 
-/** The node's certificate with its key, and the root that all others' must stand on; PEM. */
+/** The node's certificate and key, and the root CA that verifies peers; PEM. */
 export type ShownIdentity = {
   readonly clusterId: string;
   readonly cert: string;
@@ -45,7 +45,7 @@ export type PeerServerOptions = {
 export class PeerServer {
   readonly #options: PeerServerOptions;
   readonly #server: Http2SecureServer;
-  /** With the node at the other end; empty for somebody else. */
+  /** The peer's node ID for each session; empty if it is not a node of this cluster. */
   readonly #sessions = new Map<Http2Session, string>();
   #clusterId: string;
 
@@ -78,7 +78,7 @@ export class PeerServer {
     this.#server.on('tlsClientError', (_error, socket) => socket.destroy());
   }
 
-  /** Resolves with the port. Rejects when it cannot be had. */
+  /** Resolves with the port. Rejects if it cannot be bound. */
   async listen(host: string, port: number): Promise<number> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     this.#server.once('error', reject);

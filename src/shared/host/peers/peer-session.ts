@@ -1,6 +1,6 @@
 /**
- * A connection to another node that notices when the node is silent: a machine without power ends none of
- * its connections, and a stream over one of them would wait for ever.
+ * A connection to another node, with pings to detect a dead peer. A host that loses power does not close its
+ * connections, so their streams would hang forever.
  */
 import type { ClientHttp2Session, ClientHttp2Stream, OutgoingHttpHeaders } from 'node:http2';
 import { PEER } from './peer-limits.ts';
@@ -55,7 +55,7 @@ export class PeerSession {
   }
 
   async #check(): Promise<void> {
-    // Begun anew it comes about as soon as the node is there again.
+    // Abandon a pending connect: a new one succeeds as soon as the node is back.
     if (this.http.connecting) this.http.destroy();
     if (this.#streams === 0 || !this.isOpen) return;
     if (!(await this.answers(PEER.checkMs))) this.http.destroy();

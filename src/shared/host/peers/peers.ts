@@ -1,6 +1,6 @@
 /**
- * Connections to tasks of other nodes: each is a stream of an HTTP/2 connection to that node, made with
- * the nodes' certificates (MSH7). A request names a service and a port of it, never an address.
+ * Connections to tasks on other nodes. Each is a stream of an HTTP/2 connection to that node, over mutual TLS
+ * (MSH7). A request names a service and its port, never an address.
  */
 import { connect, type Http2Session, type Http2Stream } from 'node:http2';
 import type { Duplex } from 'node:stream';
@@ -11,13 +11,13 @@ import { PeerSession } from './peer-session.ts';
 
 export type Peer = { readonly nodeId: string; readonly address: string };
 
-/** What this node shows, and whom it believes. */
+/** This node's TLS identity and the root CA that it trusts. */
 export type PeerIdentity = {
   readonly clusterId: string;
   readonly context: SecureContext;
 };
 
-/** Whose certificate it is, which was verified already; empty when of no node of this cluster. */
+/** The node ID in a verified certificate; empty if it is from another cluster. */
 export const nodeOf = ({ subject }: Pick<PeerCertificate, 'subject'>, clusterId: string): string =>
   one(subject.O) === clusterId ? one(subject.CN) : '';
 
@@ -41,7 +41,7 @@ export class Peers {
     this.#identity = identity;
   }
 
-  /** Later connections are made anew, with the identity of then. */
+  /** Closes the sessions gracefully, so that new connections use the current identity. */
   renew(): void {
     for (const { http } of this.#sessions.values()) http.close();
     this.#sessions.clear();
@@ -62,13 +62,13 @@ export class Peers {
     this.session(peer);
   }
 
-  /** A task of the peer takes a connection; undefined when none does. */
+  /** Connects to one of the peer's tasks; undefined if none accepts. */
   reach(peer: Peer, destination: Destination): Promise<Duplex | undefined> {
     const session = this.session(peer);
     if (session === undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const stream = session.request(pathOf(destination));
-      // Closed in good order it would wait for a node that may never be connected.
+      // A graceful close would wait for a session that may never connect.
       const giveUp = (): void => void stream.destroy();
       const timer = setTimeout(giveUp, PEER.answerMs);
       const silence = setTimeout(() => {
@@ -98,7 +98,7 @@ export class Peers {
     const http = connect(`https://${address}`, {
       secureContext: identity.context,
       minVersion: 'TLSv1.3',
-      // A node is known by its id, whatever its address.
+      // A node is authenticated by its ID, not by its address.
       servername: nodeId,
       checkServerIdentity: (_name, certificate) =>
         nodeOf(certificate, identity.clusterId) === nodeId ? undefined : NOT_ASKED,
@@ -108,7 +108,7 @@ export class Peers {
     });
     const session = new PeerSession(http);
     http.once('connect', () => {
-      // Node.js also emits this for a session that was given up while it connected.
+      // Node.js also emits this for a session that was destroyed while connecting.
       if (!http.destroyed) http.setLocalWindowSize(PEER.sessionWindow);
     });
     http.on('error', () => http.destroy());

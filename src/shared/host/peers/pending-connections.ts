@@ -1,11 +1,11 @@
 /**
- * Connections that their tasks have not answered yet. A task that was told to end would break them off before
- * it has even seen them, if the machine is busy; so it is told when it has answered (MSH4).
+ * Connections on which the task has not responded yet. On a busy host, stopping the task could abort them before it
+ * has accepted them, so the stop waits for them (MSH4).
  */
 export class PendingConnections {
   readonly #byTask = new Map<string, Set<Promise<void>>>();
 
-  /** @param answered resolves with the task's first word, or the end of the connection */
+  /** @param answered resolves when the task sends its first byte or the connection closes */
   add(taskId: string, answered: Promise<void>): void {
     const all = this.#byTask.get(taskId) ?? new Set();
     this.#byTask.set(taskId, all.add(answered));
@@ -16,7 +16,7 @@ export class PendingConnections {
     void answered.finally(forget);
   }
 
-  /** Resolves when none is left of these tasks, or time is up. */
+  /** Resolves when these tasks have no pending connections, or after `withinMs`. */
   async over(taskIds: readonly string[], withinMs: number): Promise<void> {
     const all = taskIds.flatMap((id) => [...(this.#byTask.get(id) ?? [])]);
     if (all.length === 0 || withinMs === 0) return;

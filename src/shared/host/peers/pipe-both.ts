@@ -1,4 +1,4 @@
-/** Joins two connections: each end, half-closed or broken, is passed on, and so is back pressure (MSH5). */
+/** Pipes two connections into each other, propagating half-closes, resets and backpressure (MSH5). */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TaskSocket } from './task-socket.ts';
@@ -22,7 +22,7 @@ export function pipeBoth(
       from.once('end', () => (from.destroyed ? cut(to) : to.end()));
     }
     const onClose = (): void => {
-      // What was cut off must not look like a good end on the other side.
+      // An abort must not look like a clean close to the other side.
       if (!from.readableEnded) cut(to);
     };
     if (from.destroyed) onClose();
@@ -30,10 +30,10 @@ export function pipeBoth(
   }
 }
 
-/** Breaks a connection off so that the other side notices. */
+/** Aborts a connection, so that the other side sees an error. */
 export function cut(stream: Duplex): void {
   if (stream.destroyed) return;
   if (stream instanceof Socket) stream.resetAndDestroy();
-  // Without an error a stream of HTTP/2 would come to a good end.
+  // Without an error, an HTTP/2 stream would close cleanly.
   else stream.destroy(new Error('the peer aborted the connection'));
 }

@@ -29,7 +29,7 @@ export function hostLimits(): HostLimits {
   return { ...capacityFor(descriptors), ephemeral: { first, last } };
 }
 
-/** Connections that arrive from other nodes name only this much, and count against the same share. */
+/** Connections from other nodes carry only these fields, and count against the same share. */
 const keyOf = ({ serviceId, protocol, target }: Destination): string =>
   `${serviceId}/${protocol}/${target}`;
 
@@ -81,7 +81,7 @@ export class PortLimits {
     return this.#take(this.#waiting, destination, 'waiting');
   }
 
-  /** Admits a UDP client. `evict` is called if it has to give way to a newer one. */
+  /** Admits a UDP client. `evict` is called if a newer one displaces it. */
   flow(destination: Destination, evict: () => void): Flow | undefined {
     return this.#flows.admit(keyOf(destination), evict, (count) => {
       this.#warn(

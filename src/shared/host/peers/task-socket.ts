@@ -1,6 +1,6 @@
 /**
- * A connection to a task of this node. All of them read into one buffer, one after the other: what is read is
- * mostly written on in the same moment, so no read needs a buffer of its own.
+ * A connection to a local task. All such sockets read into one shared buffer: the data is usually forwarded
+ * synchronously, so reads need no allocation.
  */
 import { Socket, type SocketConstructorOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -12,7 +12,7 @@ let shared = Buffer.allocUnsafe(BUFFER_BYTES);
 type Target = { readonly to: Duplex; readonly onBytes: (bytes: number) => void };
 
 export class TaskSocket extends Socket {
-  /** Resolves with the task's first word, or the end of the connection. */
+  /** Resolves when the task sends its first byte or the connection closes. */
   readonly answered: Promise<void>;
   readonly #answer: () => void;
   #target: Target | undefined;
@@ -25,7 +25,7 @@ export class TaskSocket extends Socket {
     this.once('close', resolve);
   }
 
-  /** Reads nothing until it is known who is to get it. */
+  /** The socket is paused until `passTo` is called. */
   static make(): TaskSocket {
     const socket: TaskSocket = new TaskSocket({
       allowHalfOpen: true,
@@ -38,7 +38,7 @@ export class TaskSocket extends Socket {
     return socket;
   }
 
-  /** As `pipe` does. */
+  /** Like `pipe`. */
   passTo(to: Duplex, onBytes: (bytes: number) => void): void {
     this.#target = { to, onBytes };
     to.on('drain', () => this.resume());
@@ -51,10 +51,10 @@ export class TaskSocket extends Socket {
     const { to, onBytes } = this.#target;
     onBytes(chunk.length);
     this.#answer();
-    // A stream of HTTP/2 sends later what it says it has sent.
+    // An HTTP/2 stream keeps using the chunk after it reports it as written, so copy it.
     if (!(to instanceof Socket)) return to.write(Buffer.from(chunk));
     const goesOn = to.write(chunk);
-    // What was not sent at once still stands in the buffer.
+    // The queued write still refers to the shared buffer.
     if (to.writableLength > 0) shared = Buffer.allocUnsafe(BUFFER_BYTES);
     return goesOn;
   }

@@ -1,6 +1,6 @@
 /**
- * The wish that a running operation end: much lighter than an AbortController, which is made only for
- * those operations that need a signal.
+ * A cancellation token. It is much cheaper than an AbortController, which it creates only if an operation needs a
+ * signal.
  */
 export class Cancellation {
   #cancelled = false;
@@ -18,7 +18,7 @@ export class Cancellation {
     return this.#abort.signal;
   }
 
-  /** Calls back once when cancelled; one listener at a time, a later one replaces it. */
+  /** Calls `listener` once on cancellation. It replaces any earlier listener. */
   onCancel(listener: () => void): void {
     if (this.#cancelled) listener();
     else this.#listener = listener;

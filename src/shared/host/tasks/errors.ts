@@ -1,4 +1,4 @@
-/** The ways in which an operation on a task fails. */
+/** The errors of operations on tasks. */
 
 /** The operation was cancelled, and left the task as it was. */
 export class CancelledError extends Error {
@@ -9,17 +9,17 @@ export class CancelledError extends Error {
   }
 }
 
-/** May pass by itself: the operation is to be tried again. */
+/** A transient failure: the operation should be retried. */
 export class TemporaryError extends Error {
   override readonly name = 'TemporaryError';
 }
 
-/** The task ended by itself. */
+/** The task exited without being stopped. */
 export class ExitError extends Error {
   override readonly name = 'ExitError';
   readonly exitCode: number;
 
-  /** @param reason what is known besides the code, e.g. that memory ran out */
+  /** @param reason details besides the exit code, such as an out-of-memory kill */
   constructor(exitCode: number, reason = '') {
     super(`task: non-zero exit (${exitCode})${reason === '' ? '' : `: ${reason}`}`);
     this.exitCode = exitCode;
@@ -35,7 +35,7 @@ export class CompletedEarly extends Error {
   }
 }
 
-/** Cannot succeed; the message is for the task's owner. */
+/** A permanent failure. The message is shown to the user. */
 export class FatalError extends Error {
   override readonly name = 'FatalError';
   readonly exitCode: number | undefined;

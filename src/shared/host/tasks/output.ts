@@ -2,9 +2,9 @@
 import type { Timestamp } from '../../wire/gen/well-known.ts';
 
 export type LogOptions = {
-  /** Go on with what is written later, until the task ends. */
+  /** Keep streaming new lines until the task exits. */
   readonly follow: boolean;
-  /** How many lines from the end at first; `all` for the whole log. */
+  /** The number of most recent lines to start with; `all` for the whole log. */
   readonly tail: number | 'all';
   /** Only what was written at or after this time, in milliseconds; 0 for all. */
   readonly sinceMs: number;
@@ -16,9 +16,8 @@ export type LogOptions = {
 export type LogRecord = {
   readonly stream: 'stdout' | 'stderr';
   readonly timestamp: Timestamp;
-  /** Without its line end. */
   readonly data: Uint8Array;
-  /** The line goes on in the next record of this stream. */
+  /** The line continues in the next record of this stream. */
   readonly goesOn?: boolean;
 };
 

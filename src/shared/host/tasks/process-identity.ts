@@ -1,7 +1,4 @@
-/**
- * Which process is meant: a process id alone is given to somebody else one day, together with its
- * start time, counted from this boot of the machine, it is not.
- */
+/** Identifies a process. PIDs are reused, but the combination of PID, start time and boot ID is unique. */
 import { readdirSync, readFileSync } from 'node:fs';
 
 export type ProcessIdentity = {
@@ -11,21 +8,20 @@ export type ProcessIdentity = {
   readonly bootId: string;
 };
 
-/** What the kernel says of a process that is there. */
 export type ProcessState =
   | { readonly is: 'running' }
-  /** Ended, not waited for yet: its exit code, 128 + n after signal n. */
+  /** A zombie. The exit code is 128 + n after signal n. */
   | { readonly is: 'ended'; readonly exitCode: number | undefined };
 
 const BOOT_ID = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
 
-/** The process of that id now; undefined when there is none. */
+/** Undefined if no process has this PID. */
 export function identify(pid: number): ProcessIdentity | undefined {
   const fields = stat(pid);
   return fields && { pid, startTicks: Number(fields[START_TIME]), bootId: BOOT_ID };
 }
 
-/** Undefined when the very process that is meant is no more. */
+/** Undefined if the process no longer exists, even if its PID has been reused. */
 export function stateOf({ pid, startTicks, bootId }: ProcessIdentity): ProcessState | undefined {
   if (bootId !== BOOT_ID) return undefined;
   const fields = stat(pid);
@@ -35,7 +31,7 @@ export function stateOf({ pid, startTicks, bootId }: ProcessIdentity): ProcessSt
   return { is: 'ended', exitCode: status === undefined ? undefined : exitCodeOf(Number(status)) };
 }
 
-/** Processes of this machine that carry this entry in their environment, as far as we may look. */
+/** The PIDs of the processes whose environment is readable and contains this entry. */
 export function processesWith(entry: string): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -49,7 +45,7 @@ const START_TIME = 19;
 const EXIT_CODE = 49;
 
 function stat(pid: number): string[] | undefined {
-  // The name stands in parentheses and may hold any others.
+  // The name is in parentheses, and may itself contain parentheses.
   const text = readOptional(`/proc/${pid}/stat`);
   return text
     ?.slice(text.lastIndexOf(')') + 2)
@@ -66,7 +62,7 @@ function readOptional(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch {
-    // Gone meanwhile, or not ours to read.
+    // The process has exited, or access is denied.
     return undefined;
   }
 }

@@ -1,8 +1,7 @@
 /**
- * The log of one task: lines with their time and stream in two files of bounded size. When the newer
- * is full it becomes the older, and the old one goes.
+ * The log of one task, in two files of bounded size. When the newer file is full, it replaces the older.
  *
- * A line of the file: `2026-01-02T03:04:05.678Z stdout text`.
+ * Line format: `2026-01-02T03:04:05.678Z stdout text`.
  */
 import {
   appendFileSync,
@@ -18,7 +17,7 @@ import { join } from 'node:path';
 import { timestampOf } from '../../model/time.ts';
 import type { LogOptions, LogRecord } from './output.ts';
 
-/** Most bytes of each of the two files. */
+/** The size limit of each file. */
 const FILE_BYTES_MAX = 5 << 20;
 const CHUNK_BYTES = 1 << 16;
 
@@ -34,7 +33,7 @@ export class Journal {
   readonly #older: string;
   readonly #fileBytesMax: number;
   #sizeBytes: number;
-  /** How often the files were exchanged. */
+  /** The number of rotations. */
   #turn = 0;
   #finished = false;
   #changed = Promise.withResolvers<void>();
@@ -45,7 +44,7 @@ export class Journal {
     this.#sizeBytes = existsSync(this.#newer) ? statSync(this.#newer).size : 0;
   }
 
-  /** Adds lines, all of this moment. */
+  /** Appends lines with one timestamp. */
   append(stream: Stream, lines: readonly Uint8Array[], nowMs: number): void {
     if (lines.length === 0) return;
     const head = Buffer.from(`${new Date(nowMs).toISOString()} ${stream} `);
@@ -68,7 +67,7 @@ export class Journal {
     this.#change();
   }
 
-  /** Nothing more will come: those who follow get to their end. */
+  /** Marks the log as complete, which ends the readers that follow it. */
   finish(): void {
     this.#finished = true;
     this.#change();
@@ -111,7 +110,7 @@ export class Journal {
   }
 }
 
-/** Reads a file's lines as far as they go, and on from there the next time. */
+/** Reads a growing file line by line, resuming where the last read stopped. */
 export class LineReader {
   readonly #path: string;
   #file: number | undefined;

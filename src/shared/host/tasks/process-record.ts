@@ -1,4 +1,4 @@
-/** What is remembered of a task's process across a crash of the worker: one small file a task. */
+/** The state of a task's process, stored in one small file per task to survive a crash of the worker. */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -6,17 +6,17 @@ import type { ProcessIdentity } from './process-identity.ts';
 
 export type ProcessRecord =
   | { readonly state: 'prepared' }
-  /** About to be started: whether it was is to be found out. */
+  /** Written before the spawn: after a crash, the process may or may not exist. */
   | { readonly state: 'starting' }
   | { readonly state: 'started'; readonly identity: ProcessIdentity }
-  /** Without an exit code nobody saw it end. */
+  /** The exit code is undefined if the exit was not observed. */
   | { readonly state: 'ended'; readonly pid: number; readonly exitCode: number | undefined };
 
 const NAME = 'record.json';
 
 const sumOf = (record: object): number => crc32(JSON.stringify(record));
 
-/** Of a record that the disk has changed it is only known that there may be a process. */
+/** A corrupt record is read as `starting`, because the process may exist. */
 export function readRecord(directory: string): ProcessRecord | undefined {
   const path = join(directory, NAME);
   if (!existsSync(path)) return undefined;
@@ -32,7 +32,7 @@ export function readRecord(directory: string): ProcessRecord | undefined {
   return { state: 'starting' };
 }
 
-/** Replaces the record as a whole; does nothing when the task was removed meanwhile. */
+/** Replaces the record atomically. Does nothing if the task has been removed. */
 export function writeRecord(directory: string, record: ProcessRecord): void {
   if (!existsSync(directory)) return;
   const path = join(directory, NAME);

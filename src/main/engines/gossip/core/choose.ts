@@ -1,9 +1,9 @@
-/** Which engines gossip with each other, and who may be passed on to whom. Pure. */
+/** Decides when a gossip seed is needed, and which engines it connects a caller to. Pure. */
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import { engineAddress } from '../../../../shared/model/engines.ts';
 
-/** An engine of the cluster, with the address at which its gossip is reached. */
+/** A Docker Engine node and its gossip address. */
 export type Engine = { readonly addr: string; readonly isReady: boolean };
 
 export function engineOf(node: Node): Engine | undefined {
@@ -14,16 +14,16 @@ export function engineOf(node: Node): Engine | undefined {
 }
 
 /**
- * Whether this machine has to be a seed: an engine of its own is one by itself and needs the port, also
- * when it is down, since it may come back at any time.
+ * Whether this host must run a seed. An engine on this host is a seed itself and needs the port, even while it is
+ * down, because it may restart at any time.
  */
 export function isSeedWanted(engines: readonly Engine[], ownAddrs: ReadonlySet<string>): boolean {
   return engines.length > 0 && !engines.some(({ addr }) => ownAddrs.has(addr));
 }
 
 /**
- * The engines that a caller may be passed on to, each at another place every time: so islands that have
- * found each other by halves meet. Empty for a caller that is no engine of the cluster.
+ * The engines that a caller may be forwarded to, shuffled so that partitions of the gossip cluster eventually
+ * merge. Empty if the caller is not an engine of the cluster.
  */
 export function targetsFor(
   callerAddr: string,

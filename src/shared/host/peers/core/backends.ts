@@ -1,23 +1,22 @@
 /**
- * Which tasks may take a connection: those of this node as their controllers open them, those of other
- * nodes as the leader counts them (SPEC.md, rules MSH1 and MSH4). Pure.
+ * The backends for a connection: local tasks as their controllers report them, and remote tasks as the leader
+ * counts them (SPEC.md, rules MSH1 and MSH4). Pure.
  */
 import type { OpenTask, PortSource } from '../../../lanes/mesh.ts';
 import { addressesOf } from '../../../model/port-options.ts';
 import { RouteTable } from '../../../model/route-table.ts';
 import type { RoutePort } from '../../../wire/gen/routes.ts';
 
-/** Where a connection can go. */
 export type Backend =
   | { readonly to: 'task'; readonly key: string; readonly host: string; readonly port: number }
-  /** A node that passes it on to one of its `weight` tasks. */
+  /** A node that forwards the connection to one of its `weight` tasks. */
   | {
       readonly to: 'peer';
       readonly key: string;
       readonly address: string;
       readonly weight: number;
     }
-  /** A Docker Engine, which does the same by its own means. */
+  /** A Docker Engine, which forwards it through its own routing mesh. */
   | {
       readonly to: 'engine';
       readonly key: string;
@@ -28,10 +27,10 @@ export type Backend =
       readonly companion?: string;
     };
 
-/** A port that this node answers on. */
+/** A port that this node listens on. */
 export type ServedPort = RoutePort & { readonly serviceId: string };
 
-/** What a port leads to, as peers name it. */
+/** Identifies a service's port between nodes. */
 export type Destination = Pick<ServedPort, 'serviceId' | 'protocol' | 'target'>;
 
 type Known = OpenTask & { readonly isDraining: boolean };
@@ -110,7 +109,7 @@ export class Backends {
     });
   }
 
-  /** This node's own tasks that take new connections. */
+  /** The local tasks that accept new connections. */
   here({ serviceId, protocol, target }: Destination): readonly Backend[] {
     return [...(this.#byService.get(serviceId) ?? [])].flatMap((taskId): Backend[] => {
       const task = this.#tasks.get(taskId);
@@ -129,7 +128,7 @@ export class Backends {
     return tasks.some(({ nodeId }) => nodeId === this.#nodeId());
   }
 
-  /** All of the cluster that take new connections of this port. */
+  /** All backends in the cluster that accept new connections on this port. */
   everywhere(port: ServedPort): readonly Backend[] {
     if (this.source === 'tasks') return this.here(port);
     const tasks = this.routes.services.get(port.serviceId)?.tasks ?? [];

@@ -1,14 +1,14 @@
-/** Whose turn it is (SPEC.md, rules MSH1 and MSH2). Pure. */
+/** Weighted round robin over backends (SPEC.md, rules MSH1 and MSH2). Pure. */
 import type { Backend } from './backends.ts';
 
-/** How long whoever did not take a connection is passed over, while there are others. */
+/** How long a backend that failed a connection is skipped, if there are others. */
 export const SUSPECT_MS = 5000;
 
 export class Suspects {
   readonly #untilMs = new Map<string, number>();
 
   mark(key: string, nowMs: number): void {
-    // Tasks come and go for as long as the thread lives.
+    // Drop expired entries, or the map would grow with every task.
     for (const [known, untilMs] of this.#untilMs) {
       if (untilMs > nowMs) break;
       this.#untilMs.delete(known);
@@ -28,18 +28,18 @@ export class Suspects {
 
 export type Question = {
   readonly backends: readonly Backend[];
-  /** Who was asked already. */
+  /** The keys of the backends that have been tried. */
   readonly tried: ReadonlySet<string>;
   readonly suspects: Suspects;
   readonly localFirst: boolean;
-  /** Counts connections: every task gets its turn. */
+  /** The round-robin counter, incremented per connection. */
   readonly turn: number;
   readonly nowMs: number;
 };
 
 const weightOf = (backend: Backend): number => (backend.to === 'task' ? 1 : backend.weight);
 
-/** The next to be asked; undefined when all were. */
+/** The next backend to try; undefined when all have been tried. */
 export function choose({ backends, tried, suspects, localFirst, turn, nowMs }: Question) {
   const left = backends.filter(({ key }) => !tried.has(key));
   const trusted = left.filter(({ key }) => !suspects.has(key, nowMs));

@@ -1,4 +1,4 @@
-/** The UDP clients of all ports. At a port's limit, its least recently active client gives way (MSH14). Pure. */
+/** The UDP clients of all ports. At a port's limit, its least recently active client is evicted (MSH14). Pure. */
 import { Shares } from './shares.ts';
 
 export type Flow = {
@@ -20,8 +20,7 @@ export class Flows {
 
   /**
    * Returns undefined if the pool is empty and the owner has no flow to evict.
-   *
-   * @param evict called if this flow has to give way later
+   * @param evict called if this flow is evicted later
    * @param onLimit called with the number of the owner's flows, if it is at its limit
    */
   admit(owner: string, evict: () => void, onLimit: (count: number) => void): Flow | undefined {

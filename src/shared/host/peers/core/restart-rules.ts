@@ -8,7 +8,7 @@ export type Endpoint = {
   readonly port: number;
 };
 
-/** The rules apply for this long after they were last written, so they end by themselves after the node has. */
+/** The rules expire this long after their last write, so they do not outlast a dead node. */
 export const LEASE_SECONDS = 30;
 
 /**

@@ -9,7 +9,7 @@ export type Capacity = {
   readonly listeners: number;
   /** TCP connections. Each needs up to two descriptors. */
   readonly connections: number;
-  /** Those of the TCP connections that wait for a task. */
+  /** TCP connections that are waiting for a task. */
   readonly waiting: number;
   /** UDP clients. */
   readonly flows: number;

@@ -1,4 +1,4 @@
-/** One try to have a task answer an HTTP request, whichever way leads to the task. */
+/** One attempt to send an HTTP request to a task, over any transport. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Writable } from 'node:stream';
 
@@ -10,7 +10,7 @@ export type TaskRequest = {
   readonly timeoutMs: number;
   readonly method: string;
   readonly path: string;
-  /** Names and values in turn, without hop-by-hop headers. The first is `host`. */
+  /** Alternating names and values, without hop-by-hop headers. The first is `host`. */
   readonly headers: readonly string[];
   readonly hasBody: boolean;
   readonly isWebSocket: boolean;
@@ -61,7 +61,7 @@ export abstract class Attempt {
     if (this.end()) this.cancel();
   }
 
-  /** Breaks off the request, so that the task does not take it as complete. */
+  /** Aborts the request, so that the task does not treat it as complete. */
   protected abstract cancel(): void;
 
   /** False if it had ended before. */

@@ -12,7 +12,7 @@ export class Endpoint implements Backend {
   readonly #onIdle: () => void;
   #pool: Pool | undefined;
   #session: ClientHttp2Session | undefined;
-  /** In progress. An open WebSocket is none. */
+  /** Requests in progress, excluding open WebSockets. */
   #requests = 0;
   #isRetired = false;
 

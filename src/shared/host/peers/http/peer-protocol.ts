@@ -1,9 +1,9 @@
 /**
- * An HTTP request between nodes is a stream on the mesh port. The client's method, path and headers travel as
- * JSON in one header, so that nothing of a client's can be taken for a part of this protocol.
+ * An HTTP request between nodes is a stream on the mesh port. The client's method, path and headers are sent as
+ * JSON in one header, so that client input cannot be mistaken for a part of this protocol.
  *
- * The task's node sends 100 when it wants the body. It answers 200 with `RESPONSE`, or 502 with `FAILURE`. Any other
- * status means that no task has seen the request; an older node answers 503.
+ * The task's node sends 100 when it wants the body. It answers 200 with `RESPONSE`, or 502 with `FAILURE`. Any
+ * other status means that no task has seen the request; an older node answers 503.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import * as v from 'valibot';

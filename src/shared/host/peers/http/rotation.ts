@@ -1,4 +1,4 @@
-/** Round robin over the backends of one port of a service, past those that have just failed. */
+/** Round robin over the backends of one port of a service, skipping those that failed recently. */
 import type { Suspects } from '../core/choose.ts';
 import type { Backend } from './attempt.ts';
 

@@ -38,8 +38,8 @@ export function join(a: Duplex, b: Duplex): void {
 const connecting = new WeakMap<ClientHttp2Session, Promise<string>>();
 
 /**
- * Resolves with an empty text once the other side has sent its settings, and otherwise with the reason. Call it
- * first in the turn that creates the session.
+ * Resolves with '' once the other side has sent its settings, and otherwise with the error message. The first call
+ * must be in the event-loop iteration that creates the session.
  */
 export const whenConnected = (session: ClientHttp2Session, withinMs: number): Promise<string> =>
   connecting.getOrInsertComputed(session, () => {
