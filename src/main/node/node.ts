@@ -1,8 +1,7 @@
 /**
- * A node: its identity, its agent, and on a manager also the manager.
+ * A node: its identity, its agent and, in the manager role, its manager.
  *
- * `start` brings it up: with an identity on its disk it goes on as who it is; without one it joins the
- * cluster that `join` names, or founds one.
+ * `start` resumes with the identity on disk. Without one, it joins the cluster at `join` or bootstraps a new one.
  */
 import { join } from 'node:path';
 import { hostPort } from '../../shared/kit/host-port.ts';
@@ -60,12 +59,12 @@ import { WorkerPart } from './worker-part.ts';
 
 export type NodeOptions = {
   readonly stateDir: string;
-  /** Empty: the machine's own. */
+  /** If empty, the host's name. */
   readonly hostname: string;
   readonly join: { readonly address: string; readonly token: string } | undefined;
-  /** Makes the manager on this disk a cluster of its own: the others are lost for good. */
+  /** Starts a single-manager cluster from the state on disk, after a permanent loss of quorum. */
   readonly forceNewCluster?: boolean;
-  /** Of a new node. */
+  /** Applies only to a new node. */
   readonly availability: NodeSpecAvailability;
   /** The value of `--availability`, if it was given: it also applies to a restored manager. */
   readonly requestedAvailability?: NodeSpecAvailability | undefined;
@@ -76,20 +75,20 @@ export type NodeOptions = {
   readonly logStoreBytes?: number;
   /** Where the engine pulls stored images; by default 127.0.0.1:7949. */
   readonly listenImages?: { readonly host: string; readonly port: number };
-  /** What the operator says of this node, beside what its machine has. */
+  /** The operator's settings for this node, in addition to what is detected on the host. */
   readonly offer?: NodeOffer;
-  /** How published ports are served; not at all when not given. */
+  /** If absent, published ports are not served. */
   readonly mesh?: MeshSettings;
-  /** For whenever this node is a manager. */
+  /** Used whenever this node is a manager. */
   readonly manager: ManagerSettings;
   readonly env: Env;
   readonly log: Log;
   readonly onFatal: (error: unknown) => void;
-  /** The node's files are locked: it starts once somebody has given the key on its control socket. */
+  /** Called if the node is locked. It starts once it receives the unlock key on its control socket. */
   readonly onLocked?: () => void;
-  /** Ends the wait for that key, or for the host's clock. */
+  /** Aborts the wait for the unlock key, or for the host's clock. */
   readonly givesUp?: AbortSignal;
-  /** Somebody on this machine wants the node to leave the cluster: `forget` is to be called. */
+  /** Called for a local request to leave the cluster. The owner must then call `forget`. */
   readonly onLeave?: () => void;
 };
 
@@ -153,7 +152,7 @@ export class Node {
       });
   }
 
-  /** Brings the node up; resolves when it serves (manager) and runs (agent), if not yet registered. */
+  /** Resolves when the manager serves and the agent runs. The agent may not have registered yet. */
   static async start(options: NodeOptions): Promise<Node> {
     const { stateDir, log } = options;
     await makeStateDir(join(stateDir, 'worker'));
@@ -170,7 +169,7 @@ export class Node {
     const { stateDir } = options;
     const known = await readPeers(stateDir);
     const named = options.join?.address;
-    // All that are known may be gone, and the cluster restored where the operator says.
+    // Also try the join address: the known managers may be gone, and the cluster restored there.
     const isNews = named !== undefined && known.every(({ addr }) => addr !== named);
     const peers = isNews ? [...known, Peer.create({ addr: named })] : known;
     const node = new Node(options, new Remotes(peers));
@@ -193,7 +192,7 @@ export class Node {
     return this.#part?.manager;
   }
 
-  /** What feeds the controller threads, where tasks run: for counters, and for tests that kill them. */
+  /** The controller threads: for counters, and for tests that kill them. */
   get controllers(): TaskThreads | undefined {
     return this.#worker?.controllers;
   }
@@ -202,7 +201,7 @@ export class Node {
     return this.#worker?.telemetry;
   }
 
-  /** What serves published ports, for tests that kill it. */
+  /** For tests that kill the thread. */
   get mesh(): MeshThread | undefined {
     return this.#worker?.mesh?.thread;
   }
@@ -252,14 +251,14 @@ export class Node {
     if (this.manager !== undefined) await this.#availability.applyIfNew(this.manager, this.nodeId);
     const taskKey = await loadTaskKey(this.#keys);
     await this.#startRenewer(taskKey);
-    // No key outlives the certificate that it was made for by long.
+    // The expired certificate's key was reused, so replace it soon.
     if (expired !== undefined) this.#renewer?.force();
     await this.#startWorker(taskKey, isNewNode, await this.#startSockets());
     this.#part?.supervise();
     this.#stateChanged();
   }
 
-  /** Gives what the node was when its certificate has expired and a token is there to renew it. */
+  /** Returns the old identity if its certificate has expired and a join token can renew it. */
   async #loadIdentity(): Promise<NodeIdentity | undefined> {
     const { env, log, stateDir, join: named } = this.#options;
     try {
@@ -280,7 +279,7 @@ export class Node {
     }
   }
 
-  /** Aborts when the node is to stop waiting for what its start needs. */
+  /** Aborts the waits during startup. */
   #startSignal(): AbortSignal {
     const { givesUp } = this.#options;
     return AbortSignal.any([this.#stopping.signal, ...(givesUp ? [givesUp] : [])]);
@@ -322,12 +321,12 @@ export class Node {
       const { nodeId } = security.identity;
       log.info({ node: nodeId, was: expired.nodeId }, 'renewed the expired node certificate');
     }
-    // The next start may come before any session, and need not be told again.
+    // So that a restart before the first session needs no join address.
     await writePeers(stateDir, [Peer.create({ addr: address })]);
     return security;
   }
 
-  /** Starts the manager of this node if it is to have one by now, and founds a cluster without any. */
+  /** Starts the manager if this node has that role. A node without an identity bootstraps a cluster. */
   async #startManager(): Promise<void> {
     const { env, log, manager: settings, availability, onFatal } = this.#options;
     const isManager = this.#security === undefined || this.#identity.identity.role === Role.MANAGER;
@@ -365,12 +364,12 @@ export class Node {
     this.#part = part;
     await this.#components.start({ name: 'manager', stop: () => part.stop() });
     if (opened === undefined) return;
-    // A former member may have been demoted, which only its agent can hear: it joins beside that, if at all.
+    // A former member may have been demoted, which only its agent can learn, so it rejoins in the background.
     const wasRemoved = opened.joins && (await this.#files.raftIdsHeld()).size > 0;
     await (wasRemoved ? opened.log[Symbol.asyncDispose]() : part.start(opened));
   }
 
-  /** Makes the group of the log one of this manager, if that is asked for. Closes a log that it may not be. */
+  /** Applies `--force-new-cluster`, if given. Closes the log if that is refused. */
   async #settleForce(raftLog: LmdbLog): Promise<void> {
     const { forceNewCluster: forced, manager, log } = this.#options;
     if (forced !== true) {
@@ -440,7 +439,7 @@ export class Node {
     });
   }
 
-  /** A manager asks itself first, and another one if that fails and there is one. */
+  /** A manager tries itself first, then another manager if there is one. */
   #approach(attempt: number): ChannelTarget {
     const { env } = this.#options;
     const other = this.#remotes.select(() => env.randBelow(1_000_000) / 1_000_000, this.nodeId);
@@ -482,7 +481,7 @@ export class Node {
     await this.#components.start(worker);
   }
 
-  /** The cluster wants this node's certificate renewed, or another role for it. */
+  /** Renews the certificate if the cluster requests a rotation or another role. */
   #onNode(node: NodeObject): void {
     const { certificate, spec, role } = node;
     this.#availability.check(node);
@@ -503,14 +502,14 @@ export class Node {
     }
   }
 
-  /** Tells the leader why this node stops, then stops. Its tasks keep running. */
+  /** Reports the reason to the leader, then stops. The node's tasks keep running. */
   async stopFor(reason: StopReason): Promise<void> {
     await this.#http.drain();
     await this.#worker?.agent?.announceStop(reason);
     await this.#stopGracefully(reason);
   }
 
-  /** Ends this node's tasks, then stops. */
+  /** Stops this node's tasks, then the node. */
   async leave(): Promise<void> {
     await this.#worker?.agent?.leave(LEAVE_TIMEOUT_MS);
     await this.#stopGracefully('leave');
@@ -523,8 +522,8 @@ export class Node {
   }
 
   /**
-   * Leaves the cluster: ends this node's tasks, stops, and keeps nothing of it. A manager lets itself be
-   * demoted first, if the others can do without it.
+   * Leaves the cluster: stops the tasks and the node, and deletes its cluster state. A manager demotes itself
+   * first, if the others can keep a quorum.
    */
   async forget(): Promise<void> {
     const { stateDir, log, manager } = this.#options;
@@ -539,7 +538,7 @@ export class Node {
     log.info({}, 'this node has left the cluster');
   }
 
-  /** Stops; tasks go on running where their runtime lets them. */
+  /** Stops the node. Its tasks keep running if their runtime allows it. */
   async stop(): Promise<void> {
     this.#stopping.abort();
     const lock = this.#lock;

@@ -1,4 +1,4 @@
-/** The managers that a node knows, on its disk: `state.json` (NODE4). */
+/** The node's stored list of managers: `state.json` (NODE4). */
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { readText, writeFileAtomic } from '../../shared/host/files.ts';
@@ -7,7 +7,7 @@ import { Peer } from '../../shared/wire/gen/types.ts';
 const FILE = 'state.json';
 const Peers = v.array(v.object({ node_id: v.string(), addr: v.string() }));
 
-/** @throws with the file's path when it can't be understood */
+/** @throws with the file's path if it cannot be parsed */
 export async function readPeers(stateDir: string): Promise<Peer[]> {
   const path = join(stateDir, FILE);
   const text = await readText(path);
@@ -21,7 +21,7 @@ export async function readPeers(stateDir: string): Promise<Peer[]> {
   }
 }
 
-/** Replaces the file; a crash leaves the old or the new one. */
+/** Replaces the file atomically. */
 export async function writePeers(stateDir: string, peers: readonly Peer[]): Promise<void> {
   const path = join(stateDir, FILE);
   const rows = peers

@@ -1,6 +1,6 @@
 /**
- * One node a state directory. Whoever has it listens on a socket file in it: that tells the living from the
- * dead also where process ids do not, as between containers, and a crash leaves nothing to wait for.
+ * Allows only one node per state directory. The holder listens on a Unix socket in it. Unlike a PID file, this
+ * detects a dead holder across PID namespaces, and a crash leaves no stale lock.
  */
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
@@ -14,10 +14,10 @@ import { diskError } from '../kit/disk-error.ts';
 import type { Log } from '../log.ts';
 
 const PREFIX = 'lock-';
-/** What a listener says of itself, before its process id. */
+/** A listener replies with its state and its PID. */
 const WANTS = 'wants';
 const HELD = 'held';
-/** For the other one to say who it is; that it is there is known before. */
+/** The timeout for that reply. The connection alone proves that the process is alive. */
 const ANSWER_MS = 1000;
 const POLL_MS = 10;
 
@@ -32,7 +32,7 @@ export class StateInUseError extends Error {
   }
 }
 
-/** What a listener says of itself; `held` also when it says nothing. Undefined when nobody listens. */
+/** Queries a listener; a silent one counts as holding the lock. Undefined if there is no listener. */
 async function ask(path: string): Promise<{ isHeld: boolean; pid: string } | undefined> {
   const socket = net.createConnection({ path });
   try {
@@ -49,7 +49,7 @@ async function ask(path: string): Promise<{ isHeld: boolean; pid: string } | und
   return { isHeld: state !== WANTS, pid };
 }
 
-/** Makes the directory with its parents, for its user alone. @throws DiskError that says why it can't */
+/** Creates the directory and its parents with mode 0700. @throws DiskError with the cause */
 export async function makeStateDir(path: string): Promise<void> {
   try {
     await mkdir(path, { recursive: true, mode: 0o700 });
@@ -58,7 +58,7 @@ export async function makeStateDir(path: string): Promise<void> {
   }
 }
 
-/** Why nothing can be made there: of several directories that are missing Node tells of the last alone. */
+/** Finds why the directory cannot be created. If its parents are missing too, Node's error hides the cause. */
 async function refusalOf(path: string): Promise<unknown> {
   try {
     await access(path, constants.W_OK);
@@ -68,10 +68,7 @@ async function refusalOf(path: string): Promise<unknown> {
   }
 }
 
-/**
- * Takes the directory, which must exist, until the result is disposed of.
- * @throws StateInUseError
- */
+/** Locks an existing directory until the result is disposed of. @throws StateInUseError */
 export async function lockStateDir(stateDir: string, log: Log): Promise<AsyncDisposable> {
   const directory = await open(stateDir, 'r');
   // A socket's path has 107 bytes at most, and the directory's may be longer.
@@ -79,11 +76,11 @@ export async function lockStateDir(stateDir: string, log: Log): Promise<AsyncDis
   const mine = `${PREFIX}${randomBytes(6).toString('hex')}`;
   let state: string = WANTS;
   const server = net.createServer((socket) => {
-    socket.on('error', () => undefined); // it has heard enough
+    socket.on('error', () => undefined); // the client may hang up early
     socket.end(`${state} ${process.pid}`);
   });
   const release = async (): Promise<void> => {
-    await new Promise((resolve) => server.close(resolve)); // takes its file away
+    await new Promise((resolve) => server.close(resolve)); // unlinks the socket file
     await directory.close();
   };
   try {
@@ -113,9 +110,9 @@ export async function lockStateDir(stateDir: string, log: Log): Promise<AsyncDis
 }
 
 /**
- * Of two that start at once at least one finds the other, for each has its file before it looks. The lower
- * name goes first; it waits for the other one, which may not have seen it.
- * @throws StateInUseError when the other one has the directory, or goes first
+ * Each process creates its socket before it lists the directory, so of two concurrent starts at least one sees the
+ * other. The lower name wins, but waits until the other has gone, which may not have seen it.
+ * @throws StateInUseError if the other process holds the lock or wins
  */
 async function giveWay(
   stateDir: string,
@@ -128,7 +125,7 @@ async function giveWay(
   for (;;) {
     const found = await ask(within(other));
     if (found === undefined) {
-      // A dead one's: no other ever has this name.
+      // Stale. Names are never reused, so removing it is safe.
       await rm(join(stateDir, other), { force: true });
       return;
     }

@@ -1,6 +1,6 @@
 /**
- * The key that seals the database of this node's tasks. It stands among the headers of the node's own key
- * and only that one opens it: what locks the node's key locks the tasks with it, and the two change in one write.
+ * The key that encrypts the task database. It is stored in a header of the node's key file, encrypted with the
+ * node's key. Autolock therefore protects the tasks too, and both keys change in one write.
  */
 import { createPrivateKey, hkdfSync } from 'node:crypto';
 import type { Headers } from '../ca/encrypted-headers.ts';
@@ -9,7 +9,7 @@ import { Cipher, newDataKey, DecryptError } from '../raft/log/cipher.ts';
 
 export const TASK_KEY_HEADER = 'skein-task-key';
 
-/** Bytes that whoever has the node's key can make, and nobody else. */
+/** A cipher whose key is derived from the node's private key. */
 function cipherOf(keyPem: string): Cipher {
   const { d = '' } = createPrivateKey(keyPem).export({ format: 'jwk' });
   const key = hkdfSync('sha256', Buffer.from(d, 'base64url'), '', TASK_KEY_HEADER, 32);
@@ -27,12 +27,12 @@ function taskKeyIn(headers: Headers, keyPem: string): Uint8Array | undefined {
   try {
     return cipherOf(keyPem).open(TASK_KEY_HEADER, Buffer.from(encrypted, 'base64'));
   } catch (error) {
-    if (error instanceof DecryptError) return undefined; // damaged: the tasks are told again
+    if (error instanceof DecryptError) return undefined; // corrupt: the tasks are fetched again
     throw error;
   }
 }
 
-/** The task key that is kept with the node's key, which must be there; a new one where there is none. */
+/** Loads the task key, or creates it. The node's key must exist. */
 export async function loadTaskKey(keys: Pick<KeyFiles, 'load' | 'updateHeaders'>) {
   const stored = await keys.load();
   if (stored === undefined) throw new Error('cannot store tasks: the node has no key');

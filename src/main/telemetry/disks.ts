@@ -54,7 +54,7 @@ export class Disks {
     });
   }
 
-  /** While the engine is away, as it may be on a full disk, the last known path is used. */
+  /** While the engine is down, as it may be on a full disk, the last known path is used. */
   async #findDataRoot(): Promise<string | undefined> {
     const { engineSocket, log } = this.#options;
     if (engineSocket === undefined) return undefined;

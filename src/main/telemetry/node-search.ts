@@ -1,4 +1,4 @@
-/** A manager's search on one node. What the node sends is its own claim, so the manager names the node itself. */
+/** A manager's search on one node. The node's response is untrusted, so the manager sets the node's name. */
 import { SilenceError, within } from '../../shared/kit/async-streams.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { LOG_SEARCH } from '../../shared/model/log-store.ts';

@@ -1,6 +1,6 @@
 /**
- * The main side of the telemetry thread. It depends on no agent: its owner says which tasks there are.
- * The thread starts with the first task, or at once if it has run before and left logs or a usage history.
+ * The main side of the telemetry thread. It needs no agent: its owner supplies the tasks. The thread starts with
+ * the first task, or at once if it has run before and left logs or a usage history.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm } from 'node:fs/promises';
@@ -130,7 +130,7 @@ export class Telemetry {
     clearTimeout(timer);
   }
 
-  /** Nothing of the task is left on the node. */
+  /** Call when the task has been removed from the node. */
   remove(taskId: string): void {
     this.#tasks.get(taskId)?.drained.resolve();
     if (this.#tasks.delete(taskId)) this.send({ t: 'removed', taskId });

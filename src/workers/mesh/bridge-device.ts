@@ -57,7 +57,7 @@ export const kernel = {
     return problem;
   },
 
-  /** With br_netfilter, a task that gets its own connection gets it through the port that it left by. */
+  /** With br_netfilter, a connection that is balanced back to its own task must leave by the port it came in on. */
   async enableHairpin(device: string): Promise<void> {
     const text = await run(
       'ip',

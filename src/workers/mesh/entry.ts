@@ -1,4 +1,4 @@
-/** The mesh thread: the lane on one side, the node's published ports on the other. */
+/** The mesh thread: connects the lane to the node's published ports. */
 import type { LogMessage } from '../../shared/lanes/common.ts';
 import type { FromMesh, MeshThreadData, ToMesh } from '../../shared/lanes/mesh.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';

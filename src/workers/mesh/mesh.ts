@@ -212,7 +212,7 @@ export class Mesh {
     return problem;
   }
 
-  /** Names lead to tasks of other nodes too: those with the same engine, and those that a tunnel reaches. */
+  /** DNS also returns the tasks of other nodes that share this engine or are reachable through a tunnel. */
   #othersChanged(): void {
     const others = [...this.#neighbours, ...this.#tunnels.tasks()];
     this.#names.updateOthers(others, performance.now());

@@ -37,7 +37,7 @@ type Served = { close(): void };
 export class NameServer {
   readonly #table: NameTable;
   readonly #forwarder: DnsForwarder;
-  /** By network: what listens at its gateway, or why nothing does. */
+  /** By network: the listeners on its gateway, or the error. */
   readonly #served = new Map<string, Promise<Served | string>>();
   #waiting = new Set<() => void>();
   #turn = 0;
@@ -47,19 +47,19 @@ export class NameServer {
     this.#table = table;
   }
 
-  /** Resolves with why the bridge's containers are not answered; with an empty text when they are. */
+  /** Serves DNS on the bridge. Resolves with the error message, or with '' on success. */
   async serve(gate: Gate): Promise<string> {
     const { networkId } = gate;
     const serving = this.#served.get(networkId) ?? this.#listen(gate);
     this.#served.set(networkId, serving);
     const result = await serving;
     if (typeof result !== 'string') return '';
-    // The next container may have better luck.
+    // Retry for the next container.
     this.#served.delete(networkId);
     return result;
   }
 
-  /** Tasks came or went: who waits for one may be answered, and bridges without any need no answers. */
+  /** Call when tasks have changed. Retries the waiting queries, and stops serving bridges without tasks. */
   changed(): void {
     const waiting = this.#waiting;
     this.#waiting = new Set();
@@ -95,7 +95,7 @@ export class NameServer {
 
   async #listenUdp(gate: Gate): Promise<Served> {
     const address = gate.gateway;
-    // Workers of one engine share its bridges, and know the same names.
+    // Workers of one engine share its bridges, and have the same records.
     const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4', reusePort: true });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     socket.once('error', reject);
@@ -207,7 +207,7 @@ export class NameServer {
     return [...records.slice(first), ...records.slice(0, first)];
   }
 
-  /** Resolves when there is news of tasks, or time is up. */
+  /** Resolves when the tasks change, or at the deadline. */
   #change(untilMs: number): Promise<void> {
     return new Promise((resolve) => {
       const go = (): void => {

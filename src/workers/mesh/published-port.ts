@@ -1,6 +1,6 @@
 /**
- * One published port of this node: listens on its addresses, tries again where it cannot, and counts.
- * What it does with a client is its protocol's affair: tcp.ts, udp-listener.ts.
+ * One published port of this node: listens on its addresses, retries after a failure, and keeps counters. Clients
+ * are handled by tcp.ts and udp-listener.ts.
  */
 import { isIP } from 'node:net';
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
@@ -31,7 +31,7 @@ export class PublishedPort {
     void this.#open();
   }
 
-  /** Undefined until it is known whether the port can be had. */
+  /** Undefined until the first attempt to listen has finished. */
   get state(): MeshPort | undefined {
     if (this.#error === undefined) return undefined;
     const { published, protocol } = this.#served;
@@ -49,7 +49,7 @@ export class PublishedPort {
     return this.#endpoints;
   }
 
-  /** The port leads elsewhere, or is to be served another way. */
+  /** Applies a new description, and listens again if the addresses have changed. */
   update(served: ServedPort): void {
     const isMoved = addressesOf(served).join() !== addressesOf(this.#served).join();
     this.#served = served;
@@ -58,7 +58,7 @@ export class PublishedPort {
     void this.#open();
   }
 
-  /** Connections that were taken go on. */
+  /** Established connections stay open. */
   close(): void {
     this.#release();
   }
@@ -85,7 +85,7 @@ export class PublishedPort {
     this.#host.onChange();
   }
 
-  /** Listens on all of the addresses or none. Gives the reason if it is none. */
+  /** Listens on all of the addresses or none. Resolves with the error message, or with ''. */
   async #listen(addresses: readonly string[], generation: number): Promise<string> {
     const { published, protocol } = this.#served;
     const use = { served: () => this.#served, host: this.#host, counters: this.#counters };
@@ -110,7 +110,7 @@ export class PublishedPort {
       }
     }
     if (bound.length === 0 && problem === '') {
-      // Without IPv6 all addresses are those of IPv4.
+      // Without IPv6, fall back to the IPv4 wildcard.
       if (addresses.includes('::')) return this.#listen(['0.0.0.0'], generation);
       problem = 'this host has none of the addresses';
     }

@@ -79,7 +79,7 @@ export class PublishedPorts {
       if (port === undefined) added.push(served);
       else port.update(served);
     }
-    // If there are too few listeners for all, the services with the most ports go short.
+    // Smallest first: if listeners run out, the services with the most ports are affected.
     const services = [...Map.groupBy(added, ({ serviceId }) => serviceId).values()];
     for (const served of services.toSorted((a, b) => a.length - b.length).flat()) {
       this.#ports.set(keyOf(served), new PublishedPort(served, this.host));

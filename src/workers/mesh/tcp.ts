@@ -1,4 +1,4 @@
-/** Clients that come by TCP: each gets a connection of its own to a task (MSH1 to MSH5, MSH8). */
+/** The TCP proxy: each client gets its own connection to a task (MSH1 to MSH5, MSH8). */
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { proxyHeader } from './core/proxy-header.ts';
@@ -26,7 +26,7 @@ export async function listenTcp(
   server.listen({ ...where, backlog: BACKLOG, ipv6Only: where.host === '::1' }, resolve);
   await promise;
   server.off('error', reject);
-  // Out of descriptors, say: the next connection may fare better.
+  // An accept error, such as EMFILE, affects only one connection.
   server.on('error', () => undefined);
   return server;
 }

@@ -8,7 +8,7 @@ import { type Nftables, type NftTable, tableName } from '../../shared/host/nftab
 
 const PERIOD_MS = 5000;
 
-/** Node's own list lacks interfaces without an address or a carrier. */
+/** `os.networkInterfaces()` omits interfaces without an address or a carrier. */
 const interfaces = (): readonly string[] =>
   Array.from(
     readFileSync('/proc/net/dev', 'utf8').matchAll(/^\s*([^\s:]+):/gm),

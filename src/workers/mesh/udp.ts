@@ -1,13 +1,13 @@
-/** Clients that come by UDP: each gets a way of its own to a task, and another when that task ends (MSH10). */
+/** The UDP proxy: each client gets its own stream to a task, and a new one when that task stops (MSH10). */
 import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';
 import type { Flow } from '../../shared/host/peers/core/flows.ts';
 import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
 import type { Listening, PortUse } from './port-use.ts';
 
-/** After this much silence a client that comes again is a new one. */
+/** A client is forgotten after this idle time. */
 const IDLE_MS = 60_000;
-/** Datagrams of a client that are kept until a task takes them. */
+/** How many datagrams are queued per client until it has a task. */
 const WAITING_MAX = 64;
 
 type Client = {

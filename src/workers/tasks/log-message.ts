@@ -1,13 +1,10 @@
-/** One record of a task's output as the wire carries it (SPEC.md, rule LGS6). */
+/** Converts a record of a task's output to its wire format (SPEC.md, rule LGS6). */
 import { LogMessage, LogStream } from '../../shared/wire/gen/logbroker.ts';
 import type { LogRecord } from '../../shared/host/tasks/output.ts';
 
 const LINE_END = 0x0a;
 
-/**
- * The record with its line end, if it has one: a Docker manager writes the data of engines out as it comes, and so
- * would run the lines of ours together.
- */
+/** Includes the line end, if any: a Docker manager prints the data unchanged, and would join the lines. */
 export function logMessage(context: LogMessage['context'], record: LogRecord): LogMessage {
   const ended = record.goesOn === true ? [] : [LINE_END];
   const data = new Uint8Array(record.data.length + ended.length);

@@ -1,9 +1,8 @@
 /**
- * Log subscriptions of one thread: readers over the logs of the tasks that a subscription selects
- * (SPEC.md, rules LGS1 to LGS6).
+ * Log subscriptions of one thread: readers for the logs of the selected tasks (SPEC.md, rules LGS1 to LGS6).
  *
- * Bounded by credit: a subscription sends no more bytes than main has room for, and its readers wait
- * meanwhile. A slow reader of logs so never stands in the way of statuses on the same lane.
+ * Flow control is credit-based: readers wait until the main thread has granted more bytes, so a slow log client
+ * never delays statuses on the same lane.
  */
 import { LOG_CREDIT_BYTES, type FromTasks } from '../../shared/lanes/tasks.ts';
 import { millisOf } from '../../shared/model/time.ts';
@@ -51,7 +50,7 @@ export class LogSubscriptions {
     subscription.start(tasks);
   }
 
-  /** A task is new here: those who follow its log want it too. */
+  /** Adds a new task to the subscriptions that follow it. */
   taskAdded(task: LoggedTask): void {
     for (const subscription of this.#open.values()) subscription.taskAdded(task);
   }
@@ -157,7 +156,7 @@ class Subscription {
     for (const resolve of waiting) resolve();
   }
 
-  /** A subscription that follows goes on without readers: a task may yet come. */
+  /** With `follow`, a subscription stays open without readers, for tasks that start later. */
   #endIfDone(): void {
     const follows = this.#parts.message.options?.follow === true && !this.#abort.signal.aborted;
     if (this.#readers > 0 || follows) return;
@@ -167,8 +166,7 @@ class Subscription {
 }
 
 /**
- * The wire's options as readers take them. On the wire a tail of -1 means no line, -2 the last one,
- * and so on; 0 means all.
+ * Converts the wire's options. On the wire a tail of -1 means no line, -2 the last one, and so on; 0 means all.
  *
  * @throws FatalError for a positive tail, which would skip lines from the start
  */

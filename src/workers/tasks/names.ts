@@ -9,5 +9,5 @@ export type Names = {
   readonly serve: (bridge: Bridge) => Promise<boolean>;
 };
 
-/** Of a node without a mesh. */
+/** For a node without a mesh. */
 export const NO_NAMES: Names = { announce: () => undefined, serve: () => Promise.resolve(false) };

@@ -1,6 +1,6 @@
 /**
- * The shell of one task's machine: asks its controller, brings back the answers, and carries out what
- * the machine says. Kept small in memory: it holds no task, only what its controller needs of one.
+ * Drives one task's state machine: carries out its effects through the controller, and feeds the results back. To
+ * save memory, it does not keep the task object.
  */
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
@@ -14,15 +14,15 @@ import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import type { Controller } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';
 
-/** What all runners of an engine share. */
+/** What all runners of a thread share. */
 export type RunnerHost = {
   readonly clock: Clock;
   readonly log: ExecutorLog;
   readonly report: (taskId: string, status: TaskStatus) => void;
-  /** The task takes connections from the whole cluster. */
+  /** Called when the task can accept connections from the cluster. */
   readonly open: (task: OpenTask) => void;
   readonly forget: (taskId: string) => void;
-  /** Runs between the end of a task and the removal of what it left. */
+  /** Runs after a task has stopped, before its resources are removed. */
   readonly beforeRemoval?: ((taskId: string) => Promise<void>) | undefined;
 };
 
@@ -35,7 +35,7 @@ export class TaskRunner {
   readonly #host: RunnerHost;
   readonly #machine: TaskMachine;
   #cancellation: Cancellation | undefined;
-  /** The assignment that the controller is to be told of. */
+  /** The assignment that the controller has yet to receive. */
   #assigned: Task | undefined;
 
   constructor(host: RunnerHost, task: Task, controller: Controller, machine: TaskMachine) {
@@ -67,7 +67,7 @@ export class TaskRunner {
     this.#obey(this.#machine.remove());
   }
 
-  /** The engine ends, the task does not. */
+  /** Call when the thread stops. The task keeps running. */
   close(): void {
     this.#cancellation?.cancel();
     this.controller.close();
@@ -138,7 +138,7 @@ export class TaskRunner {
     );
   }
 
-  /** Also of a task that an earlier thread started. */
+  /** Also called for a task that an earlier thread started. */
   async #reportPorts(): Promise<void> {
     try {
       const { controller } = this;
@@ -152,7 +152,7 @@ export class TaskRunner {
     }
   }
 
-  /** Takes the container's and ports' status along; without it when the executor cannot say. */
+  /** Attaches the container and port statuses, unless they cannot be read. */
   #finish(outcome: Outcome): void {
     this.#cancellation = undefined;
     const { controller } = this;

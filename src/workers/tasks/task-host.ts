@@ -1,6 +1,6 @@
 /**
- * Many task controllers on one thread: takes assignments, keeps a runner for each task, and sends
- * statuses in batches, the newest of each task (SPEC.md, rules ENG1 to ENG6).
+ * Runs the task controllers of one thread: receives assignments, keeps a runner for each task, and sends each
+ * task's latest status in batches (SPEC.md, rules ENG1 to ENG6).
  */
 import { controllerStopped } from '../../shared/lanes/access.ts';
 import { messageOnly, Responder } from '../../shared/lanes/calls.ts';
@@ -28,7 +28,7 @@ import { TaskRunner, type RunnerHost } from './runner.ts';
 
 /** Statuses in one message. */
 const BATCH = 256;
-/** When the machine could not be looked over for leftovers, it is tried again after this time. */
+/** The retry delay if leftovers cannot be listed. */
 const SETTLE_AGAIN_MS = 10_000;
 
 export type TaskHostOptions = {
@@ -37,7 +37,7 @@ export type TaskHostOptions = {
   readonly clock: Clock;
   readonly log: ExecutorLog;
   readonly lane: Sender<FromTasks>;
-  /** Which of the node's threads this is, of how many. */
+  /** This thread's index among the node's `threads` controller threads. */
   readonly index: number;
   readonly threads: number;
   readonly beforeRemoval?: RunnerHost['beforeRemoval'];
@@ -49,7 +49,7 @@ export class TaskHost {
   readonly #host: RunnerHost;
   readonly #dependencies = new DependencyStore();
   readonly #runners = new Map<string, TaskRunner>();
-  /** Tasks for which there can be no controller, until they are assigned anew. */
+  /** Tasks whose controller cannot be created, until they are assigned again. */
   readonly #unresolved = new Set<string>();
   readonly #logs: LogSubscriptions;
   readonly #calls: Responder<ControllerCalls>;
@@ -96,7 +96,7 @@ export class TaskHost {
     return this.#runners.size;
   }
 
-  /** Asks the executor what this machine is, and says it: before the first message is handled. */
+  /** Sends the executor's description of the host. Call it before the first message. */
   async open(): Promise<void> {
     await this.#describe();
   }
@@ -105,7 +105,7 @@ export class TaskHost {
     for (const message of messages) this.#take(message);
   }
 
-  /** Lets go of everything; tasks go on running. */
+  /** Releases all resources. Tasks keep running. */
   async close(): Promise<void> {
     this.#logs.closeAll();
     for (const runner of this.#runners.values()) runner.close();
@@ -171,7 +171,7 @@ export class TaskHost {
     if (runner.accepts(digest, task.desiredState)) runner.assign(task, digest);
   }
 
-  /** A runner for a task that has none: a new one, or one that a dead thread left. */
+  /** Creates the runner of a new task, or of one that a crashed thread left. */
   #adopt(task: Task): void {
     const controller = this.#resolve(task);
     if (controller === undefined) return;
@@ -214,7 +214,7 @@ export class TaskHost {
     this.#wakeSender();
   }
 
-  /** Removes what the machine holds of tasks that this thread should know and does not. */
+  /** Removes the leftovers of unassigned tasks that hash to this thread. */
   async #settle(): Promise<void> {
     const { executor, index, threads, log, clock } = this.#options;
     try {
@@ -266,7 +266,7 @@ export class TaskHost {
     this.#sending ??= this.#sendAll();
   }
 
-  /** Sends what has gathered in this turn, and, while the lane is full, what gathers meanwhile. */
+  /** Sends the pending statuses, and those that accumulate while the lane is full. */
   async #sendAll(): Promise<void> {
     await Promise.resolve();
     const { lane } = this.#options;

@@ -1,8 +1,8 @@
 /**
- * Carries the output of tasks from the nodes that run them to a client.
+ * Relays task logs from nodes to clients.
  *
- * Nodes keep a stream open on which they are told what to send; they send it on calls of their own.
- * Nothing is buffered here: a slow client slows the publishing nodes down.
+ * Each node keeps a stream open to receive subscriptions, and publishes the logs on separate calls. Nothing is
+ * buffered here: a slow client applies backpressure to the nodes.
  */
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import {
@@ -30,10 +30,10 @@ type Reader = {
   readonly selector: LogSelector;
   readonly options: LogSubscriptionOptions;
   readonly subscription: Subscription;
-  /** A node that was cut off tells again what it told before. */
+  /** Filters out the lines that a node sends again after reconnecting. */
   readonly received: ReceivedLines;
   readonly sink: Sink<SubscribeLogsMessage>;
-  /** Set when something about its completion may have changed. */
+  /** Set when the subscription may have completed. */
   readonly flag: WakeFlag;
 };
 
@@ -124,7 +124,7 @@ export class LogBroker {
     }
   }
 
-  /** Every task that a selector can mean, found by index. */
+  /** The tasks that a selector can match, found by index. */
   #tasks(view: View, selector: LogSelector): readonly TaskRow[] {
     return [
       ...selector.serviceIds.flatMap((id) => view.tasks.byService(id)),
@@ -199,7 +199,7 @@ export class LogBroker {
     }
   }
 
-  /** Checks one message against the call's first one, and gives its reader. */
+  /** Validates a message against the call's first one, and returns its reader. */
   #reader(message: PublishLogsMessage, first: string | undefined): Reader {
     if (message.subscriptionId === '') throw invalid('missing subscription ID');
     if (first !== undefined && message.subscriptionId !== first) {
@@ -218,7 +218,7 @@ export class LogBroker {
     try {
       await reader.sink.write({ messages });
     } catch (error) {
-      if (error instanceof CallEnded) throw unknown(); // the client is gone meanwhile
+      if (error instanceof CallEnded) throw unknown(); // the client has disconnected
       throw error;
     }
   }

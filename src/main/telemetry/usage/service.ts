@@ -1,4 +1,4 @@
-/** The `Usage` service of every manager. It asks nodes only when it is asked, and keeps nothing for long. */
+/** The `Usage` service of every manager. It queries nodes on demand, and caches responses only briefly. */
 import { HOST_SERIES, USAGE, usageWindow, type UsageWindow } from '../../../shared/model/usage.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { CallOptions, ServiceClient } from '../../../shared/rpc/service.ts';

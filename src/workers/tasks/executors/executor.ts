@@ -1,9 +1,8 @@
 /**
- * What an executor offers to the tasks engine: it describes its machine, and makes a controller for
- * each task. One suite (contract.test.ts) tests all of them.
+ * The executor interface: it describes the host, and creates a controller for each task. One contract suite tests
+ * all executors.
  *
- * Every operation may be called again after a crash at any moment and must then find its own earlier
- * work: a task that was started is never started a second time.
+ * Every operation must be idempotent across a crash at any point: a task is never started twice.
  */
 import type { TaskAddress } from '../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../shared/lanes/mesh.ts';
@@ -20,50 +19,50 @@ import type { Cancellation } from '../../../shared/host/tasks/cancellation.ts';
 import type { LogOptions, LogRecord } from '../../../shared/host/tasks/output.ts';
 
 export type Executor = {
-  /** Name under which the node advertises it: plugin type `Runtime`. */
+  /** The name that the node advertises, as a plugin of type `Runtime`. */
   readonly runtime: string;
-  /** What this machine is and has. Called before the first controller is made, and now and then. */
+  /** Describes the host. Called before the first controller is created, and periodically. */
   readonly describe: () => Promise<NodeDescription>;
   /**
-   * A controller for the task as assigned, with its stored status. Does no I/O.
+   * Creates the controller of an assigned task with its stored status. Does no I/O.
    *
-   * @throws when there can be none, e.g. a template that does not expand; the text goes to the user
+   * @throws if the task cannot run, e.g. for an invalid template; the message is shown to the user
    */
   readonly controller: (task: Task, dependencies: Dependencies) => Controller;
-  /** Ids of this node's tasks of which the machine holds anything. */
+  /** The IDs of this node's tasks that still have resources on the host. */
   readonly leftovers: () => Promise<readonly string[]>;
-  /** Ends and takes away all that the machine holds of a task that nobody knows any more. */
+  /** Stops a task that is no longer assigned, and removes its resources. */
   readonly discard: (taskId: string) => Promise<void>;
-  /** Lets go of connections and files; tasks go on running. */
+  /** Releases connections and files. Tasks keep running. */
   readonly close: () => Promise<void>;
 };
 
 /**
- * One task on its executor. At most one of `prepare`, `start`, `wait`, `shutdown`, `update` and
- * `remove` runs at a time; a cancelled one rejects with CancelledError and leaves the task as it is.
+ * Controls one task. At most one of `prepare`, `start`, `wait`, `shutdown`, `update` and `remove` runs at a time; a
+ * cancelled operation rejects with CancelledError and leaves the task unchanged.
  *
- * Errors: TemporaryError (try again), ExitError (the task ended by itself), any other is fatal and its
- * message becomes the task's `err`.
+ * Errors: TemporaryError (retry), ExitError (the task exited). Any other is fatal, and its message becomes the
+ * task's `err`.
  */
 export type Controller = {
-  /** The task as assigned anew; only what may change in a running task does. */
+  /** Applies a new assignment, as far as a running task can change. */
   readonly update: (task: Task) => Promise<void>;
-  /** Everything that `start` needs. Done already is success. */
+  /** Creates everything that `start` needs. Idempotent. */
   readonly prepare: (cancellation: Cancellation) => Promise<void>;
   /**
    * Resolves when the task has been started; with a health check, only once it is healthy. If it exits
    * before that, rejects as `wait` would, or with CompletedEarly for code 0.
    */
   readonly start: (cancellation: Cancellation) => Promise<void>;
-  /** Resolves when the task has ended with code 0; any other end is an error. */
+  /** Resolves when the task exits with code 0, and rejects for any other exit. */
   readonly wait: (cancellation: Cancellation) => Promise<void>;
-  /** Asks the task to end, and after its grace period makes it. Not started or ended is success. */
+  /** Signals the task to stop, and kills it after its grace period. Succeeds if it is not running. */
   readonly shutdown: (cancellation: Cancellation) => Promise<void>;
-  /** Makes the task end at once. */
+  /** Kills the task immediately. */
   readonly terminate: () => Promise<void>;
-  /** Shuts the task down if need be, and takes away all that it left. Repeatable. */
+  /** Shuts the task down if necessary, and removes its resources. Idempotent. */
   readonly remove: () => Promise<void>;
-  /** Lets go of what the controller itself holds; the task goes on. */
+  /** Releases the controller's own resources. The task keeps running. */
   readonly close: () => void;
   /** The task's output. Rejects when this task has no log to read. */
   readonly logs: (options: LogOptions, signal: AbortSignal) => AsyncIterable<LogRecord>;
@@ -71,18 +70,17 @@ export type Controller = {
   readonly access: Access;
   readonly containerStatus: () => Promise<ContainerStatus | undefined>;
   readonly portStatus: () => Promise<PortStatus | undefined>;
-  /** Where this machine reaches the running task, for each port that the whole cluster answers on. */
+  /** The local address of each of the running task's ingress ports. */
   readonly localPorts: () => Promise<readonly LocalPort[]>;
   /** The same for HTTP routes, which may name any port. Absent if the tasks serve nothing. */
   readonly address?: () => Promise<TaskAddress | undefined>;
 };
 
-/** What an executor needs to know of the node it works for. */
 export type ExecutorNode = {
   readonly nodeId: string;
   readonly hostname: string;
 };
 
-/** What an executor asks of the node: see `NodeCalls`. */
+/** Calls from an executor to the node: see `NodeCalls`. */
 export type EndingAmong = (taskIds: readonly string[]) => Promise<readonly string[]>;
 export type AskForSocket = (mode: ApiSocketMode) => Promise<SocketOffer>;

@@ -1,4 +1,4 @@
-/** What the task machine makes of a controller's error. */
+/** Converts a controller's error to an outcome for the task's state machine. */
 import type { Outcome } from '../core/decide.ts';
 import { DependenciesPendingError } from '../core/dependencies.ts';
 import {

@@ -1,8 +1,7 @@
 /**
- * Secrets and configs of running tasks as files: one directory a task, below one directory a node that
- * only its owner can enter, on a memory file system wherever the machine has one. They are written
- * before the task starts and wiped when it is removed; after a crash of the worker they are still
- * there for the tasks that run on.
+ * Stores the secrets and configs of tasks as files: one directory per task, in a private directory per node, on a
+ * tmpfs if the host has one. They are written before the task starts and wiped when it is removed, and so survive a
+ * crash of the worker.
  */
 import {
   accessSync,
@@ -25,10 +24,9 @@ import type { FileTarget } from '../../../shared/wire/gen/types.ts';
 import { expandPayload, type PayloadSources } from '../../../shared/model/templates.ts';
 import { FatalError } from '../../../shared/host/tasks/errors.ts';
 
-/** One file for a task. */
 export type TaskFile = {
   readonly kind: 'secret' | 'config';
-  /** As the spec has it: absolute, or relative to where the runtime keeps its secrets or configs. */
+  /** From the spec: absolute, or relative to the runtime's directory for secrets or configs. */
   readonly target: string;
   readonly uid: number;
   readonly gid: number;
@@ -38,7 +36,7 @@ export type TaskFile = {
 
 const MODE_DEFAULT = 0o444;
 
-/** The files that a spec asks for, with templated payloads expanded. @throws when one may not be had */
+/** The files of a spec, with templated payloads expanded. @throws if one is unavailable */
 export function filesOf(spec: ContainerSpec, sources: PayloadSources): TaskFile[] {
   const files: TaskFile[] = [];
   for (const { secretId, secretName, target } of spec.secrets) {
@@ -67,7 +65,7 @@ function fileOf(
     if (!/^\d*$/.test(text)) throw new FatalError(`${kind} ${name}: ${text} is not a numeric ID`);
     return Number(text);
   };
-  // Go's file modes keep the set-id and sticky bits elsewhere: only permissions are taken.
+  // Go's file modes use other bits for setuid, setgid and sticky, so keep only the permissions.
   const mode = target.mode & 0o777 || MODE_DEFAULT;
   return { kind, target: target.name, uid: id(target.uid), gid: id(target.gid), mode, data };
 }
@@ -78,14 +76,13 @@ const TMPFS = 0x01021994;
 const SHARED_MEMORY = '/dev/shm';
 
 export class TaskFiles {
-  /** Everything of this node is below it. */
+  /** The root of this node's task directories. */
   readonly directory: string;
-  /** Whether it is in memory. */
   readonly inMemory: boolean;
   /** For executable files where `directory` is mounted noexec, as /run is on Debian and Ubuntu. */
   readonly #executables: string;
 
-  /** @param base where to keep it; undefined for the first memory file system that can be written */
+  /** @param base the parent directory; by default the first writable tmpfs */
   constructor(nodeId: string, base: string = firstInMemory() ?? tmpdir()) {
     this.directory = join(base, `skein-${nodeId}`);
     this.inMemory = isInMemory(base);
@@ -106,7 +103,7 @@ export class TaskFiles {
     files: readonly TaskFile[],
     pathOf: (file: TaskFile, index: number) => string,
   ): string[] {
-    // Each level that has to be made is closed to others.
+    // The mode also applies to the parents that are created.
     if (files.length > 0) mkdirSync(this.directoryOf(taskId), { recursive: true, mode: 0o700 });
     return files.map((file, index) => {
       const path = join(this.directoryOf(taskId), pathOf(file, index));
@@ -130,17 +127,17 @@ export class TaskFiles {
     });
   }
 
-  /** Lets a user into the task's directory, and nobody else but root. */
+  /** Restricts the task's directory to this user and root. */
   give(taskId: string, user: { readonly uid: number; readonly gid: number } | undefined): void {
     const directory = this.directoryOf(taskId);
     chmodSync(directory, 0o700);
     if (user === undefined) return;
-    // Others on this machine may pass through, without seeing what there is.
+    // Other users may traverse it, but not list it.
     chmodSync(this.directory, 0o711);
     chownSync(directory, user.uid, user.gid);
   }
 
-  /** Takes a task's files away, and with the last ones the node's directory. */
+  /** Removes a task's files, and the node's directory if that is then empty. */
   wipe(taskId: string): void {
     if (isPrivateDirectory(this.#executables)) wipeIn(this.#executables, taskId);
     wipeIn(this.directory, taskId);
@@ -195,7 +192,7 @@ function makePrivateDirectory(path: string): boolean {
   return isPrivateDirectory(path);
 }
 
-/** Gives a file to its owner; an unprivileged worker can only give it to itself. */
+/** Sets a file's owner. An unprivileged worker cannot give it to another user. */
 function own(path: string, file: TaskFile): void {
   if (process.getuid?.() === 0) chownSync(path, file.uid, file.gid);
   else if (file.uid !== 0 && file.uid !== process.getuid?.()) {

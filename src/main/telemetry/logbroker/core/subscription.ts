@@ -1,11 +1,10 @@
 /**
- * One client's wish to read logs: which nodes hold what it asked for, and when it has all of it.
- * Pure: it is told what tasks and nodes do.
+ * The state of one client's log subscription: which nodes have the selected logs, and whether all have finished
+ * sending. Pure.
  */
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { LogSelector } from '../../../../shared/wire/gen/logbroker.ts';
 
-/** What counts of a task here. */
 export type LogTask = {
   readonly id: string;
   readonly serviceId: string;
@@ -16,7 +15,7 @@ export type LogTask = {
 export class Subscription {
   readonly #selector: LogSelector;
   readonly follow: boolean;
-  /** Nodes asked, and whether each has sent all it had. */
+  /** The nodes that were asked, and whether each has finished. */
   readonly #nodes = new Map<string, 'asked' | 'done'>();
   readonly #warnings = new Set<string>();
 
@@ -35,8 +34,8 @@ export class Subscription {
   }
 
   /**
-   * Looks at a task. Gives the node that must be asked because of it, if that is a new one.
-   * Without follow, tasks of a service that never ran have no logs to wait for.
+   * Returns the task's node if it is selected and has not been asked yet. Without `follow`, a service's tasks that
+   * never ran are skipped.
    */
   consider(task: LogTask): string | undefined {
     if (!this.#wants(task)) return undefined;
@@ -49,24 +48,24 @@ export class Subscription {
     return this.ask(task.nodeId);
   }
 
-  /** Adds a node; undefined when it was asked before. */
+  /** Adds a node; undefined if it was already asked. */
   ask(nodeId: string): string | undefined {
     if (this.#nodes.has(nodeId)) return undefined;
     this.#nodes.set(nodeId, 'asked');
     return nodeId;
   }
 
-  /** Whether a node that listens anew must be asked (again): one that is through would repeat itself. */
+  /** Whether a node that connects must be sent the subscription. A finished node would send duplicates. */
   concerns(nodeId: string): boolean {
     return this.follow ? this.#nodes.has(nodeId) : this.#nodes.get(nodeId) === 'asked';
   }
 
-  /** A node has sent all it had. */
+  /** A node has sent all its logs. */
   finish(nodeId: string): void {
     if (this.#nodes.has(nodeId)) this.#nodes.set(nodeId, 'done');
   }
 
-  /** A node can't send what it has. While following it may come back. */
+  /** Records an unreachable node, except with `follow`, where it may reconnect. */
   miss(nodeId: string, why: 'is not available' | 'disconnected unexpectedly'): void {
     if (this.follow || this.#nodes.get(nodeId) !== 'asked') return;
     this.#nodes.set(nodeId, 'done');
@@ -81,7 +80,7 @@ export class Subscription {
     return this.#nodes.keys();
   }
 
-  /** What is missing from the logs, in one text; undefined when nothing is. */
+  /** Describes the missing logs; undefined if none are missing. */
   get warning(): string | undefined {
     if (this.#warnings.size === 0) return undefined;
     const reasons = [...this.#warnings].join(', ');

@@ -1,4 +1,4 @@
-/** Checks what a node says about its usage. Each function throws if an answer cannot be true. */
+/** Validates a node's usage reports. Each function throws for an implausible response. */
 import { STEP_BYTES } from '../../../../shared/model/usage.ts';
 import type {
   CpuAndMemory,
@@ -58,7 +58,7 @@ export function checkedReport(
   };
 }
 
-/** By ID, CPUs and memory in turn for each step. Both are NaN in a step without a sample. */
+/** By ID, alternating CPUs and memory for each step. Both are NaN in a step without a sample. */
 export function checkedSeries(
   { series }: GetNodeHistoryResponse,
   asked: ReadonlySet<string>,

@@ -1,6 +1,6 @@
 /**
- * One task as a container. The container's name is the task's, so that whatever was done before a
- * crash is found again; its labels say whether it is really this task's.
+ * Runs one task as a container. The container is named after the task, so it is found again after a crash; its
+ * labels confirm that it belongs to this task.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -80,7 +80,7 @@ export type DockerParts = {
 
 type Inspected = Docker.ContainerInspectInfo;
 
-/** The engine's word for a time that never was. */
+/** The engine's zero timestamp. */
 const NEVER = '0001-01-01T00:00:00Z';
 
 export class DockerController implements Controller {
@@ -207,8 +207,7 @@ export class DockerController implements Controller {
   }
 
   async #launch(links: Buffer | undefined, cancellation: Cancellation): Promise<void> {
-    // A restart of the machine empties the memory file system, and a neighbour may have taken the
-    // last task off a bridge.
+    // A reboot empties the tmpfs, and another worker may have removed an unused bridge.
     this.#writeFiles(filesOf(this.#spec, this.#sources));
     await this.#parts.networks.ensure(this.#task, cancellation);
     // By ID, because another container may have taken the name.
@@ -221,7 +220,7 @@ export class DockerController implements Controller {
         call(() => container.start(), cancellation),
       );
     } catch (error) {
-      // The engine also answers so for a missing network.
+      // The engine also returns 404 for a missing network.
       if (isNotFound(error)) await this.#existing(cancellation);
       throw error;
     }
@@ -344,13 +343,13 @@ export class DockerController implements Controller {
     throw new FatalError('dockerexec: container destroyed');
   }
 
-  /** The next question about the container goes to the engine. */
+  /** Discards the cached state, so that the next use inspects the container. */
   #forget(): void {
     this.#created.clear();
     this.#running.clear();
   }
 
-  /** At most one inspection for all who ask in the same moment. */
+  /** Concurrent callers share one inspection. */
   #inspectShared(): Promise<Inspected | undefined> {
     this.#inspecting ??= Promise.resolve(this.#running.value ?? this.#own())
       .then((found) => {
@@ -425,7 +424,7 @@ export class DockerController implements Controller {
     return files.map((file, index) => ({ source: paths[index] ?? '', target: targetOf(file) }));
   }
 
-  /** Waits until the container's state is as asked. */
+  /** Waits until the container's state satisfies `holds`. */
   async #until(
     holds: (state: Inspected['State']) => boolean,
     cancellation: Cancellation,
@@ -452,7 +451,7 @@ export class DockerController implements Controller {
     }
   }
 
-  /** Inspects a container that has been started, and watches it from before that. */
+  /** Inspects a started container. The watch begins first, so that no event is missed. */
   async #observe(cancellation: Cancellation): Promise<Watched<Inspected>> {
     const watch = await this.#parts.events.watch(this.#name, { hasStarted: true });
     try {
@@ -536,7 +535,7 @@ function isNotFound(error: unknown): boolean {
   return error instanceof EngineError && error.statusCode === 404;
 }
 
-/** Where a file stands in the container. */
+/** A file's path in the container. */
 function targetOf(file: TaskFile): string {
   if (file.target.startsWith('/')) return file.target;
   return file.kind === 'secret' ? join('/run/secrets', file.target) : join('/', file.target);

@@ -1,7 +1,6 @@
 /**
- * One stream of the engine's events for all containers of this node, and who waits for a change of
- * which container. When the stream breaks, everybody is woken to look for himself; the next watch
- * opens another.
+ * One stream of engine events for all containers of this node, dispatched to waiters by container. If the stream
+ * breaks, all waiters are woken to inspect their containers, and the next watch reopens it.
  */
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
@@ -33,9 +32,9 @@ export class EngineEvents {
   }
 
   /**
-   * Changes of a container from now on: begin to watch, then inspect it, then wait.
+   * Watches for a container's next change. Call it before inspecting the container, then wait.
    *
-   * @param hasStarted ignores `start`, which can arrive after the response to the call. A restart begins with `die`.
+   * @param hasStarted ignores `start`, which can arrive after the call's response. A restart begins with `die`.
    */
   async watch(containerName: string, { hasStarted = false } = {}): Promise<Watch> {
     this.#opening ??= this.#open();

@@ -43,11 +43,11 @@ export type DockerOptions = {
   readonly socketPath: string | undefined;
   readonly pull: 'missing' | 'always';
   readonly labels: Readonly<Record<string, string>>;
-  /** Where secrets are kept; undefined for the first memory file system. */
+  /** Where secrets are stored. Default: the first writable tmpfs. */
   readonly filesBase?: string;
   /** Where the worker remembers the volumes that it has marked; without it, none are marked. */
   readonly markersDir?: string;
-  /** Where it notes the images that it has pulled. */
+  /** Where it records the images that it has pulled. */
   readonly pulledDir?: string;
   /** Without it, tasks do not wait for other writers of their volumes. */
   readonly endingAmong?: EndingAmong;
@@ -126,7 +126,7 @@ class DockerExecutor implements Executor {
     const info: EngineInfo = await call(() => this.#parts.docker.info());
     const platform = { architecture: info.Architecture, os: info.OSType };
     const { docker, networks } = this.#parts;
-    // Machines that were copied have engines with the same id.
+    // Cloned hosts have the same engine ID.
     const host = ((await hasBridgesHere(docker)) ? machineId() : undefined) ?? info.ID;
     const tunnels = (await networks.canTunnel()) ? await tunnelPlugins() : [];
     const subnets = (await networks.host.subnets()).map((name) => ({
@@ -203,7 +203,7 @@ class DockerExecutor implements Executor {
   }
 }
 
-/** The part of the engine's own description that is used. */
+/** The fields of `docker info` that are used here. */
 type EngineInfo = HostInfo & {
   readonly ID: string;
   readonly Name: string;

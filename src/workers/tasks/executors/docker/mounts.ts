@@ -1,4 +1,4 @@
-/** Mounts in the engine's own terms (SPEC.md, rules DOC2, DOC4, DOC11). */
+/** Converts mounts to the engine's API (SPEC.md, rules DOC2, DOC4, DOC11). */
 import type Docker from 'dockerode';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, type Mount } from '../../../../shared/wire/gen/types.ts';
@@ -7,13 +7,13 @@ import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 type HostConfig = NonNullable<Docker.ContainerCreateOptions['HostConfig']>;
 type MountSettings = NonNullable<HostConfig['Mounts']>[number];
 
-/** A file on this machine for the container, read-only. */
+/** A host file that is mounted read-only in the container. */
 export type FileMount = { readonly source: string; readonly target: string };
 
-/** The second part of the engine's API version from which on it makes the sources of mounts. */
+/** From API 1.42, the engine can create the source of a bind mount. */
 const MAKES_SOURCES = 42;
 
-/** What an older engine leaves out in silence, with the engine and the API that brought it. */
+/** Options that older engines silently ignore, with the versions that introduced them. */
 const NEWS: readonly {
   readonly what: string;
   readonly api: number;
@@ -50,8 +50,8 @@ const makesSource = ({ type, bindOptions }: Mount): boolean =>
   type === MountType.BIND && bindOptions?.createmountpoint === true;
 
 /**
- * @param api the second part of the engine's API version
- * @throws FatalError when the engine would leave out what a mount asks for
+ * @param api the minor number of the API version
+ * @throws FatalError if the engine would ignore a mount option
  */
 export function storage(
   spec: ContainerSpec,
@@ -65,7 +65,7 @@ export function storage(
     const text = `cannot mount ${mount.target}: ${what} requires Docker Engine ${engine} or later`;
     throw new FatalError(text);
   }
-  // Binds that make their source were of an older kind before mounts could.
+  // Older engines create a missing source only for the legacy `Binds`.
   const made = api < MAKES_SOURCES ? spec.mounts.filter(makesSource) : [];
   const mounts = spec.mounts.filter((mount) => !made.includes(mount)).map(mountSettings);
   const fileMounts = files.map(({ source, target }) => ({
@@ -88,7 +88,7 @@ export function withBindHint(error: unknown, hostname: string): unknown {
   );
 }
 
-/** By the number of the wire's enum. */
+/** Indexed by the protobuf enum. */
 const PROPAGATIONS = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'] as const;
 const CONSISTENCIES = [undefined, 'consistent', 'cached', 'delegated'] as const;
 
@@ -154,13 +154,13 @@ function bindSettings(mount: Mount): NonNullable<MountSettings['BindOptions']> {
     Propagation: propagation(mount),
     ...(options?.nonrecursive === true && { NonRecursive: true }),
     ...(options?.createmountpoint === true && { CreateMountpoint: true }),
-    // Before engines knew the word, read-only binds were never recursive.
+    // Engines that predate this option never make read-only binds recursive.
     ...(options?.readonlynonrecursive === true && { ReadOnlyNonRecursive: true }),
     ...(options?.readonlyforcerecursive === true && { ReadOnlyForceRecursive: true }),
   };
 }
 
-/** Docker's clients write their list of lists as JSON into the one text, `null` for none. */
+/** Docker's clients encode the options as a JSON list of lists, or as `null` for none. */
 function tmpfsOptionsOf(text: string): readonly (readonly string[])[] {
   if (text === '') return [];
   const refuse = (): never => {

@@ -37,7 +37,7 @@ import { canTunnel, closeTunnel, fitToHost, openTunnel, sizeOptions } from './tu
 type Removal = 'removed' | 'in use' | 'gone';
 
 const MAKING_TRIES = 5;
-/** An engine makes a bridge in a fraction of a second. */
+/** The engine creates a bridge in a fraction of a second. */
 const APPEARING_POLLS = 20;
 const APPEARING_PERIOD_MS = 100;
 
@@ -56,9 +56,9 @@ export class EngineNetworks {
   readonly known: KnownNetworks;
   readonly #parts: NetworkParts;
   readonly #firewall: DnsFirewall;
-  /** Bridges that are being made: two tasks must not make one twice. */
+  /** Bridges that are being created, so that two tasks do not both create one. */
   readonly #making = new Map<string, Promise<DnsBridge | undefined>>();
-  /** Bridges that are being removed: the next is made when the tunnel of the last is closed. */
+  /** Bridges that are being removed. Creating one again waits until its old tunnel is closed. */
   readonly #removing = new Map<string, Promise<unknown>>();
   readonly #doors = new Map<string, DnsBridge>();
   /** Bridges with the engine's aliases on which the worker has failed to answer. It does not try again. */
@@ -82,8 +82,8 @@ export class EngineNetworks {
   }
 
   /**
-   * Sees to it that the task's bridges are there, and that it can ask for names. Its container is made by
-   * the doors that are returned: they hold also for a bridge that goes meanwhile, and is made again.
+   * Ensures that the task's bridges exist and serve DNS. Returns the DNS settings for its container, which stay
+   * valid even if a bridge is removed and recreated meanwhile.
    */
   async ensure(task: Task, cancellation: Cancellation): Promise<Doors> {
     const doors = new Map<string, DnsBridge>();
@@ -118,7 +118,7 @@ export class EngineNetworks {
   }
 
   /**
-   * Names lead to the task, which is healthy; also to one that an earlier thread started.
+   * Adds a healthy task to DNS, including one that an earlier thread started.
    *
    * @param isAdopted whether an older version may have created the container
    */
@@ -160,7 +160,7 @@ export class EngineNetworks {
     }
   }
 
-  /** Removes the task's bridges, but those that others use. */
+  /** Removes the task's bridges, unless they are still in use. */
   async release(task: Task): Promise<void> {
     for (const attachment of networkSettings(task).bridges) {
       const name = bridgeName(attachment);
@@ -186,11 +186,11 @@ export class EngineNetworks {
     if (places.length > 0) this.#parts.names.announce({ taskId: task.id, places, isHealthy });
   }
 
-  /** @param id that very bridge, and none that has its name since */
+  /** @param id removes only this bridge, not a newer one with the same name */
   async #remove(attachment: NetworkAttachment, id?: string): Promise<Removal> {
     const { docker } = this.#parts;
     const name = bridgeName(attachment);
-    // The engine itself keeps a bridge only for containers that run.
+    // The engine refuses the removal only for running containers.
     const filters = { network: [name], status: ['created'] };
     const coming = await call(() => docker.listContainers({ all: true, filters }));
     if (coming.length > 0) return 'in use';
@@ -218,7 +218,7 @@ export class EngineNetworks {
     const { log } = this.#parts;
     const name = bridgeName(attachment);
     const check = (): Promise<Inspected | undefined> => this.known.inspect(name, cancellation);
-    // Who removes it hears of a failure.
+    // The caller of the removal gets its error.
     await Promise.allSettled([this.#removing.get(name) ?? Promise.resolve()]);
     let hasNames = true;
     for (let tries = 0; tries < MAKING_TRIES; tries += 1) {
@@ -229,7 +229,7 @@ export class EngineNetworks {
       const door = await this.#serve(attachment, found, old === undefined);
       if (door === undefined && isForMesh(found)) {
         const removal = await this.#remove(attachment, found.Id);
-        // It was there to be removed, so the mesh cannot answer on this machine.
+        // No other worker was using it, so the mesh cannot serve DNS on this host.
         if (removal === 'removed') hasNames = false;
         if (removal !== 'in use' || (await check())?.Id !== found.Id) continue;
       }
@@ -258,14 +258,14 @@ export class EngineNetworks {
     try {
       await call(() => this.#parts.docker.createNetwork(settings), cancellation);
     } catch (error) {
-      // Another worker of this engine was faster, or is at it: its addresses are taken before its name.
+      // Another worker has created the bridge, or is creating it: the subnet is reserved before the name.
       if (!(error instanceof EngineError)) throw error;
       const isAtIt = error.message.includes('overlaps') && (await this.#appears(attachment));
       if (error.statusCode !== 409 && !isAtIt) throw error;
     }
   }
 
-  /** Whether the bridge is there in a moment, made by somebody else. */
+  /** Waits briefly for another worker to create the bridge. */
   async #appears(attachment: NetworkAttachment): Promise<boolean> {
     const network = this.#parts.docker.getNetwork(bridgeName(attachment));
     for (let check = 0; check < APPEARING_POLLS; check += 1) {
@@ -275,7 +275,7 @@ export class EngineNetworks {
     return false;
   }
 
-  /** Opens the bridge's way to other machines. Returns where the mesh answers its containers, if it does. */
+  /** Opens the bridge's tunnel and DNS. Returns the DNS settings if the mesh serves the bridge. */
   async #serve(
     attachment: NetworkAttachment,
     found: Inspected,

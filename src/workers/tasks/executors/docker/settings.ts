@@ -1,6 +1,6 @@
 /**
- * What the engine is asked to create for a task: the container spec, its resources, ports and
- * networks, in the engine's own terms (SPEC.md, rules DOC1, DOC2, DOC4, DOC7).
+ * Converts a task's container spec, resources, ports and networks to the engine's create options (SPEC.md, rules
+ * DOC1, DOC2, DOC4, DOC7).
  */
 import type Docker from 'dockerode';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
@@ -31,14 +31,14 @@ import {
 const LABEL = 'com.docker.swarm';
 export const NODE_ID_LABEL = `${LABEL}.node.id`;
 
-/** How long a task has to end by itself when its spec does not say, in milliseconds. */
+/** The default stop grace period. */
 export const GRACE_MS = 10_000;
 
 type HostConfig = NonNullable<Docker.ContainerCreateOptions['HostConfig']>;
 
 /**
  * @param spec the task's container spec, expanded
- * @param api the second part of the engine's API version
+ * @param api the minor number of the API version
  */
 export function containerSettings(
   task: Task,
@@ -90,7 +90,6 @@ function labels(task: Task, spec: ContainerSpec): Record<string, string> {
   };
 }
 
-/** What the container may use. */
 function resources(requirements: ResourceRequirements | undefined): HostConfig {
   const limits = requirements?.limits;
   const memory = limits?.memoryBytes ?? 0;
@@ -100,15 +99,15 @@ function resources(requirements: ResourceRequirements | undefined): HostConfig {
   return {
     Memory: memory,
     NanoCpus: limits?.nanoCpus ?? 0,
-    // The engine refuses a reservation above the limit; the limit holds then.
+    // The engine refuses a reservation above the limit, so only the limit is set then.
     ...(reserved > 0 && (memory === 0 || reserved <= memory) && { MemoryReservation: reserved }),
-    // The engine refuses swap without a limit of memory, which has nothing to add it to.
+    // The engine refuses a swap limit without a memory limit.
     ...(swap !== undefined && memory > 0 && { MemorySwap: swap < 0 ? -1 : memory + swap }),
     ...(swappiness !== undefined && { MemorySwappiness: swappiness }),
   };
 }
 
-/** Users, rights, names and signals. */
+/** Groups, privileges and namespace settings. */
 function spaces(spec: ContainerSpec): HostConfig {
   return {
     GroupAdd: [...spec.groups],
@@ -205,7 +204,10 @@ function portBindings(task: Task, ports: readonly PortConfig[]): Record<string, 
   return bindings;
 }
 
-/** The engine's answer about ports, each once although it is bound for IPv4 and IPv6, also at other numbers. */
+/**
+ * The published ports in the engine's bindings. A port bound for IPv4 and IPv6 is listed once, even if the numbers
+ * differ.
+ */
 export function portsOf(bindings: EngineBindings, task: Task): PortConfig[] {
   const found = new Map<string, PortConfig>();
   for (const [key, hosts] of Object.entries(bindings)) {
@@ -216,7 +218,7 @@ export function portsOf(bindings: EngineBindings, task: Task): PortConfig[] {
       const asked = hostPorts(task).find(
         (port) => port.targetPort === targetPort && port.protocol === protocol,
       );
-      // Others are this node's own affair: see reach.ts.
+      // Skip the loopback bindings of src/shared/host/docker/reach.ts.
       if (asked === undefined) continue;
       found.set(`${key} ${HostPort}`, {
         name: asked.name,

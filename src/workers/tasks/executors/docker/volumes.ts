@@ -102,7 +102,7 @@ export class VolumeChecks {
     }
   }
 
-  /** Once the task's container, and so each of its volumes, exists. */
+  /** Call after the container, and so each of its volumes, has been created. */
   async mark({ volumes }: TaskVolumes, cancellation: Cancellation): Promise<void> {
     const { markers } = this.#options;
     for (const { name, marker } of volumes) {

@@ -1,6 +1,6 @@
 /**
- * One task as a child process. What it is and what became of it stands in its directory, so that
- * after a crash of the worker the next one takes it over, and starts nothing twice.
+ * Runs one task as a child process. Its state is stored in the task's directory, so that a worker can adopt the
+ * process after a crash, and never starts it twice.
  */
 import type { ChildProcess } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -67,11 +67,10 @@ export type ProcessParts = {
 };
 
 const GRACE_MS = 10_000;
-/** How often and how long what is left of a task is killed until it is gone. */
+/** Retries for killing a task's remaining processes. */
 const KILL_TRIES = 50;
 const KILL_PAUSE_MS = 20;
 
-/** A process that was started, and its end. */
 type Live = { readonly pid: number; readonly ended: Promise<Ending> };
 
 export class ProcessController implements Controller {
@@ -237,7 +236,7 @@ export class ProcessController implements Controller {
     });
   }
 
-  /** The program was not told of a port that a route names later, so it can only have that very number. */
+  /** A port that a route adds after the start has no mapping, so the process must listen on that exact number. */
   address(): Promise<TaskAddress> {
     const mapped = readPorts(this.#directory).map(({ target, host, port }) => ({
       target,
@@ -247,15 +246,12 @@ export class ProcessController implements Controller {
     return Promise.resolve({ host: '127.0.0.1', mapped });
   }
 
-  /**
-   * The process if there is one: ours, or one that an earlier worker left. Notes the end of one that
-   * nobody saw end.
-   */
+  /** Returns the task's process, adopting one from an earlier worker. Records an exit that was not observed. */
   #adopt(): Live | undefined {
     if (this.#live !== undefined) return this.#live;
     const identity = this.#known();
     if (identity === undefined) {
-      // Of one that has ended the last output may still lie there.
+      // An exited process may have left unread output.
       if (readRecord(this.#directory)?.state === 'ended') this.#output.finish();
       return undefined;
     }
@@ -267,7 +263,7 @@ export class ProcessController implements Controller {
     return this.#live;
   }
 
-  /** The process that the record means, if it is still there. */
+  /** The recorded process, if it is still running. */
   #known(): ProcessIdentity | undefined {
     const record = readRecord(this.#directory);
     if (record?.state === 'started') {
@@ -286,14 +282,14 @@ export class ProcessController implements Controller {
   async #launch(): Promise<void> {
     const { groups } = this.#parts;
     const { id } = this.#task;
-    // A restart of the machine empties the memory file system.
+    // A reboot empties the tmpfs.
     this.#writeFiles(filesOf(this.#spec, this.#sources));
     groups.create(id, this.#limits());
     writeRecord(this.#directory, { state: 'starting' });
     const ports = await this.#parts.ports.assign(this.#task, this.#directory);
     const child = await launch({ ...this.#launchContext(ports), output: this.#output });
     const pid = child.pid ?? 0;
-    // A child is there until its end has been waited for, which the event loop does later.
+    // A child stays in /proc until it is reaped, which the event loop does later.
     const identity = identify(pid);
     if (identity === undefined)
       throw new FatalError(`process ${pid} disappeared immediately after it started`);
@@ -327,7 +323,7 @@ export class ProcessController implements Controller {
     };
   }
 
-  /** Puts the process into the task's group, and then what it had started before it was in. */
+  /** Moves the process into the task's cgroup, and then any children that it has already forked. */
   #join(pid: number): void {
     const { groups, log } = this.#parts;
     const { id } = this.#task;
@@ -341,7 +337,7 @@ export class ProcessController implements Controller {
     }
   }
 
-  /** The process is no more: whatever it left running goes too. */
+  /** Records the exit, and kills the task's remaining processes. */
   #ended(ending: Ending, pid: number): Ending {
     const record = readRecord(this.#directory);
     const known = record?.state === 'ended' ? record.exitCode : undefined;
@@ -353,7 +349,7 @@ export class ProcessController implements Controller {
     return { exitCode };
   }
 
-  /** Begins to look after the health of a task that runs, if its spec says how to tell. */
+  /** Starts the health check of a running task, if its spec has one. */
   #watchHealth(): Health | undefined {
     const { healthcheck } = this.#spec;
     const command = checkOf(healthcheck);
@@ -421,7 +417,7 @@ function killAll(parts: ProcessParts, taskId: string): boolean {
   return pids.size > 0;
 }
 
-/** Takes away all that is on this machine of a task: processes, group, secrets, directory. */
+/** Removes a task's processes, cgroup, secrets and directory. */
 export async function clearAway(parts: ProcessParts, taskId: string): Promise<void> {
   for (let tries = 0; killAll(parts, taskId) || !parts.groups.remove(taskId); tries += 1) {
     if (tries === KILL_TRIES)

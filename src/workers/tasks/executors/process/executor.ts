@@ -1,4 +1,4 @@
-/** Tasks as child processes of the worker: what a machine without a Docker Engine can run. */
+/** Runs tasks as child processes of the worker, for hosts without Docker Engine. */
 import { mkdirSync, readdirSync } from 'node:fs';
 import { availableParallelism, hostname, machine, platform, totalmem } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ export type ProcessOptions = {
   /** Where tasks keep their records, logs and working directories. */
   readonly stateDir: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Where secrets are kept; undefined for the first memory file system, else the state directory. */
+  /** Where secrets are stored. Default: the first writable tmpfs, or else the state directory. */
   readonly filesBase?: string;
 };
 
@@ -56,7 +56,7 @@ export function processExecutor(
   });
 }
 
-/** Whose ports the tasks listen on. Where that cannot be told, each worker counts for itself. */
+/** Identifies the host whose ports the tasks use. Without a machine ID, each worker counts as its own host. */
 function hostPlugin(): { type: string; name: string }[] {
   const name = machineId();
   return name === undefined ? [] : [{ type: HOST_PLUGIN, name }];

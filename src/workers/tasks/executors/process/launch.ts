@@ -11,7 +11,7 @@ import type { Output } from './output.ts';
 import { portVariables, type TaskPort } from './ports.ts';
 import type { ProcessUser } from './users.ts';
 
-/** An entry of the environment by which a task's processes are known again. */
+/** The environment entry that identifies a task's processes. */
 export const taskMark = (taskId: string): string => `SKEIN_TASK_ID=${taskId}`;
 
 export type Launch = {
@@ -26,7 +26,7 @@ export type Launch = {
   readonly ports: readonly TaskPort[];
 };
 
-/** @throws FatalError in the words in which engines say it, TemporaryError when the machine is full */
+/** @throws FatalError with Docker Engine's wording, or TemporaryError if the host is out of resources */
 export async function launch(parts: Launch): Promise<ChildProcess> {
   const { spec, output } = parts;
   const [command = '', ...args] = [...spec.command, ...spec.args];
@@ -46,7 +46,7 @@ export async function launch(parts: Launch): Promise<ChildProcess> {
   }
 }
 
-/** Where and as whom the task's processes run. */
+/** The working directory, environment and user of the task's processes. */
 export const launchContextOf = (
   parts: Omit<Launch, 'output'>,
 ): Pick<SpawnOptions, 'cwd' | 'env' | 'uid' | 'gid'> => ({
@@ -70,13 +70,13 @@ function workingDirectory(
   return own;
 }
 
-/** Nothing of the worker's own environment, which may hold what is not the task's. */
+/** The worker's own environment is not inherited, because it may contain secrets. */
 function environment(parts: Omit<Launch, 'output'>): Record<string, string> {
   const { task, spec, user, hostname, filesDirectory, ports } = parts;
-  // Who tells a program in a container to listen on the port that is published means that port.
+  // A `PORT` in the spec that names a target port is replaced by the assigned port.
   const meansOurs = new Set(ports.map(({ target }) => `PORT=${target}`));
   const entries = [
-    // The machine's own programs go before the Node that Skein brings.
+    // The host's programs take precedence over Skein's bundled Node.
     `PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${dirname(process.execPath)}`,
     `HOME=${user?.home ?? process.env['HOME'] ?? '/'}`,
     `HOSTNAME=${spec.hostname === '' ? hostname : spec.hostname}`,

@@ -1,9 +1,8 @@
 /**
- * The output of a process, on its way into the journal. The process writes to files of its own, so
- * that it does not notice when the worker dies; the worker takes what has come, and cuts the files
- * when they have grown. Where it stopped is remembered beside them.
+ * Copies a process's output into the journal. The process writes to files, so it survives a crash of the worker.
+ * The worker reads them, stores its offsets beside them, and truncates them when they are large.
  *
- * A cut can lose what is written in the few microseconds between the last look and the cut.
+ * Truncation can lose output written in the microseconds after the last size check.
  */
 import {
   closeSync,
@@ -22,21 +21,21 @@ import { join } from 'node:path';
 import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { Journal } from '../../../../shared/host/tasks/process-journal.ts';
 
-/** From this size on a file that was read to its end is cut. */
+/** A fully read file is truncated at this size. */
 const CUT_BYTES = 1 << 20;
-/** A file that has grown to this is cut wherever the reading is: what is left out is told. */
+/** At this size a file is truncated even with unread output, and the loss is logged. */
 const FILE_BYTES_MAX = 8 << 20;
-/** Longer lines are told in pieces. */
+/** Longer lines are split. */
 const LINE_BYTES_MAX = 16_384;
-/** What is taken in one turn, so that other tasks have theirs. */
+/** The limit per event-loop iteration, so that other tasks are not starved. */
 const TURN = { bytes: 1 << 18, lines: 10_000 } as const;
-/** Lines that are taken at once when all there are is wanted; then the last ones. */
+/** When reading to the end, skip to the last lines after this many. */
 const LINES_MAX = 200_000;
-/** Output is gathered for this long, and for less when a turn was not enough. */
+/** Output is batched for this long, and for less while there is a backlog. */
 const GATHER_MS = 50;
 const BUSY_MS = 10;
 
-/** Where more than `most` bytes are unread, only the last `keep` of them are taken. */
+/** If more than `most` bytes are unread, only the last `keep` are read. */
 type Share = { readonly most: number; readonly keep: number };
 const SHARES = {
   running: { most: FILE_BYTES_MAX, keep: TURN.bytes },
@@ -66,29 +65,29 @@ export class Output {
     return [out ?? -1, error ?? -1];
   }
 
-  /** Takes what comes from now on, and what has come before. */
+  /** Starts collecting existing and new output. */
   collect(): void {
     if (this.#watcher !== undefined || !existsSync(this.#directory)) return;
     this.#watcher = watch(this.#directory, () => this.#soon());
-    // When the directory goes, the task does.
+    // The directory is removed with the task.
     this.#watcher.on('error', () => this.stop());
     this.#soon();
   }
 
-  /** Takes what has come by now, in whole lines. */
+  /** Reads all complete lines written so far. */
   takeNow(): void {
     if (!existsSync(this.#directory)) return;
     for (const stream of STREAMS) this.#takeAll(stream, false);
   }
 
-  /** The process has ended: takes the rest, also of a line without end. */
+  /** Call after the exit: reads the rest, including an unterminated line. */
   finish(): void {
     this.stop();
     if (existsSync(this.#directory)) for (const stream of STREAMS) this.#takeAll(stream, true);
     this.#journal.finish();
   }
 
-  /** Takes no more for now. */
+  /** Pauses collection. */
   stop(): void {
     this.#watcher?.close();
     this.#watcher = undefined;
@@ -109,7 +108,7 @@ export class Output {
   }
 
   #takeAll(stream: Stream, toTheEnd: boolean): void {
-    // A process that goes on writing is never caught up with.
+    // Bounded, because the process may write faster than this reads.
     for (let lines = 0; lines < 2 * LINES_MAX;) {
       const share = lines < LINES_MAX ? SHARES.all : SHARES.last;
       const taken = this.#take(stream, toTheEnd, share);
@@ -118,7 +117,7 @@ export class Output {
     }
   }
 
-  /** Moves lines into the journal, as many as one turn may, and cuts the file. */
+  /** Moves one batch of lines into the journal, and truncates the file if necessary. */
   #take(stream: Stream, toTheEnd: boolean, share: Share): Taken {
     if (!existsSync(this.#path(stream))) return { lines: 0, isBehind: false };
     const file = openSync(this.#path(stream), 'r+');
@@ -138,7 +137,7 @@ export class Output {
     }
   }
 
-  /** Returns where to go on. */
+  /** Returns the offset at which to continue. */
   #cutFile(file: number, stream: Stream, at: number): number {
     const { size } = fstatSync(file);
     const isRead = at === size && at >= CUT_BYTES;
@@ -148,7 +147,7 @@ export class Output {
     return 0;
   }
 
-  /** Leaves out what is too much. */
+  /** Skips an excessive backlog. */
   #skip(file: number, stream: Stream, from: number, { most, keep }: Share): number {
     const { size } = fstatSync(file);
     if (size - from <= most) return Math.min(from, size);
@@ -172,7 +171,7 @@ export class Output {
   }
 }
 
-/** Cuts bytes into lines without their ends, a turn's at most; what follows the last end is for later. */
+/** Splits off at most one batch of lines, without line ends. An incomplete line is left unless `toTheEnd`. */
 function cut(
   bytes: Buffer,
   toTheEnd: boolean,

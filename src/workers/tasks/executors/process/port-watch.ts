@@ -1,10 +1,10 @@
-/** Tells when a program does not listen where it was told to (SPEC.md, rule PRC10). */
+/** Reports a process that does not listen on its assigned ports (SPEC.md, rule PRC10). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { isListening, type TaskPort } from './ports.ts';
 
-/** What a program gets to begin to listen. */
+/** How long a process may take to start listening. */
 const TIMEOUT_MS = 10_000;
 const PERIOD_MS = 2000;
 
@@ -22,7 +22,7 @@ export class PortWatch {
   /**
    * Never resolves.
    *
-   * @throws TemporaryError when nobody listens, and once more, without a text, when somebody does after all
+   * @throws TemporaryError if nothing listens, and again, with an empty message, once something does
    */
   async news(ended: Promise<unknown>, cancellation: Cancellation): Promise<never> {
     this.#isOver ||= this.#ports().every(({ isTcp }) => !isTcp);

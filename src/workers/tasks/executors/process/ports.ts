@@ -1,6 +1,6 @@
 /**
- * Which port of this machine each port of a task is (SPEC.md, rules PRC9 and PRC10). Replicas share the
- * machine's ports, so each gets numbers of its own; the environment tells them to the program.
+ * Maps a task's ports to host ports (SPEC.md, rules PRC9 and PRC10). Replicas share the host's ports, so each is
+ * assigned its own numbers, which it reads from its environment.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server } from 'node:net';
@@ -15,20 +15,20 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 
-/** Below what the kernel gives to outgoing connections, and what the cluster's allocator gives to services. */
+/** Below the kernel's ephemeral range, and the range that the allocator assigns to services. */
 const RANGE = { first: 20_000, count: 10_000 } as const;
 const TRIES = 1000;
 const LOOPBACK = '127.0.0.1';
 
 const isOurs = (port: number): boolean => port >= RANGE.first && port < RANGE.first + RANGE.count;
 
-/** A port of the service, and where the program is to listen for it. */
+/** A port of the service, and the address on which the process must listen for it. */
 export type TaskPort = {
   readonly target: number;
   readonly name: string;
   readonly host: string;
   readonly port: number;
-  /** Whether anybody is to connect there, rather than send datagrams alone. */
+  /** False if the port is only for UDP. */
   readonly isTcp: boolean;
 };
 
@@ -46,10 +46,10 @@ const closed = (server: Server): Promise<void> =>
   new Promise((resolve) => void server.close(() => resolve()));
 
 export class TaskPorts {
-  /** A name that only one process of this machine can have, for as long as it lives, by number. */
+  /** By port: a socket that reserves it among this host's workers while this process lives. */
   readonly #claims = new Map<number, Server>();
 
-  /** The task's ports: as they were given before, or free ones. */
+  /** Returns the task's stored ports, or assigns free ones. */
   async assign(task: Task, directory: string): Promise<readonly TaskPort[]> {
     const known = readPorts(directory);
     if (known.length > 0) {
@@ -73,7 +73,6 @@ export class TaskPorts {
     return ports;
   }
 
-  /** Another task may have them. */
   release(ports: readonly TaskPort[]): void {
     for (const { port } of ports) {
       this.#claims.get(port)?.close();
@@ -104,7 +103,7 @@ export class TaskPorts {
 
   async #claim(port: number): Promise<boolean> {
     if (this.#claims.has(port)) return true;
-    // A socket without a file: the kernel takes the name back from whoever ends.
+    // An abstract socket: the kernel releases it when its process exits.
     const claim = await listening({ path: `\0skein-task-port-${port}` });
     if (claim === undefined) return false;
     claim.unref();
@@ -131,7 +130,7 @@ export function portVariables(ports: readonly TaskPort[]): string[] {
   return first === undefined ? [] : [`PORT=${first.port}`, ...each];
 }
 
-/** Whether any program of this machine listens on the TCP port, without asking the program itself. */
+/** Whether any process on this host listens on the TCP port. It does not connect. */
 export function isListening(port: number): boolean {
   const LISTEN = '0A';
   const hex = port.toString(16).toUpperCase().padStart(4, '0');

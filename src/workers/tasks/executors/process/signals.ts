@@ -1,8 +1,8 @@
-/** Signals to processes and groups that may be gone meanwhile. */
+/** Signals processes and process groups that may have exited. */
 import { constants } from 'node:os';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
-/** Sends a signal; a negative id means a process group. Returns false when nobody is there. */
+/** A negative PID means a process group. Returns false if the target does not exist. */
 export function signal(pid: number, name: number | NodeJS.Signals): boolean {
   try {
     process.kill(pid, name);
@@ -13,7 +13,7 @@ export function signal(pid: number, name: number | NodeJS.Signals): boolean {
   }
 }
 
-/** A stop signal as a spec has it: `SIGUSR1`, `USR1`, `10`; SIGTERM for none. */
+/** Parses a stop signal: `SIGUSR1`, `USR1` or `10`. Default: SIGTERM. */
 export function stopSignal(text: string): number {
   if (text === '') return constants.signals.SIGTERM;
   const name = text.toUpperCase().replace(/^(?!SIG)/, 'SIG');

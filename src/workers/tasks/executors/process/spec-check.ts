@@ -1,11 +1,11 @@
-/** What a plain process of this machine cannot have is refused in words, never left out in silence. */
+/** Rejects the settings that the process runtime does not support, instead of silently ignoring them. */
 import { networkKind } from './network-kind.ts';
 import { usesHostAccess } from '../../../../shared/model/host-access.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
-/** Log drivers that the files kept here can stand in for. */
+/** Log drivers that the task's journal can replace. */
 const LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 
 /** @throws FatalError naming everything that the process runtime cannot do */
@@ -40,7 +40,7 @@ const REFUSALS: readonly (readonly [what: string, asksFor: (spec: ContainerSpec)
   ['a DNS configuration', (spec) => !isBlank(spec.dnsConfig)],
 ];
 
-/** Docker's clients send some messages always, with nothing in them: that asks for nothing. */
+/** Docker's clients always send some messages, even empty ones, which count as unset. */
 function isBlank(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) {
     return value === undefined || value === null || value === '' || Number(value) === 0;

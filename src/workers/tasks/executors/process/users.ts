@@ -4,7 +4,7 @@ import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
 export type ProcessUser = { readonly uid: number; readonly gid: number; readonly home: string };
 
-/** @returns undefined for no user: the worker's own. @throws FatalError for one that is not there */
+/** @returns undefined for '', which means the worker's user. @throws FatalError for an unknown user */
 export function resolveUser(text: string): ProcessUser | undefined {
   if (text === '') return undefined;
   const [userText = '', groupText] = text.split(':');

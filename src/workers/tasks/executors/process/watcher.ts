@@ -1,7 +1,4 @@
-/**
- * Waits for the end of processes that are not our children: one look at all of them now and then. A
- * child's end comes by itself, an adopted process's does not.
- */
+/** Polls for the exit of adopted processes. They are not children of this process, so there is no exit event. */
 import { stateOf, type ProcessIdentity } from '../../../../shared/host/tasks/process-identity.ts';
 
 const POLL_MS = 200;
@@ -13,7 +10,7 @@ export class ProcessWatcher {
   readonly #watched = new Map<ProcessIdentity, (ending: Ending) => void>();
   #timer: NodeJS.Timeout | undefined;
 
-  /** Resolves when the process is no more. */
+  /** Resolves when the process has exited. */
   ended(identity: ProcessIdentity): Promise<Ending> {
     const { promise, resolve } = Promise.withResolvers<Ending>();
     this.#watched.set(identity, resolve);

@@ -1,9 +1,8 @@
 /**
- * Tasks that only take time: for load and for simulation. No I/O, no timer of their own (they share
- * the engine's agenda), and a few hundred bytes each, so that a million of them is cheap.
+ * Simulated tasks, for load tests and simulations. They do no I/O, share the thread's agenda instead of having
+ * timers, and take a few hundred bytes each, so a million are cheap.
  *
- * A task's luck is a function of the executor's seed, its id and the question: it is the same
- * whatever else happens, and on whichever thread.
+ * A task's random values depend only on the seed, its ID and the kind of draw, not on timing or the thread.
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
@@ -26,7 +25,7 @@ export type SimulatedOptions = {
   readonly labels?: Readonly<Record<string, string>>;
 };
 
-/** The engine's time: real in a thread, virtual in a simulation. */
+/** Real time in a thread, virtual time in a simulation. */
 export type Clock = { readonly agenda: Agenda; readonly nowMs: () => number };
 
 export function simulatedExecutor(
@@ -69,7 +68,7 @@ export function simulatedExecutor(
   };
 }
 
-/** Which of a task's draws. */
+/** The kinds of random draw. */
 const DRAW = { prepare: 1, start: 2, run: 3, stop: 4, reject: 5, fail: 6 } as const;
 
 const DONE = Promise.resolve();
@@ -77,9 +76,9 @@ const DONE = Promise.resolve();
 class SimulatedController implements Controller {
   readonly #clock: Clock;
   readonly #plan: SimulatedPlan;
-  /** Stands for the seed and the task's id. */
+  /** A hash of the seed and the task's ID. */
   readonly #chance: number;
-  /** When it ends by itself; undefined before its start, Infinity for never. */
+  /** When the task exits; undefined before its start, Infinity for never. */
   #endsAtMs: number | undefined;
   #stopped = false;
   /** Ends a wait early. */
@@ -96,7 +95,7 @@ class SimulatedController implements Controller {
     this.#clock = clock;
     this.#plan = plan;
     this.#chance = mix(seed ^ hash(task.id));
-    // Taken over from another thread: it has run on since it was last heard of.
+    // Adopted from an earlier thread: it has been running since its last status.
     if (task.status.state === TaskState.RUNNING) this.#run(millisOf(task.status.timestamp));
   }
 
@@ -147,11 +146,11 @@ class SimulatedController implements Controller {
   }
 
   close(): void {
-    // Holds nothing.
+    // Nothing to release.
   }
 
   async *logs(): AsyncGenerator<LogRecord> {
-    // Says nothing.
+    // No output.
   }
 
   access(): never {
@@ -178,7 +177,7 @@ class SimulatedController implements Controller {
   }
 
   #stop(): void {
-    // One that has ended by itself keeps its own end.
+    // A task that has already exited keeps its exit code.
     if (!this.#ended()) this.#stopped = true;
     this.#wake?.();
   }

@@ -1,18 +1,17 @@
 /**
- * How a simulated task lives: how long each step takes, how long it runs, and how it ends. The
- * executor's own plan holds for all tasks; a service changes it by labels `skein.sim.*` on its
- * container or on itself.
+ * The lifecycle of a simulated task: the duration of each step, its run time and its exit code. The executor's plan
+ * is the default; `skein.sim.*` labels on a service or its container override it.
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 
-/** A time in milliseconds, drawn evenly between the two for each task. */
+/** A range in milliseconds, from which each task draws uniformly. */
 export type Span = readonly [leastMs: number, mostMs: number];
 
 export type SimulatedPlan = {
   readonly prepareMs: Span;
   readonly startMs: Span;
-  /** How long a task runs before it ends by itself; undefined for until it is stopped. */
+  /** How long a task runs before it exits; undefined to run until it is stopped. */
   readonly runMs: Span | undefined;
   readonly stopMs: Span;
   /** Share of tasks, 0 to 1, whose preparation fails. */
@@ -34,7 +33,7 @@ export const DEFAULT_PLAN: SimulatedPlan = {
 
 const PREFIX = 'skein.sim.';
 
-/** The plan for a task; the very same object where no label changes it. @throws FatalError */
+/** The plan for a task; `base` itself if no label overrides it. @throws FatalError */
 export function planFor(base: SimulatedPlan, task: Task): SimulatedPlan {
   const container = task.spec.runtime?.case === 'container' ? task.spec.runtime.value : undefined;
   let plan = base;
