@@ -1,6 +1,6 @@
 /**
- * A backup on a disk: written under another name until it is whole and durable, and read only as a
- * whole. It holds the key of the cluster's root and every secret, so it is for its user alone.
+ * A backup file. It is written atomically and durably, and validated as a whole. It contains the root CA key and
+ * every secret, so only its owner may read it.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { type FileHandle } from 'node:fs/promises';
@@ -29,7 +29,7 @@ export type BackupContent = {
   readonly pieces: AsyncIterable<Uint8Array>;
 };
 
-/** The header, which comes first, and the pieces behind it. */
+/** Splits the parts into the header, which comes first, and the pieces. */
 export async function contentOf(parts: AsyncIterable<BackupPart>): Promise<BackupContent> {
   const iterator = parts[Symbol.asyncIterator]();
   const first = await iterator.next();
@@ -47,17 +47,16 @@ async function* piecesOf(parts: AsyncIterator<BackupPart>): AsyncGenerator<Uint8
 }
 
 export type WriteOptions = {
-  /** Seals the pieces. */
+  /** Encrypts the pieces. */
   readonly passphrase?: Uint8Array | undefined;
   /** Derives the key with less memory. */
   readonly isLowMemory?: boolean;
-  /** Replaces a file that is there. */
   readonly overwrite?: boolean;
 };
 
 /**
- * Writes a backup; resolves with the bytes of the file when it would survive a power cut.
- * @throws Error with code EEXIST when the file is there already
+ * Writes a backup durably, and resolves with the file's size.
+ * @throws Error with code EEXIST if the file exists
  */
 export async function writeBackup(
   path: string,
@@ -118,7 +117,7 @@ function sourceOf(fd: number, size: number): Source {
   };
 }
 
-/** A backup that is there; reading it blocks the thread, which does nothing else. */
+/** An existing backup file. Reads are synchronous, because the thread has no other work. */
 export class BackupFile implements Disposable {
   readonly header: BackupHeader;
   readonly #fd: number;
@@ -127,8 +126,7 @@ export class BackupFile implements Disposable {
 
   /**
    * @param alternative is used if `passphrase` is wrong
-   * @throws BackupError when its beginning is that of no backup, or its passphrase is missing; the
-   * system's errors when it cannot be read
+   * @throws BackupError if the file is not a backup or needs a passphrase; system errors if it cannot be read
    */
   constructor(path: string, passphrase?: Uint8Array, alternative?: Uint8Array) {
     this.#fd = openSync(path, 'r');
@@ -155,8 +153,7 @@ export class BackupFile implements Disposable {
   }
 
   /**
-   * The pieces, from the first one on. What was read is right, and whoever reads to the end knows that
-   * nothing is missing.
+   * Yields the pieces in order, each verified. Only reading to the end proves that none is missing.
    * @throws BackupError
    */
   *pieces(): Generator<Buffer, void> {
@@ -206,7 +203,7 @@ export class BackupFile implements Disposable {
   }
 }
 
-/** The file is sealed, and nothing was given to open it with. */
+/** The file is encrypted, and no passphrase was given. */
 export class PassphraseMissingError extends BackupError {
   constructor() {
     super('is encrypted; use --passphrase-file to name the file that contains the passphrase');

@@ -1,4 +1,4 @@
-/** Sealing the pieces of a backup with a passphrase: AES-256-GCM, its key derived by scrypt. */
+/** Encrypts the pieces of a backup with a passphrase: AES-256-GCM, with a key derived by scrypt. */
 import { createCipheriv, createDecipheriv, randomBytes, scrypt, scryptSync } from 'node:crypto';
 import { BackupSeal } from '../../shared/wire/gen/operations.ts';
 import { BackupError } from './records.ts';
@@ -11,9 +11,9 @@ const TAG_BYTES = 16;
 
 /** About 128 MiB and half a second for each guess. */
 const COST = { cost: 1 << 17, blockSize: 8, parallelization: 1 } as const;
-/** As much work in 16 MiB, for a process that may have no more to spare. */
+/** The same work in 16 MiB, for a process with little memory to spare. */
 const LOW_MEMORY_COST = { cost: 1 << 14, blockSize: 8, parallelization: 8 } as const;
-/** What a file may ask of its reader. */
+/** The highest cost that a file may demand of its reader. */
 const COST_MAX = { cost: 1 << 20, blockSize: 16, parallelization: 8 } as const;
 /** scrypt needs 128 times cost times block size. */
 const MEMORY_BYTES_MAX = 256 * COST_MAX.cost * COST_MAX.blockSize;
@@ -48,7 +48,7 @@ export class Encryptor {
     this.#key = key;
   }
 
-  /** @throws BackupError when the seal is none of ours */
+  /** @throws BackupError if the encryption parameters are unsupported */
   static forReading(passphrase: Uint8Array, seal: BackupSeal): Encryptor {
     return new Encryptor(derive(passphrase, seal));
   }
@@ -64,7 +64,7 @@ export class Encryptor {
     });
   }
 
-  /** `before` is the checksum of all that stands before: a piece opens nowhere else. */
+  /** `before` is the checksum of all preceding data, which binds the piece to its position. */
   encrypt(plain: Uint8Array, before: Uint8Array): Buffer {
     const nonce = randomBytes(NONCE_BYTES);
     const cipher = createCipheriv(ALGORITHM, this.#key, nonce).setAAD(before);

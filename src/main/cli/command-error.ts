@@ -1,15 +1,15 @@
-/** How commands fail: what is wrong, where, and what to do, with an exit code that scripts can use. */
+/** Command errors: a message with the cause and the fix, and an exit code for scripts. */
 import { type Message, messageText } from '../../shared/kit/message-lines.ts';
 import { ClientError, type ClientErrorCode } from '../../shared/client/errors.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
-/** Exit codes besides 0, which means done. */
+/** Exit codes other than 0 (success). */
 export const ExitCode = {
   /** The command failed. */
   FAILED: 1,
   /** The command line itself is wrong. */
   USAGE: 2,
-  /** Not there in time: the wait ended before the service converged. */
+  /** The wait timed out before the service converged. */
   TIMEOUT: 3,
   /** The update was paused after failures. */
   PAUSED: 4,
@@ -17,7 +17,7 @@ export const ExitCode = {
   ROLLED_BACK: 5,
   /** `skein exec` could not run the command, or lost it. Its other codes are the command's. */
   EXEC_FAILED: 125,
-  /** The wait was interrupted; what was asked for goes on. */
+  /** The wait was interrupted; the operation continues in the cluster. */
   INTERRUPTED: 130,
 } as const;
 export type ExitCode = (typeof ExitCode)[keyof typeof ExitCode];

@@ -1,4 +1,4 @@
-/** A command's way to the cluster: the manager's control socket. */
+/** Connects a command to the cluster, through the manager's control socket. */
 import assert from 'node:assert/strict';
 import { accessSync } from 'node:fs';
 import type { WithAccess } from '../../shared/client/access.ts';
@@ -13,7 +13,7 @@ import { checkedControl } from '../../shared/client/features.ts';
 
 type Clients = Cluster & WithAccess & WithUploads;
 
-/** No manager listens on that socket, or none does yet. */
+/** No manager is listening on the socket. */
 export class NoManagerError extends CommandError {}
 
 const clientsOf = (channel: Channel): Clients =>
@@ -41,10 +41,10 @@ export async function withRemote<T>(
 }
 
 /**
- * Calls `use` with the clients of the manager at this socket, and closes the connection after it.
+ * Calls `use` with the clients of the manager at this socket, then closes the connection.
  *
  * @param socketPath a path, or a remote cluster as `select` returns it
- * @throws NoManagerError that says which socket it was and how to start a manager, when none answers
+ * @throws NoManagerError with the socket's path and how to start a manager
  */
 export async function withCluster<T>(
   socketPath: string,

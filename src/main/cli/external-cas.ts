@@ -1,4 +1,4 @@
-/** Certificate authorities outside the cluster as commands take them: `protocol=cfssl,url=https://…,cacert=FILE`. */
+/** Parses external CAs: `protocol=cfssl,url=https://…,cacert=FILE`. */
 import { readFileSync } from 'node:fs';
 import { ExternalCA } from '../../shared/wire/gen/types.ts';
 import { forFlag } from './flag-map.ts';
@@ -17,7 +17,7 @@ export const EXTERNAL_CA = {
   multipleNonGreedy: true,
 } as const;
 
-/** What the values of `--external-ca` mean. @throws CommandError that names the flag */
+/** Parses the values of `--external-ca`. @throws CommandError that names the flag */
 export const externalCasOf = (texts: readonly string[]): readonly ExternalCA[] =>
   texts.join() === 'none' ? [] : forFlag('external-ca', () => texts.map(externalCaOf));
 

@@ -1,4 +1,4 @@
-/** The flags that `skein manager` and `skein worker` share, and what they mean. */
+/** The flags that `skein manager` and `skein worker` share, and their parsers. */
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Flags } from '@oclif/core';
@@ -159,7 +159,7 @@ export async function hostnameOf(flags: {
   throw new CommandError(problem, ExitCode.USAGE);
 }
 
-/** What the flags say that the node offers. @throws CommandError that names the flag */
+/** The labels and resources that the flags give the node. @throws CommandError that names the flag */
 export function offerOf(flags: {
   readonly label: readonly string[];
   readonly 'generic-node-resources'?: string | undefined;
@@ -251,7 +251,7 @@ export function meshSettingsOf(flags: {
   };
 }
 
-/** The address others reach: as given, else the listener's, else the machine's first one. */
+/** The address to advertise: the given one, else the listener's, else the host's first external one. */
 export function advertised(given: HostPort | undefined, listen: HostPort): HostPort {
   if (given !== undefined && !isUnspecified(given.host)) return given;
   if (!isUnspecified(listen.host)) return listen;

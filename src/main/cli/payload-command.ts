@@ -47,11 +47,11 @@ export type NewPayload = {
   };
   readonly data: Uint8Array;
   readonly templating?: { readonly name: string };
-  /** Of a secret whose data a plugin has. */
+  /** For a secret whose data comes from a plugin. */
   readonly driver?: { readonly name: string };
 };
 
-/** What was typed, of all that makes one. */
+/** The parsed command line. */
 type Typed = {
   readonly args: { readonly name: string; readonly file: string };
   readonly flags: {
@@ -66,7 +66,7 @@ export abstract class PayloadCreateCommand extends ClientCommand {
   static override args = payloadArguments;
   static override flags = payloadFlags;
 
-  /** What the manager would refuse; large data is not sent to find that out. */
+  /** Validates locally, so that large data is not sent only to be refused. */
   protected abstract problems(spec: NewPayload): Problems;
 
   /** @returns its id */
@@ -114,7 +114,7 @@ export abstract class PayloadLsCommand extends ClientCommand {
   static override description = 'Filters: id, name, label.';
   static override flags = listFlags;
 
-  /** Whether plugins may have the data of some. */
+  /** Whether objects of this kind can get their data from a plugin. */
   protected readonly hasDrivers: boolean = false;
 
   protected abstract objects(

@@ -1,4 +1,4 @@
-/** Compose files as the stack commands name them. */
+/** The flags that name Compose files, and the loading of those files. */
 import { Flags } from '@oclif/core';
 import type { DesiredCluster } from '../../shared/stack/cluster-file.ts';
 import { loadComposeFiles, stackOf } from '../../shared/stack/compose/compose-file.ts';
@@ -51,7 +51,7 @@ type FileFlags = {
   readonly profile: readonly string[];
 };
 
-/** @throws CommandError for one that cannot be read */
+/** @throws CommandError if a file cannot be read */
 export async function stackSources(
   paths: readonly string[],
   terminal: Terminal,
@@ -68,7 +68,7 @@ export async function stackSources(
   return [first, ...others];
 }
 
-/** What the files wish; keys without effect are told. @throws CommandError with everything that is wrong */
+/** Loads the desired stack, and warns of ignored keys. @throws CommandError with all errors */
 export async function desiredStack(
   name: string | undefined,
   flags: FileFlags & BuildFlags & { readonly strict: boolean },
@@ -76,7 +76,7 @@ export async function desiredStack(
 ): Promise<DesiredCluster & { readonly relativeBinds: RelativeBinds }> {
   const sources = await stackSources(flags['compose-file'], terminal);
   for (const { path, bytes } of sources) {
-    // Its name says nothing here.
+    // Detect the kind by content alone, not by the file's name.
     if (fileKind({ path: '', bytes }) !== 'cluster') continue;
     const method = `skein stack config -c ${path} > compose.yaml`;
     throw new CommandError(
@@ -100,7 +100,7 @@ export async function desiredStack(
   return desired;
 }
 
-/** @throws CommandError where `read` finds something wrong with the files of this stack */
+/** @throws CommandError if `read` finds errors in this stack's files */
 export function whole<T>(name: string, read: () => T): T {
   try {
     return read();

@@ -53,7 +53,7 @@ export class ManagerCommand extends Command {
       forceNewCluster: flags['force-new-cluster'],
       join:
         address === undefined ? undefined : { address, token: (await joinTokenOf(flags)) ?? '' },
-      // Where nothing can run, nothing shall be placed.
+      // A manager without an executor is drained by default.
       availability: availabilityOf(flags.availability ?? (executor ? 'active' : 'drain')),
       requestedAvailability:
         flags.availability === undefined ? undefined : availabilityOf(flags.availability),

@@ -95,7 +95,7 @@ export function taskImagesHandlers(
         .view((view) => imagesOfNode(view, nodeId))
         .flatMap(partsOf)
         .find((part) => part.digest === digest);
-    // The node may have heard of its task before this manager has.
+    // The node may have received its task before this manager has.
     const part = find() ?? (await confirmRead(signal).then(find));
     if (part !== undefined) return part;
     throw new RpcError(

@@ -1,4 +1,4 @@
-/** Why a manager did not respond, in words for its operator. */
+/** Explains to the operator why a manager did not respond. */
 import { causeCodeOf } from '../../shared/kit/why.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 

@@ -1,4 +1,4 @@
-/** One call of a plugin, as Docker Engines make it: JSON by POST, and `Err` when it went wrong. */
+/** Calls a plugin with Docker Engine's protocol: JSON by POST, with errors in `Err`. */
 import { type IncomingMessage, request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
 import { readResponse } from '../../shared/host/http.ts';
@@ -6,7 +6,7 @@ import { type PluginAddress, PluginError } from './find-plugin.ts';
 
 const ACCEPT = 'application/vnd.docker.plugins.v1.2+json';
 const LIMITS = {
-  /** A node waits for its other tasks meanwhile. */
+  /** The call delays the node's other tasks. */
   timeoutMs: 10_000,
   /** More than the largest secret in base64. */
   answerBytes: 1 << 20,
@@ -31,7 +31,7 @@ async function textOf(answer: IncomingMessage): Promise<string> {
   return (await readResponse(answer, LIMITS.answerBytes, tooLarge)).body.toString();
 }
 
-/** What the plugin answers. @throws PluginError in words of the plugin or about it */
+/** Resolves with the plugin's response. @throws PluginError */
 export async function callPlugin(
   address: PluginAddress,
   path: string,

@@ -1,8 +1,8 @@
 /**
- * Makes the state directory of a manager from a backup: a cluster of one, with the identity, root and
- * objects of the one that was lost, and a manager of its own.
+ * Creates a manager's state directory from a backup: a cluster with the original's ID, root CA and objects, and one
+ * new manager.
  *
- * The directory is built beside its place and renamed into it, so there is never half of one.
+ * The directory is built under a temporary name and then renamed, so it is never incomplete.
  */
 import { chmod, mkdir, mkdtemp, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -39,7 +39,6 @@ import type { BackupFile } from '../backup/backup-file.ts';
 import { holdBackups, isHeld, resumeBackups } from '../volumes/backups/hold.ts';
 import { BackupError } from '../backup/records.ts';
 
-/** There is something where the state is to go. */
 export class StateDirectoryTakenError extends Error {
   override readonly name = 'StateDirectoryTakenError';
 
@@ -51,9 +50,9 @@ export class StateDirectoryTakenError extends Error {
 export type RestoreOptions = {
   readonly file: BackupFile;
   readonly stateDir: string;
-  /** Of the manager's own node. */
+  /** The availability of the new manager's node. */
   readonly availability: NodeSpecAvailability;
-  /** Where the cluster has it not: an authority outside signs for it. It signs the manager's certificate, and is not kept. */
+  /** The root CA key, if the cluster uses an external CA. It signs the manager's certificate, and is not stored. */
   readonly rootKeyPem?: string | undefined;
   /** The cluster may write to its backup targets at once. */
   readonly resumesBackups?: boolean;
@@ -66,8 +65,8 @@ export type Restored = {
 };
 
 /**
- * Restores; resolves when the directory would survive a power cut.
- * @throws StateDirectoryTakenError; BackupError, before anything was written; the system's errors
+ * Resolves when the restored directory is durable.
+ * @throws StateDirectoryTakenError; BackupError, before anything is written; system errors
  */
 export async function restore(options: RestoreOptions): Promise<Restored> {
   const stateDir = resolve(options.stateDir);
@@ -124,7 +123,7 @@ function* objectsIn(file: BackupFile): ReturnType<typeof readStore> {
   for (const piece of file.pieces()) yield* readStore(piece);
 }
 
-/** Reads the whole backup; what is wrong with it is found here. */
+/** Reads and validates the whole backup. */
 function examine(file: BackupFile): { cluster: Cluster; counts: Map<Kind, number> } {
   const counts = new Map<Kind, number>();
   const clusters: Cluster[] = [];
@@ -142,7 +141,7 @@ function examine(file: BackupFile): { cluster: Cluster; counts: Map<Kind, number
   return { cluster, counts };
 }
 
-/** The root with its key. @throws BackupError when it is not there, or another's */
+/** The root CA with its key. @throws BackupError if the key is missing or does not match */
 function rootOf({ rootCa: { caCert, caKey } }: Cluster, given: string | undefined): RootCa {
   const keyPem = given ?? Buffer.from(caKey).toString();
   if (keyPem === '') {
@@ -192,7 +191,7 @@ async function makeLog(
 ): Promise<void> {
   const { index, term: lastTerm } = file.header;
   const removed = [...idsBefore(file.header)];
-  // Where it is reached is told when the next manager joins.
+  // Its address is recorded when the next manager joins.
   const self = RaftMember.create({ raftId, nodeId: identity.nodeId });
   const term = lastTerm + 1;
   const confState = toConfState([raftId]);
@@ -237,7 +236,7 @@ async function makeLog(
   await log.saveMember(self);
 }
 
-/** All members of before: none of them may come back. */
+/** The raft IDs of all former members, which must not be reused. */
 const idsBefore = ({ members, removedMembers }: BackupHeader): ReadonlySet<bigint> =>
   new Set([...removedMembers, ...members.map(({ raftId }) => raftId)]);
 

@@ -1,8 +1,8 @@
 /**
- * Making X.509: certificate requests, root and node certificates.
+ * Creates X.509 certificate requests, root CA certificates and node certificates.
  *
- * A certificate request contributes only its public key; names, times and uses are the
- * signer's. Signing uses node:crypto; the encoding is ours, since it is small and fixed.
+ * A request contributes only its public key; the signer sets names, validity and key usage. Signing uses
+ * node:crypto; the DER encoding is done here, because it is small and fixed.
  */
 import {
   createHash,
@@ -19,7 +19,7 @@ import { promisify } from 'node:util';
 import * as der from './core/der.ts';
 import { formatPem, parsePem } from './core/pem.ts';
 
-/** What somebody gave us is not the certificate, key or request it should be. */
+/** An invalid certificate, key or certificate request. */
 export class CertificateError extends Error {
   override readonly name = 'CertificateError';
   readonly code: 'CERT_UNTRUSTED' | 'CERT_NOT_CURRENT' | undefined;
@@ -60,7 +60,7 @@ export const SIGNATURES: Readonly<
   '1.2.840.113549.1.1.13': { hash: 'sha512', type: 'rsa' },
 };
 
-/** Which algorithm a key signs with: the hash as strong as the curve. */
+/** The signature algorithm for each curve, with a hash of matching strength. */
 const SIGNATURE_OF_CURVE: Readonly<Record<string, string>> = {
   prime256v1: '1.2.840.10045.4.3.2',
   secp384r1: '1.2.840.10045.4.3.3',
@@ -80,7 +80,7 @@ const NULL = Uint8Array.of(0x05, 0x00);
 /**
  * The algorithm that `key` signs with.
  *
- * @throws CertificateError in SwarmKit's words when a cluster may not use such a key.
+ * @throws CertificateError with SwarmKit's message if the key is unsupported
  */
 export function signatureOid(key: KeyObject): string {
   if (key.asymmetricKeyType === 'rsa') {
@@ -128,7 +128,7 @@ export type Extension = {
   readonly value: der.DerNode;
 };
 
-/** What stands in a certificate that we need as it stands there. */
+/** The fields of a certificate that are needed in their original encoding. */
 export type Parts = {
   readonly subject: Uint8Array;
   readonly issuer: Uint8Array;
@@ -224,7 +224,7 @@ export function selfSigned(
   return issue({ issuer: name, subject: name, spki, ...valid, extensions }, key);
 }
 
-/** A certificate request for `keyPem`'s key; its subject is empty but for the node id that is given. */
+/** A certificate request for the key. Its subject is empty, except for `nodeId` if that is given. */
 export function certificateRequest(keyPem: string, nodeId?: string): string {
   const key = createPrivateKey(keyPem);
   const body = der.sequence(
@@ -238,7 +238,7 @@ export function certificateRequest(keyPem: string, nodeId?: string): string {
 
 const REQUEST_LABELS = new Set(['CERTIFICATE REQUEST', 'NEW CERTIFICATE REQUEST']);
 
-/** Who asks: the key, and the common name if there is one, which only its sender vouches for. */
+/** A request's public key, and its common name, which is unverified. */
 type Request = { readonly key: KeyObject; readonly name: string | undefined };
 
 function nameIn(subject: der.DerNode | undefined): string | undefined {
@@ -279,7 +279,7 @@ function readRequest(csrPem: string): Request {
   return { key, name: nameIn(subject) };
 }
 
-/** @throws CertificateError when the text is no request, or is not signed by its own key. */
+/** @throws CertificateError if the text is not a request, or is not signed by its own key */
 export function parseRequest(csrPem: string): Request {
   try {
     return readRequest(csrPem);
@@ -290,7 +290,7 @@ export function parseRequest(csrPem: string): Request {
   }
 }
 
-/** Which of several keys of one name has signed; none when the authority's certificate has no key id. */
+/** The authority key identifier extension; empty if the issuer's certificate has no key ID. */
 export function authorityOf({ extensions }: Parts): readonly Uint8Array[] {
   const keyId = extensions.find(({ oid }) => oid === OID.SUBJECT_KEY_ID)?.value.content;
   if (keyId === undefined) return [];

@@ -1,4 +1,4 @@
-/** Reading certificates and trusting them: bundles, keys that fit, chains that end in a root. */
+/** Parses PEM bundles, and verifies keys and certificate chains. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { CertificateError, partsOf, SIGNATURES, signatureOid, spkiOf } from './certificates.ts';
 import { parsePem } from './core/pem.ts';
@@ -24,9 +24,9 @@ export function parseCertificates(pem: string): readonly X509Certificate[] {
 }
 
 /**
- * Refuses certificates that may not be a cluster's root.
+ * Rejects a root CA certificate with an unsupported algorithm.
  *
- * @throws CertificateError in SwarmKit's words.
+ * @throws CertificateError with SwarmKit's message
  */
 export function checkRootAlgorithm(root: X509Certificate): void {
   const oid = partsOf(root).signatureOid;
@@ -55,7 +55,7 @@ export function issuerInfo(
   return { subject: partsOf(leaf).issuer, publicKey: spkiOf(issuer.publicKey) };
 }
 
-/** First and last moment of a certificate, in milliseconds since 1970. */
+/** The validity period, in milliseconds since 1970. */
 export function validity(certificate: X509Certificate): {
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
@@ -83,10 +83,10 @@ function isCurrent(certificate: X509Certificate, nowMs: number): boolean {
   return notBeforeMs <= nowMs && nowMs <= notAfterMs;
 }
 
-/** Certificates of a chain that are looked at; Docker's have three while a root is replaced. */
+/** How many certificates of a chain are considered. Docker's have three during a root CA rotation. */
 export const CHAIN_LENGTH_MAX = 8;
 
-/** A certificate that vouches for a leaf: by how many others between them, the first of which signed it. */
+/** A certificate on a path from the leaf: `between` counts the intermediates, and `signer` issued the leaf. */
 type Link = {
   readonly certificate: X509Certificate;
   readonly between: number;
@@ -94,10 +94,10 @@ type Link = {
 };
 
 /**
- * The certificate that signed `chain`'s first, if a path over the rest of `chain` ends in `roots`. With
- * `purpose`, the first must also be one that may be used for that.
+ * Verifies a path from the first certificate of `chain`, through the others, to one of `roots`, and returns the
+ * first one's issuer. With `purpose`, it also checks the key usage.
  *
- * @throws CertificateError `certificate signed by unknown authority`, or why a time or use does not fit.
+ * @throws CertificateError for an unknown authority, or an invalid validity period or usage
  */
 export function verifyChain(
   chain: readonly X509Certificate[],
@@ -115,7 +115,7 @@ export function verifyChain(
   }
   if (purpose !== undefined) checkHolder(leaf, purpose);
   const unused = new Set(others);
-  // Grows as it is read, nearest first. None is looked at twice: what is shown may be made to cost time.
+  // Breadth-first. Each certificate is visited once, because a peer could craft an expensive chain.
   const links: Link[] = [{ certificate: leaf, between: 0 }];
   for (const { certificate, between, signer } of links) {
     const vouches = (one: X509Certificate): boolean =>

@@ -1,10 +1,9 @@
 /**
- * Whether a service runs as asked: judged again and again from what the manager shows, until it does,
- * or until it is plain that it will not.
+ * Decides from repeated observations whether a service has converged, or will not.
  *
- * A replicated or global service has converged when as many tasks of its newest spec run as it wants,
- * none of an older spec is meant to run, and that has held for a while. Tasks that were to run once
- * and have completed count as running; a job has converged when it is complete.
+ * A replicated or global service has converged when the desired number of tasks run its newest spec, no older task
+ * is meant to run, and that has been stable for a while. Completed one-off tasks count as running; a job has
+ * converged when it is complete.
  */
 import { needsOf } from '../model/depends-on.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
@@ -21,14 +20,14 @@ import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
 import { awaitsService, taskCause } from '../model/task-cause.ts';
 
-/** What is seen of a service at one moment. */
+/** A snapshot of a service. */
 export type Observation = {
   readonly service: Service;
   /** As `ListServiceStatuses` counts. */
   readonly desiredTasks: number;
   readonly completedTasks: number;
   readonly tasks: readonly Task[];
-  /** Those of the tasks that match the newest spec. */
+  /** The IDs of the tasks that match the newest spec. */
   readonly upToDate: ReadonlySet<string>;
   /** Nodes that are paused: a global service's tasks there stay as they are. */
   readonly pausedNodes: ReadonlySet<string>;
@@ -49,12 +48,12 @@ export type Outcome = 'waiting' | 'converged' | 'failed' | 'paused' | 'rolled-ba
 
 export type Judgement = {
   readonly outcome: Outcome;
-  /** Tasks that are as they should be, and how many there should be. */
+  /** The numbers of ready and desired tasks. */
   readonly ready: number;
   readonly wanted: number;
-  /** Tasks of an older spec that run on, and serve, meanwhile. */
+  /** Tasks of an older spec that are still serving. */
   readonly older: number;
-  /** What stands in the way: of a task, with its error; or of the update. Empty when nothing does. */
+  /** What blocks convergence: a task's error or the update's status. Empty if nothing does. */
   readonly problem: string;
   /** The same as data. For an update that did not complete, it is about the update. */
   readonly diagnosis?: Diagnosis | undefined;
@@ -72,9 +71,9 @@ export type ConvergenceOptions = {
   readonly stableMs: number;
   /** Failures of one slot after which it counts as failing. */
   readonly failuresMax: number;
-  /** A rollback that has completed is what was asked for, or was there before: its tasks are judged. */
+  /** Judge the tasks after a completed rollback, because it was requested or predates the wait. */
   readonly acceptsRollback?: boolean;
-  /** The run of a job with a schedule is judged: else nobody has asked for it, and the job is as it should be. */
+  /** Wait for the run of a scheduled job. Otherwise such a job counts as converged. */
   readonly followsRun?: boolean;
 };
 
@@ -90,14 +89,14 @@ const isGlobal = ({ spec: { mode } }: Service): boolean =>
 
 const isJob = ({ spec: { mode } }: Service): boolean =>
   mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
-/** Of the newest spec; and of this run, since those of a job's last one go only a moment after it is updated. */
+/** Has the newest spec and job iteration. A job's earlier tasks remain for a moment after an update. */
 const isCurrent = ({ id, jobIteration }: Task, { service, upToDate }: Observation): boolean =>
   upToDate.has(id) && (jobIteration?.index ?? 0) === (service.jobStatus?.jobIteration.index ?? 0);
 
 const hasFailed = ({ status: { state } }: Task): boolean =>
   state === TaskState.FAILED || state === TaskState.REJECTED;
 const isMeantToRun = ({ desiredState }: Task): boolean => desiredState <= TaskState.COMPLETE;
-/** Runs, or will without anybody's doing. */
+/** Is running, or on its way to running. */
 const isLive = (task: Task): boolean =>
   isMeantToRun(task) && task.status.state <= TaskState.RUNNING;
 
@@ -106,7 +105,7 @@ export class Convergence {
   readonly #states = new Map<string, { readonly state: TaskState; readonly error: string }>();
   /** Failures seen since this began, by slot. */
   readonly #failures = new Map<string, Set<string>>();
-  /** Failed before this began, so nothing to do with what is waited for. */
+  /** Tasks that failed before the wait began, and do not count. */
   #earlier: ReadonlySet<string> | undefined;
   /** Of the latest failure that was counted; the task may have left the history since. */
   #lastFailure: Diagnosis | undefined;
@@ -135,7 +134,7 @@ export class Convergence {
     const base = { ready, wanted, older, ...cause, waitsFor, failedTask, transitions };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
-    // An update comes to an end by itself, and that says more: it may be rolled back.
+    // Wait for an update's own outcome, which is more informative: it may be rolled back.
     const isOpen = isUpdating(seen.service);
     const failure = isIdle || isOpen ? undefined : this.#failureOf(seen, current, count);
     if (failure !== undefined) return { ...base, ...causeOf(failure), outcome: 'failed' };
@@ -188,7 +187,7 @@ export class Convergence {
     }
   }
 
-  /** Why it will not come to be as asked; undefined while it may. */
+  /** Why the service will not converge; undefined while it still may. */
   #failureOf(seen: Observation, current: readonly Task[], count: Count): Diagnosis | undefined {
     if (this.#keepsFailing(seen, current)) {
       return diagnosisOf(seen, current.filter(hasFailed)) ?? this.#lastFailure;
@@ -202,7 +201,7 @@ export class Convergence {
     );
   }
 
-  /** A slot fails again and again. A job with so many attempts gets them all: the last may succeed. */
+  /** Whether a slot fails repeatedly. A job with `maxAttempts` gets all of them: the last may succeed. */
   #keepsFailing({ service }: Observation, current: readonly Task[]): boolean {
     const { maxAttempts = 0, window } = service.spec.task.restart ?? {};
     if (isJob(service) && maxAttempts > 0 && durationMs(window) === 0) return false;
@@ -218,8 +217,8 @@ export class Convergence {
 }
 
 /**
- * A task that has not done its work and that none will follow, whether it ended now or before the wait began: the
- * leader takes a task back in the write that makes its successor.
+ * An unsuccessful task that will not be replaced, even if it ended before the wait began. This is reliable because
+ * the leader shuts a task down in the same write that creates its replacement.
  */
 function lastOfSlot(
   { service, tasks, upToDate }: Observation,
@@ -230,7 +229,7 @@ function lastOfSlot(
   if (condition !== RestartPolicyRestartCondition.NONE && maxAttempts === 0) return undefined;
   const isUnderWay = (task: Task): boolean =>
     isLive(task) && (isJob(service) || task.status.state < TaskState.RUNNING);
-  // Then what has failed is on a node that is not to have a task.
+  // In that case the failed task is on a node that no longer needs one.
   if (count.ready + current.filter(isUnderWay).length >= count.wanted) return undefined;
   const slotOf = slotsOf(service);
   const slots = Map.groupBy(tasks, slotOf);
@@ -242,7 +241,7 @@ function lastOfSlot(
     );
   const runsToEnd = isJob(service) || condition !== RestartPolicyRestartCondition.ANY;
   const isDone = ({ status }: Task): boolean => runsToEnd && status.state === TaskState.COMPLETE;
-  // Of a node that is taken out of a global service nothing more is asked.
+  // Ignore a global service's task that was stopped because its node is no longer eligible.
   const counts = (task: Task): boolean =>
     !isGlobal(service) || hasFailed(task) || task.status.state === TaskState.COMPLETE;
   return current.find(
@@ -255,7 +254,6 @@ type Count = {
   readonly ready: number;
   readonly wanted: number;
   readonly complete: boolean;
-  /** Nothing can change it any more. */
   readonly isFinal: boolean;
 };
 
@@ -301,7 +299,7 @@ function runningOlder({ tasks, upToDate }: Observation): number {
   return tasks.filter((task) => isOlder(task) && task.status.state === TaskState.RUNNING).length;
 }
 
-/** Whether a service is no job, and yet does not restart a task that exits successfully. */
+/** Whether a service is not a job, but does not restart a task that exits successfully. */
 export function isOneOff(service: Service): boolean {
   const { ANY } = RestartPolicyRestartCondition;
   return !isJob(service) && (service.spec.task.restart?.condition ?? ANY) !== ANY;
@@ -373,7 +371,7 @@ const failedTaskOf = (tasks: readonly Task[]): Task | undefined =>
   newestWithError(tasks.filter(({ status }) => status.state === TaskState.FAILED));
 
 function isUpdating(service: Service): boolean {
-  // SwarmKit, and earlier versions, leave a job that was rolled back as started for ever.
+  // SwarmKit and earlier versions leave a rolled-back job in ROLLBACK_STARTED forever.
   const state = isJob(service) ? undefined : service.updateStatus?.state;
   return (
     state === UpdateStatusUpdateState.UPDATING || state === UpdateStatusUpdateState.ROLLBACK_STARTED
@@ -392,7 +390,7 @@ function endOfUpdate(
   return acceptsRollback ? undefined : { outcome: 'rolled-back', diagnosis, ...whyEnded(seen) };
 }
 
-/** The status names a task at most: what went wrong is for the tasks of the update to say. */
+/** The update status names a task at most, so the cause comes from the update's failed tasks. */
 function whyEnded(seen: Observation): Pick<Judgement, 'problem' | 'failedTask'> {
   const { updateStatus } = seen.service;
   const sinceMs = millisOf(updateStatus?.startedAt);

@@ -1,4 +1,4 @@
-/** Asks the cluster for another role of a node, and waits until the node has it or says what it waits for. */
+/** Changes a node's role, and waits for the change while reporting what blocks it. */
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeRole } from '../wire/gen/types.ts';
 import { Code, RpcError, DialError, retryingConflicts } from '../rpc/errors.ts';
@@ -7,15 +7,15 @@ import { judgeRoleChange, type RoleChange } from './role-change.ts';
 import { Changes, POLL_MS } from './changes.ts';
 import { ClientError } from './errors.ts';
 
-/** What happens within this time is not worth a line. */
+/** Waits shorter than this are not reported. */
 const QUIET_MS = 1500;
 const CALL = { timeoutMs: 5000 } as const;
 
-/** 0 waits for ever. */
+/** A timeout of 0 means no limit. */
 export type Wait = { readonly timeoutMs: number; readonly signal: AbortSignal };
 
 export type Subject = {
-  /** As the user calls the node. */
+  /** The name or ID that the user gave. */
   readonly reference: string;
   readonly node: Pick<Node, 'id'>;
   readonly role: NodeRole;
@@ -26,8 +26,8 @@ export type Subject = {
 const wordOf = (role: NodeRole): string => (role === NodeRole.MANAGER ? 'manager' : 'worker');
 
 /**
- * @param tell receives lines for the user
- * @throws RpcError when the cluster refuses
+ * @param report receives lines for the user
+ * @throws RpcError if the cluster refuses
  */
 export async function askForRole(
   control: Control,
@@ -49,7 +49,7 @@ export async function askForRole(
   });
 }
 
-/** @throws ClientError when the node will not have the role, or not in time */
+/** @throws ClientError if the role change fails or times out */
 export async function untilRole(
   cluster: Cluster,
   subject: Subject,
@@ -85,7 +85,7 @@ export async function untilRole(
   }
 }
 
-/** A manager that was demoted answers no more: that is how its own command learns of it. */
+/** A demoted manager stops responding, which is how a command connected to it detects success. */
 async function check(control: Control, { node, role, isOwn }: Subject): Promise<RoleChange> {
   try {
     const { nodes } = await control.ListNodes({}, CALL);
@@ -97,7 +97,7 @@ async function check(control: Control, { node, role, isOwn }: Subject): Promise<
       error.code === Code.FAILED_PRECONDITION || error.code === Code.PERMISSION_DENIED;
     const demoted = isOwn && role === NodeRole.WORKER;
     if (demoted && (isWorkers || error instanceof DialError)) return { state: 'done' };
-    // Leaders change meanwhile.
+    // The leader may be changing.
     return { state: 'waiting', why: `the manager is not responding (${error.goText})` };
   }
 }

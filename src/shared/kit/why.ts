@@ -1,7 +1,7 @@
-/** What an error says, for the end of a sentence that names the file or the address. */
+/** Helpers for error messages and system error codes. */
 import { getSystemErrorMessage } from 'node:util';
 
-/** The system's own words without Node's code, call and path around them. */
+/** An error's message. For a system error, it omits Node's code, syscall and path. */
 export function whyOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const number = 'syscall' in error && 'errno' in error ? error.errno : undefined;

@@ -1,11 +1,11 @@
-/** What a service waits for before its tasks start. It stands in its labels, where every client keeps it. */
+/** A service's start dependencies. They are stored in its labels, which every client preserves. */
 
 const PREFIX = 'com.skein.depends-on.';
 
-/** What another service must have come to. */
+/** The state that a dependency must reach. */
 export type Condition = 'started' | 'healthy' | 'completed';
 
-/** By the words that stand for them: ours, and those of Compose. */
+/** Skein's and Compose's names for the conditions. */
 const CONDITIONS: Readonly<Record<string, Condition>> = {
   started: 'started',
   healthy: 'healthy',
@@ -18,12 +18,11 @@ const CONDITIONS: Readonly<Record<string, Condition>> = {
 export type Need = {
   /** The other service's name. */
   readonly name: string;
-  /** Undefined where the label says something else, which no check has let through. */
+  /** Undefined for an invalid label, which validation rejects. */
   readonly condition: Condition | undefined;
 };
 
 type Labels = Readonly<Record<string, string>>;
-/** What a service's annotations have of it. */
 type Annotated = { readonly name: string; readonly labels: Labels };
 
 export const conditionOf = (word: string): Condition | undefined =>
@@ -34,14 +33,14 @@ export const needsOf = (labels: Labels): readonly Need[] =>
     .filter(([label]) => label.startsWith(PREFIX))
     .map(([label, word]) => ({ name: label.slice(PREFIX.length), condition: conditionOf(word) }));
 
-/** The labels with these needs in the place of those they had. */
+/** The labels with their dependencies replaced by these. */
 export function withNeeds(labels: Labels, needs: readonly Need[]): Labels {
   const others = Object.entries(labels).filter(([label]) => !label.startsWith(PREFIX));
   const own = needs.map(({ name, condition = '' }) => [`${PREFIX}${name}`, condition]);
   return Object.fromEntries([...others, ...own]);
 }
 
-/** What is wrong with such labels, in words. */
+/** The validation errors of dependency labels. */
 export function* needProblems(service: string, labels: Labels): Generator<string, void> {
   for (const { name, condition } of needsOf(labels)) {
     if (name === '') yield `the label ${PREFIX}NAME names no service`;
@@ -53,13 +52,13 @@ export function* needProblems(service: string, labels: Labels): Generator<string
   }
 }
 
-/** Names of services are one in upper and lower case. */
+/** Service names are case-insensitive. */
 const same = (a: string, b: string): boolean => a.toLowerCase() === b.toLowerCase();
 
 /**
- * A circle of services that wait for each other, from `service` back to it; undefined when there is none.
+ * A dependency cycle from `service` back to itself; undefined if there is none.
  *
- * @param find another service by name
+ * @param find looks up another service by name
  */
 export function circleOf(
   { name: service, labels }: Annotated,
@@ -89,7 +88,7 @@ function namesOn(last: Path): readonly string[] {
   return names.toReversed();
 }
 
-/** Those of the services that stand in a circle or wait for one, by name: what is left when all start that can. */
+/** The services that are in a cycle or depend on one, by name: the remainder of a topological sort. */
 function stuckAmong(services: readonly Annotated[]): ReadonlyMap<string, Annotated> {
   const stuck = new Map(services.map((service) => [service.name, service]));
   const waits = services.map(({ name, labels }) => {

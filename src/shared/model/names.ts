@@ -1,7 +1,7 @@
-/** What tasks and runtimes are called, where users name them. */
+/** The user-facing names of tasks and runtimes. */
 import type { TaskSpec } from '../wire/gen/specs.ts';
 
-/** What a task's name is made of; a `Task` is one. */
+/** The fields of a `Task` that make up its name. */
 export type NamedTask = {
   readonly id: string;
   /** 0 for a task that belongs to a node rather than to a slot. */

@@ -1,8 +1,6 @@
 /**
- * How a published port is served, beyond what SwarmKit's port configurations say: a service label for
- * each port, which every tool of that world keeps.
- *
- *     com.skein.port.8080/tcp: "address=127.0.0.1 proxy-protocol balance=local"
+ * Options of a published port that SwarmKit's port configuration lacks. They are stored in one service label per
+ * port, which Docker's tools preserve: `com.skein.port.8080/tcp: "address=127.0.0.1 proxy-protocol balance=local"`.
  */
 import { type PortConfigProtocol, PortConfigPublishMode } from '../wire/gen/types.ts';
 import { parseTimerMs } from './quantities.ts';
@@ -10,15 +8,15 @@ import type { Service } from '../wire/gen/objects.ts';
 import type { RoutePort } from '../wire/gen/routes.ts';
 
 export type PortOptions = {
-  /** The address of each node on which the port is published; empty for all it publishes on. */
+  /** The address on which each node publishes the port; empty for all of its publish addresses. */
   readonly address: string;
   /** More addresses. They come before `address` in the label, because older versions read only the last one. */
   readonly otherAddresses: readonly string[];
-  /** Tasks are told the client's address, in a header of the PROXY protocol, version 2. */
+  /** Send the client's address to tasks in a PROXY protocol version 2 header. */
   readonly proxyProtocol: boolean;
-  /** Tasks of the node that was asked come first. */
+  /** Prefer the tasks of the node that accepted the connection. */
   readonly localFirst: boolean;
-  /** How long a connection waits for a task; 0 for the usual time. */
+  /** How long a connection waits for a task; 0 for the default. */
   readonly holdSeconds: number;
 };
 
@@ -98,7 +96,7 @@ export function portOptionsText(options: PortOptions): string {
   return words.join(' ');
 }
 
-/** The ports that every node answers on. */
+/** The service's ingress ports. */
 export function routePorts({ spec, endpoint }: Service): readonly RoutePort[] {
   return (endpoint?.ports ?? [])
     .filter((port) => port.publishMode === PortConfigPublishMode.INGRESS && port.publishedPort > 0)

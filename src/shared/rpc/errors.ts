@@ -1,6 +1,5 @@
 /** gRPC status codes, and the error with which every call fails. */
 
-/** gRPC status codes. */
 export const Code = {
   OK: 0,
   CANCELLED: 1,
@@ -43,7 +42,7 @@ const GO_NAMES: Readonly<Record<Code, string>> = {
   16: 'Unauthenticated',
 };
 
-/** A call failed, or is to fail, with this status. */
+/** An error with a gRPC status. */
 export class RpcError extends Error {
   override readonly name = 'RpcError';
   readonly code: Code;

@@ -1,4 +1,4 @@
-/** What a cluster is called: its state is found by that. */
+/** A local cluster's name, which determines its state directory. */
 import { createHash } from 'node:crypto';
 import type { FileKind } from './compose/kind.ts';
 import type { Source } from './compose/project.ts';
@@ -8,7 +8,7 @@ import { withVariables } from './source/interpolation.ts';
 import { treeOf } from './source/yaml.ts';
 import { looseTextOf } from '../kit/text-encoding.ts';
 
-/** A name for a cluster whose file gives none: that of the file. */
+/** The default name, derived from the file's path. */
 export function nameFrom(path: string): string {
   const base =
     path
@@ -24,7 +24,7 @@ export function nameFrom(path: string): string {
     : name;
 }
 
-/** The cluster's name, which even a file that is not right may tell. */
+/** The cluster's name. It can be read even from an invalid file. */
 export function clusterName({ path, bytes }: Source, around: FileContext, kind: FileKind): string {
   const { tree } = treeOf(looseTextOf(bytes), path);
   if (kind === 'compose') return projectName([tree], path, new Outside(path, around, [], []));

@@ -1,4 +1,4 @@
-/** A client's request and the way back to it, the same for HTTP/1.1 and HTTP/2. */
+/** A client's request and its response, the same for HTTP/1.1 and HTTP/2. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import type { Answer } from './core/router.ts';

@@ -115,7 +115,7 @@ export class VolumeHost {
     return import('./backup/index.ts');
   }
 
-  /** The engine may be away at first, or when a capture tries to unpause a container. */
+  /** The engine may be down at first, or when a capture tries to unpause a container. */
   async #keepRecovering(pauses: Pauses): Promise<void> {
     const { signal } = this.#closing;
     for (let isFirst = true, lastError = ''; !signal.aborted;) {

@@ -1,4 +1,4 @@
-/** What `skein doctor` looks at on this machine. It changes nothing but a file of its own, which it removes. */
+/** The host checks of `skein doctor`. They change nothing, except for one temporary file. */
 import {
   accessSync,
   closeSync,
@@ -22,11 +22,10 @@ import { sizeText } from '../../../shared/kit/size-text.ts';
 
 export type Finding = {
   readonly check: string;
-  /** `bad` keeps a node from working; `weak` takes something from it. */
+  /** `bad` prevents a node from working; `weak` degrades it. */
   readonly state: 'good' | 'weak' | 'bad';
-  /** What was seen. */
   readonly text: string;
-  /** What mends it; empty when nothing is the matter. */
+  /** The fix; empty if there is no problem. */
   readonly advice: string;
 };
 
@@ -36,7 +35,7 @@ export const good = (text: string): Seen => ({ state: 'good', text, advice: '' }
 export const weak = (text: string, advice: string): Seen => ({ state: 'weak', text, advice });
 const bad = (text: string, advice: string): Seen => ({ state: 'bad', text, advice });
 
-/** No certificate is older. */
+/** No certificate predates this. */
 const EPOCH_MS = Date.UTC(2026, 0, 1);
 const SYNC = { writes: 20, bytes: 4096, slowMs: 20, badMs: 200 } as const;
 const DESCRIPTORS_MIN = 65_536;
@@ -53,7 +52,7 @@ export function clock(nowMs: number): Seen {
 /** The state of a listener in /proc/net/tcp. */
 const LISTENS = '0A';
 
-/** Whether something listens on the port, at whatever address. */
+/** Whether anything listens on the port, on any address. */
 function isListened(number: number): boolean {
   const hex = number.toString(16).toUpperCase().padStart(4, '0');
   const listener = new RegExp(`^ *\\d+: [0-9A-F]+:${hex} [0-9A-F]+:0000 ${LISTENS} `, 'm');
@@ -86,12 +85,12 @@ export function hasModule(name: string): boolean {
     try {
       return new RegExp(`/${name}\\.ko`, 'm').test(readFileSync(join(folder, file), 'utf8'));
     } catch {
-      return false; // this kernel brings no list
+      return false; // this kernel has no such list
     }
   });
 }
 
-/** What each is for, and what is missing without it. */
+/** What each kernel module is needed for. */
 const MODULES = {
   overlay: 'needed to share image layers between containers',
   vxlan: 'needed for overlay networks across hosts',
@@ -118,7 +117,7 @@ export async function engine(address: string | undefined): Promise<Seen> {
       );
 }
 
-/** The folder itself, or the nearest above it that is there. */
+/** The path itself, or its nearest existing ancestor. */
 const nearest = (path: string): string =>
   existsSync(path) || path === dirname(path) ? path : nearest(dirname(path));
 
@@ -140,7 +139,7 @@ export function stateDirectory(path: string): Seen {
     : good(text);
 }
 
-/** What raft waits for at each commit: a small write that is on the disk. */
+/** Measures the latency of a small synced write, which raft needs for each commit. */
 export function diskSync(stateDir: string, nowMs: () => number): Seen {
   const path = join(nearest(stateDir), `.skein-doctor-${process.pid}`);
   const times: number[] = [];

@@ -1,4 +1,4 @@
-/** What one manager and its peers tell, as `skein cluster status` shows it. */
+/** Formats the status of a manager and its peers for `skein cluster status`. */
 import type { ManagerReport } from '../../../shared/wire/gen/operations.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import { type Column, tableOf } from './table.ts';
@@ -32,7 +32,7 @@ function snapshotText(report: ManagerReport | undefined): string {
   return snapshotIndex === 0 ? 'none' : `${snapshotIndex} (${sizeText(snapshotBytes, 'spaced')})`;
 }
 
-/** For people, without the problems. `width` is that of the terminal, if there is one. */
+/** The human-readable status, without the problems. `width` is the terminal's, if there is one. */
 export function statusText(status: ClusterStatus, width: number | undefined): string {
   const { clusterId, term, leader, members } = status;
   const led = leader === undefined ? 'no leader' : `led by ${leader.name} at ${leader.address}`;

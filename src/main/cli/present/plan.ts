@@ -1,15 +1,15 @@
-/** What a deploy changes, for people. */
+/** Formats the changes of a deploy. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
 import type { Warning } from '../../../shared/client/deploy/volume-warnings.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
-/** For people: what was changed. */
+/** The changes that were made. */
 export const summaryOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) => `${kind} ${name} ${action}`);
 
-/** The same before it happens. */
+/** The changes that are planned. */
 export const planOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) =>
     action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,

@@ -1,11 +1,11 @@
-/** Text as Docker's `inspect --pretty` lays it out: names, tabs to where values stand, a space for each level. */
+/** The layout of Docker's `inspect --pretty`: tab-aligned values, indented by one space per level. */
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
-/** What stands after a name; nothing is said of a name without any. */
+/** An entry without a value is omitted. */
 export type Value = string | number | boolean | undefined;
 
 const TAB = 8;
-/** Docker's values begin at the second stop of the tabulator. */
+/** Docker's values begin at the second tab stop. */
 const VALUE_AT = 2 * TAB;
 
 /** `Name:`, tabs, value; one space before it for each level. */

@@ -3,6 +3,5 @@ import { readFileSync } from 'node:fs';
 import { textOf } from '../../../shared/stack/source/encoding.ts';
 import { reading } from '../command-error.ts';
 
-/** Their contents. @throws CommandError that names the file */
 export const environmentFilesOf = (paths: readonly string[] = []): readonly string[] =>
   paths.map((path) => reading(`--env-file ${path}`, () => textOf(readFileSync(path), path)));

@@ -5,14 +5,14 @@ import { whyOf } from '../../../shared/kit/why.ts';
 import { dockerFile, field } from '../docker-config.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 
-/** Under which Docker Hub's credentials are kept. */
+/** The key of Docker Hub's credentials. */
 const HUB = 'https://index.docker.io/v1/';
-/** What a helper gives as the user of a token. */
+/** The user name that a credential helper returns for an identity token. */
 const TOKEN_USER = '<token>';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** `ghcr.io` of `ghcr.io/me/web:1`; a first part without dot or port is a name of Docker Hub's. */
+/** `ghcr.io` for `ghcr.io/me/web:1`. A first part without a dot or port is a Docker Hub namespace. */
 export function registryOf(image: string): string {
   const [first = '', ...rest] = image.split('/');
   const isHost = rest.length > 0 && (/[.:]/.test(first) || first === 'localhost');
@@ -54,13 +54,13 @@ function fromFile(config: unknown, server: string): object | undefined {
     : credentials(pair.slice(0, colon), pair.slice(colon + 1).replace(/\0+$/, ''), server);
 }
 
-/** Undefined where this user is not logged in: most registries give images to everybody. */
+/** Undefined if the user is not logged in, which public images do not require. */
 function knownAuth(server: string, env: Environment): string | undefined {
   let config: unknown;
   try {
     config = dockerFile(env, 'config.json');
   } catch {
-    config = undefined; // nobody has logged in yet
+    config = undefined; // no login yet
   }
   const helper =
     textOf(field(field(config, 'credHelpers'), server)) || textOf(field(config, 'credsStore'));

@@ -1,4 +1,4 @@
-/** What the way there and the way back have in common: the managers of a cluster, and changes of their roles. */
+/** What a takeover and its reversal share: listing a cluster's managers, and changing their roles. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { asFormerManager, isFormerManager } from '../../../shared/model/engine-managers.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
@@ -15,17 +15,17 @@ import { lagging } from './core/in-step.ts';
 
 const POLL_MS = 300;
 const CALL = { timeoutMs: 5000 } as const;
-/** What happens within this time is not worth a line. */
+/** Waits shorter than this are not reported. */
 const QUIET_MS = 2000;
 
 export const nameOf = ({ id, description }: Node): string => description?.hostname || id;
 const leads = ({ managerStatus }: Node): boolean => managerStatus?.leader === true;
 
 export type JourneyOptions = {
-  /** Of a manager of Skein's, which stays one for the whole way there. */
+  /** Connected to a Skein manager, which remains a manager throughout the takeover. */
   readonly cluster: Cluster;
   readonly wait: Wait;
-  /** Hears each step in words. */
+  /** Receives a progress line for each step. */
   readonly report: (line: string) => void;
 };
 
@@ -49,7 +49,7 @@ export class Journey {
     return (await this.cluster.control.ListNodes({}, CALL)).nodes;
   }
 
-  /** Managers of one make, the leader last: it hands over once, when the others have gone. */
+  /** The managers of one kind, with the leader last, so that leadership changes only once. */
   async managers(make: 'engine' | 'skein'): Promise<readonly Node[]> {
     const nodes = await this.nodes();
     return nodes
@@ -94,7 +94,7 @@ export class Journey {
     await this.#untilReady(ready);
   }
 
-  /** Resolves when the node has the role, all managers have the whole log, and who was ready is again. */
+  /** Changes a node's role. Resolves when all managers have caught up and the ready nodes have reconnected. */
   async give(node: Node, role: NodeRole): Promise<void> {
     const { control } = this.cluster;
     const subject = { reference: nameOf(node), node, role, isOwn: false };
@@ -106,12 +106,12 @@ export class Journey {
     await this.#untilReady(ready);
   }
 
-  /** Resolves when every manager has what this one has, and this one all that was decided until now. */
+  /** Resolves when all managers have applied everything committed so far. */
   async untilInStep(): Promise<void> {
     // Fixed at the first answer: under constant writes, a slower manager never has the latest entry.
     let wanted: number | undefined;
     await this.until(async () => {
-      await theCluster(this.cluster.control); // which is told only from a log that is whole
+      await theCluster(this.cluster.control); // a linearizable read, so this manager has caught up
       const status = await this.cluster.operations.Status({ withPeers: true }, CALL);
       const behind = lagging(status, (wanted ??= status.manager.appliedIndex));
       const names = behind.map(({ hostname, member }) => hostname || member.addr);
@@ -122,8 +122,8 @@ export class Journey {
   }
 
   /**
-   * Asks again and again what is missing, until nothing is. A manager that does not answer is asked again.
-   * @throws CommandError when it takes too long
+   * Polls until `missing` returns undefined, and retries if the manager is unreachable.
+   * @throws CommandError on timeout
    */
   async until(missing: () => Promise<string | undefined>): Promise<void> {
     const { timeoutMs, signal } = this.wait;
@@ -151,7 +151,7 @@ export class Journey {
     );
   }
 
-  /** Whoever lost his manager has found another one: with the last engine gone, the new ones must be reached. */
+  /** Waits for nodes that lost their manager to reconnect, which proves that they can reach the new ones. */
   async #untilReady(before: ReadonlySet<string>): Promise<void> {
     await this.until(async () => {
       const away = (await this.nodes()).filter(

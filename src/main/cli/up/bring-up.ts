@@ -1,4 +1,4 @@
-/** Brings a local cluster to what its file says, and tells what is in the way of each service that does not run. */
+/** Applies a file to a local cluster, and reports why any service does not run. */
 import {
   type Applied,
   apply,
@@ -35,14 +35,11 @@ type Options = {
 };
 
 export type BroughtUp = Applied & {
-  /** Why a service does not run, one a line. */
+  /** One line for each service that does not run, with the reason. */
   readonly missing: readonly string[];
 };
 
-/**
- * @throws CommandError when nothing runs; for a cluster file, which was written for this machine, also when one
- * service does not
- */
+/** @throws CommandError if no service runs; for a cluster file, which targets this host, if any does not */
 export async function bringUp(
   clients: Cluster & WithUploads,
   options: Options,
@@ -101,14 +98,14 @@ async function withBuilds(
   return { ...desired, services: await withBuiltImages(clients, desired, building) };
 }
 
-/** An image that cannot be had, first what it is: the engine tells the reason at length. */
+/** Rewrites a pull failure so that the image comes before the engine's long explanation. */
 const needIn = (line: string): string =>
   line.replace(
     /^(service \S+) .*No such image: (\S+) \(pulling it failed: (.*?)\)(?: \([^)]*\))?$/,
     '$1 needs the image $2, which cannot be pulled: $3',
   );
 
-/** A cluster file is taken at its word; a Compose file was written for containers. */
+/** A cluster file is used as is. A Compose file assumes containers, and may need adapting to processes. */
 async function fittingOf(control: Control, { desired, terminal }: Options): Promise<Fitting> {
   if (desired.owner.label === CLUSTER_LABEL || !(await hasOnlyProcesses(control))) {
     return { desired, needs: [] };

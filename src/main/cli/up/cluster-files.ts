@@ -1,4 +1,4 @@
-/** The file that `skein up` and `skein down` are about, and where the cluster that it makes keeps its state. */
+/** Finds the files of `skein up` and `skein down`, and the state directory of their cluster. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { BuildScope } from '../../../shared/stack/build.ts';
@@ -24,7 +24,7 @@ export const COMPOSE_NAMES = [
 const NAMES = ['cluster.yaml', ...COMPOSE_NAMES];
 
 export type ClusterFiles = {
-  /** The file; of several the first. */
+  /** The first file. */
   readonly path: string;
   readonly sources: readonly [Source, ...Source[]];
   readonly kind: FileKind;
@@ -32,9 +32,9 @@ export type ClusterFiles = {
 };
 
 /**
- * @param named the file; undefined for the one that is here
- * @param stateDir undefined for where the cluster of this name keeps it
- * @throws CommandError when it cannot be read
+ * @param named the file; undefined to search the current directory
+ * @param stateDir undefined for the default of this cluster's name
+ * @throws CommandError if the file cannot be read
  */
 export async function clusterFiles(
   named: string | undefined,
@@ -58,21 +58,21 @@ function sourceAt(path: string): Source {
   return { path, bytes: reading(`the cluster file ${path}`, () => machine.readFile(path)) };
 }
 
-/** What stands beside a Compose file that nobody named goes over it. */
+/** The override file beside a default Compose file, if there is one. */
 export const overridesOf = (path: string): readonly string[] =>
   ['yaml', 'yml']
     .map((ending) => path.replace(/\.ya?ml$/, `.override.${ending}`))
     .filter((file) => existsSync(file))
     .slice(0, 1);
 
-/** A file that says nothing of its kind is what the cluster takes it for that it has brought. */
+/** An ambiguous file keeps the kind with which its cluster was started; by default it is a Compose file. */
 async function kindSoFar(source: Source, stateDir: string | undefined): Promise<FileKind> {
   const name = clusterName(source, machine, 'cluster');
   const record = await readRecord(stateDir ?? (await stateDirFor(source.path, name)));
   return record === undefined ? 'compose' : (record.kind ?? 'cluster');
 }
 
-/** What the files wish. @throws CommandError that lists everything that is wrong with them */
+/** Loads the desired cluster. @throws CommandError with all errors */
 export function desiredCluster(
   { path, sources, kind }: ClusterFiles,
   builds?: BuildScope,

@@ -1,4 +1,4 @@
-/** What `skein up` keeps of a cluster on this machine: where it is, and which processes it is made of. */
+/** The state that `skein up` stores about a local cluster: its addresses and processes. */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { access, constants, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { CommandError } from '../command-error.ts';
 const PROCESS = v.object({
   name: v.string(),
   pid: v.pipe(v.number(), v.integer(), v.minValue(2)),
-  /** When the kernel started it: a pid alone may be somebody else's by now. */
+  /** The kernel's start time, because PIDs are reused. */
   startedAt: v.string(),
 });
 export type ProcessRecord = v.InferOutput<typeof PROCESS>;
@@ -19,7 +19,7 @@ export type ProcessRecord = v.InferOutput<typeof PROCESS>;
 const RECORD = v.object({
   name: v.string(),
   file: v.string(),
-  /** Of the file; cluster files were the only ones once. */
+  /** The kind of file. Older records lack it, and are of cluster files. */
   kind: v.optional(v.picklist(['compose', 'cluster'])),
   socket: v.string(),
   /** `host:port` at which workers reach the manager. */
@@ -29,7 +29,7 @@ const RECORD = v.object({
 });
 export type ClusterRecord = v.InferOutput<typeof RECORD>;
 
-/** Longest path that a socket's address holds, with its final zero. */
+/** The longest Unix socket path, excluding its final zero byte. */
 const SOCKET_PATH_MAX = 107;
 
 const shortHash = (text: string): string =>
@@ -74,17 +74,17 @@ export async function writeRecord(stateDir: string, record: ClusterRecord): Prom
   await writeFileAtomic(recordPath(stateDir), `${JSON.stringify(record, undefined, 2)}\n`);
 }
 
-/** Forgets the cluster: its log, its identities, its tasks' records. */
+/** Deletes the cluster's state: its raft log, identities and task records. */
 export async function removeState(stateDir: string, socket: string): Promise<void> {
   await rm(stateDir, { recursive: true, force: true });
   await rm(socket, { force: true });
 }
 
-/** The kernel's start time of a running process; undefined when there is none, or only its corpse. */
+/** The kernel's start time of a process; undefined if it does not exist or is a zombie. */
 export function startTimeOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
-    // The name, in parentheses, may hold anything; the fields after it are plain.
+    // The name, in parentheses, may contain any character, so split only what follows it.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
   } catch {
@@ -98,7 +98,7 @@ export function isAlive({ pid, startedAt }: ProcessRecord): boolean {
 
 const HOLDER = v.object({ pid: v.number(), startedAt: v.string() });
 
-/** Whether the lock's holder is still there; a lock that cannot be read has none. */
+/** The PID of the lock's holder; undefined if it has exited or the lock cannot be read. */
 async function isHeld(path: string): Promise<number | undefined> {
   const text = await readFile(path, 'utf8').catch(() => '');
   const holder = v.safeParse(v.pipe(v.string(), v.parseJson(), HOLDER), text);

@@ -1,4 +1,4 @@
-/** `skein cluster backup`: the whole state of the cluster in a file, from a manager that goes on working. */
+/** `skein cluster backup`: writes the cluster state to a file while the manager keeps running. */
 import { existsSync } from 'node:fs';
 import { Args, Flags } from '@oclif/core';
 import { millisOf } from '../../../shared/model/time.ts';

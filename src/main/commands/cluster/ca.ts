@@ -1,4 +1,4 @@
-/** `skein cluster ca`: the root certificate, and another in its place. */
+/** `skein cluster ca`: shows or rotates the root CA. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Flags } from '@oclif/core';

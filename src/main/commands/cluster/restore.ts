@@ -92,7 +92,7 @@ export class ClusterRestoreCommand extends Command {
       throw new CommandError('specify either a backup file or --from', ExitCode.USAGE);
     }
     const stateDir = flags['state-dir'];
-    // Loaded where it is needed: it brings the log and its database.
+    // Imported lazily, because it loads the raft log and LMDB.
     if (flags.images !== undefined) await requireBlobs(flags.images);
     const { assertEmpty, restore } = await import('../../restore/restore.ts');
     await using cleanup = new AsyncDisposableStack();

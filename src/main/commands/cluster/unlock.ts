@@ -29,7 +29,7 @@ export class ClusterUnlockCommand extends ClientCommand {
   }
 }
 
-/** What is typed is not shown. */
+/** Prompts for the key without echo. */
 async function asked({ err }: Terminal): Promise<string> {
   err('Unlock key: ');
   const nowhere = new Writable({ write: (_chunk, _encoding, done) => done() });

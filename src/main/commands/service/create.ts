@@ -1,4 +1,4 @@
-/** `skein service create`: describes a service, and waits until it runs. */
+/** `skein service create`: creates a service, and waits until it runs. */
 import { splitAtArgument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';

@@ -1,4 +1,4 @@
-/** `skein service ps`: the tasks of services, and why any of them is not where it should be. */
+/** `skein service ps`: lists the tasks of services, and why any of them does not run. */
 import { Flags } from '@oclif/core';
 import { listFlags } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';

@@ -1,4 +1,4 @@
-/** `skein service scale`: how many tasks services have. */
+/** `skein service scale`: sets the number of replicas. */
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';

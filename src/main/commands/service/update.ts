@@ -1,4 +1,4 @@
-/** `skein service update`: changes a service, and waits until it runs as it then is. */
+/** `skein service update`: changes a service, and waits until it has converged. */
 import { argument } from '../../cli/arguments.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -100,7 +100,7 @@ export class ServiceUpdateCommand extends ClientCommand {
 
 const isChange = (name: string): boolean => name !== 'rollback' && name !== 'with-registry-auth';
 
-/** A rollback takes the spec as it was, and would pass over any change without a word. */
+/** A rollback restores the previous spec, and would silently ignore other flags. */
 function refuseChanges(flags: Readonly<Record<string, unknown>>): void {
   const given = Object.keys(updateFlags).filter(
     (name) => isChange(name) && flags[name] !== undefined,

@@ -1,4 +1,4 @@
-/** `skein stack deploy`: brings the services of Compose files into a running cluster. */
+/** `skein stack deploy`: deploys Compose files to a running cluster. */
 import { Flags } from '@oclif/core';
 import { apply, removeKeptNetworks } from '../../../shared/client/deploy/apply.ts';
 import { argument } from '../../cli/arguments.ts';

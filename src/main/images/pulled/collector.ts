@@ -24,7 +24,7 @@ export type Order = {
   readonly nowMs: number;
 };
 
-/** Forgets the images that somebody else has removed. */
+/** Drops the ledger entries of images that were removed externally. */
 export async function pulledImages(
   { socketPath, directory }: CollectorOptions,
   signal: AbortSignal,

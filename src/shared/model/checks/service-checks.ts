@@ -16,14 +16,14 @@ import { BIND_LABEL, BIND_MODES, bindModeOf } from '../node-data.ts';
 import { DRAIN_LABEL } from '../port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
 
-/** First count that a signed 64-bit integer cannot hold. */
+/** The first count that a signed 64-bit integer cannot hold. */
 const COUNT_LIMIT = 1n << 63n;
 const PORT_MAX = 65_535;
 
 type Stored = Pick<Service, 'spec' | 'previousSpec'>;
 
 /**
- * All that is wrong with the spec, in SwarmKit's order.
+ * All validation errors of the spec, in SwarmKit's order.
  *
  * @param stored the service that the spec updates, if any
  */
@@ -100,7 +100,7 @@ function* sizeProblems(spec: ServiceSpec): Problems {
   );
 }
 
-/** Whether the service's tasks are to run to an end. */
+/** Whether the service's tasks run to completion. */
 export function isJob({ mode }: Pick<ServiceSpec, 'mode'>): boolean {
   return mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
 }

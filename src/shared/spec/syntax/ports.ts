@@ -22,10 +22,10 @@ export const PUBLISH_MODES = {
 const EXAMPLE = '8080:80, 127.0.0.1:8080:80, 53:53/udp or published=8080,target=80,mode=host';
 const PORT_MAX = 65_535;
 
-/** A port, and how it is served beyond what SwarmKit's configuration says. */
+/** A port, with the options that SwarmKit's configuration lacks. */
 export type Publication = { readonly port: PortConfig; readonly options: PortOptions };
 
-/** The parts of a port, each from the text that is written for it. */
+/** The parser for each part of a port. */
 export const PORT_PARTS = {
   target: (text: string) => integerOf(text, 1, PORT_MAX),
   published: (text: string) => integerOf(text, 0, PORT_MAX),
@@ -49,7 +49,7 @@ function rangeOf(text: string, whole: string): Range {
   return { first, count: last - first + 1 };
 }
 
-/** The ports that the text publishes; one of a range each. */
+/** Parses published ports. A range yields one entry per port. */
 export function portsOf(text: string): readonly Publication[] {
   return text.includes('=') ? [longPort(text)] : shortPorts(text);
 }
@@ -71,7 +71,7 @@ function checkedAddress(address: string, text?: string): string {
       text === undefined ? [address, '127.0.0.1'] : [`${address}" in "${text}`, EXAMPLE];
     throw notA(given, 'a node address', example);
   }
-  // Docker's words for all of them.
+  // Docker's notation for all addresses.
   return address === '0.0.0.0' || address === '::' ? '' : address;
 }
 
@@ -121,7 +121,7 @@ function longPort(text: string): Publication {
 
 type Fields = { readonly port: Partial<PortConfig>; readonly options: PortOptions };
 
-/** What the text says of a port, and nothing else. */
+/** Only the fields that the text specifies. */
 function longFields(text: string): Fields {
   let port: Partial<PortConfig> = {};
   let options = NO_PORT_OPTIONS;
@@ -154,7 +154,7 @@ function longFields(text: string): Fields {
   return { port, options };
 }
 
-/** Whether the text names this port of a service: `80` by its target, `8080:80` and fields by all they say. */
+/** Whether the text matches this port: `80` by its target, other forms by every part that they specify. */
 export function namesPort(port: PortConfig, text: string): boolean {
   if (text.includes('=')) return deepEqual({ ...port, ...longFields(text).port }, port);
   return shortPorts(text).some(
@@ -165,7 +165,7 @@ export function namesPort(port: PortConfig, text: string): boolean {
   );
 }
 
-/** A port for people: `*:8080->80/tcp`, with `(host)` where only the task's own node has it. A `count` makes it a range. */
+/** Formats a port: `*:8080->80/tcp`, with `(host)` for host mode. A `count` makes it a range. */
 export function portText(port: PortConfig, address = '', count = 1): string {
   const range = (first: number): string =>
     count === 1 ? `${first}` : `${first}-${first + count - 1}`;

@@ -1,6 +1,6 @@
 /**
- * Whether a file is a Compose file or a cluster file. It is decided here alone, and by what the file holds:
- * Compose it is, unless it says something that only cluster files say.
+ * The only place that distinguishes Compose files from cluster files. It goes by content: a file is Compose unless
+ * it uses something that only cluster files have.
  */
 import { SERVICE } from '../schema.ts';
 import type { Tree } from '../source/tree.ts';
@@ -10,7 +10,7 @@ import type { Source } from './project.ts';
 import { entriesOf, wordOf } from './trees.ts';
 import { looseTextOf } from '../../kit/text-encoding.ts';
 
-/** What only one of them has at the top. */
+/** Top-level keys that only one kind has. */
 const CLUSTER_ONLY = ['manager', 'workers'];
 const COMPOSE_ONLY = ['version', 'include', 'x-skein'];
 
@@ -19,7 +19,7 @@ export type FileKind = 'compose' | 'cluster';
 const isOfCompose = (key: string): boolean => key === 'deploy' || Object.hasOwn(SERVICE_KEYS, key);
 const isOfCluster = (key: string): boolean => Object.hasOwn(SERVICE.parts, key);
 
-/** Undefined for a file that says nothing but what both can say, and is not called `cluster.yaml`. */
+/** Undefined for a file that fits both kinds and is not called `cluster.yaml`. */
 export function fileKind({ path, bytes }: Source): FileKind | undefined {
   const { tree } = treeOf(looseTextOf(bytes), path);
   const top = entriesOf(tree);

@@ -7,10 +7,10 @@ import { encodingOf } from '../../kit/text-encoding.ts';
 const DOS_END = '\u001a';
 
 /**
- * Without its byte-order mark; a carriage return alone ends a line where nothing else does.
+ * Decodes a file without its byte-order mark. If it has no LF, a lone CR ends a line.
  *
  * @param file its name, for the error
- * @throws ConfigError when the bytes are no Unicode text: guessing a code page could change a password
+ * @throws ConfigError if the bytes are not Unicode text: guessing a code page could change a password
  */
 export function textOf(bytes: Uint8Array, file: string): string {
   if (bytes.length > FILE_BYTES_MAX) {

@@ -1,6 +1,6 @@
 /**
- * YAML as a tree of texts with their places. What YAML would quietly take out of a value, a tag or an
- * anchor that was meant as text, is an error here.
+ * Parses YAML into a tree of strings with source positions. A tag or anchor that was probably meant as text is an
+ * error, because YAML would silently drop it from the value.
  */
 import {
   type Alias,
@@ -27,21 +27,21 @@ import { needsQuotes, syntaxProblems, taken } from './syntax.ts';
 import type { Entry, MergeTag, SourcePosition, Problem, Tree } from './tree.ts';
 import { sizeText } from '../../kit/size-text.ts';
 
-/** Tags that only say what the value is anyway. */
+/** Tags that only state a value's standard type. */
 const HARMLESS_TAGS = ['str', 'int', 'float', 'bool', 'null', 'map', 'seq'].map(
   (name) => `tag:yaml.org,2002:${name}`,
 );
 
 export type Parsed = {
   readonly tree: Tree;
-  /** Whether the syntax is wrong, and the tree only what the parser makes of it. */
+  /** True after a syntax error; the tree is then the parser's best guess. */
   readonly isBroken: boolean;
   readonly problems: readonly Problem[];
 };
 
 /**
- * @param file the file's name, for the places
- * @param marks tags that mean something behind a key of this file
+ * @param file the file's name, for source positions
+ * @param marks the merge tags that this file may use
  */
 export function treeOf(text: string, file: string, marks: readonly MergeTag[] = []): Parsed {
   const excess = excessIn(text, file);
@@ -104,9 +104,9 @@ type Anchor = {
   readonly name: string;
   readonly node: ParsedNode;
   readonly tree: Tree;
-  /** How many values it stands for. */
+  /** How many values it expands to. */
   readonly size: number;
-  /** The length of its texts together. */
+  /** The total length of its strings. */
   readonly length: number;
   /** How many levels it has. */
   readonly height: number;
@@ -127,7 +127,7 @@ class Planting {
   #deepest = 0;
   /** The first limit that was exceeded. A few lines of aliases can expand to billions of values. */
   excess: Problem | undefined;
-  /** Above zero below an `x-` key, where values wait for an alias. */
+  /** Positive inside an `x-` key, whose values exist to be aliased. */
   #asides = 0;
 
   constructor(
@@ -145,8 +145,8 @@ class Planting {
   }
 
   /**
-   * @param above where the node would stand, if there is none
-   * @param mark a tag of the node that was read already
+   * @param above the position to use if `node` is null
+   * @param mark the node's tag, if it has already been read
    */
   tree(node: ParsedNode | null, above: number, mark?: MergeTag): Tree {
     if (node === null) return { kind: 'nothing', place: this.#placeAt(above) };
@@ -204,7 +204,7 @@ class Planting {
       this.#problem(start, needsQuotes(raw));
       return { kind: 'wrong', place };
     }
-    // With a tag that the parser does not know, everything is a text to it.
+    // The parser treats every value with an unknown tag as a string.
     const isNothing =
       node.value === null || (mark !== undefined && /^(?:null|~|)$/.test(node.source));
     if (!isNothing) return { kind: 'text', place, text: node.source };
@@ -247,7 +247,7 @@ class Planting {
     return this.#marks.find((mark) => mark === tag);
   }
 
-  /** What a merge key (`<<`) brings: of two entries with one name the first stays. */
+  /** Applies a merge key (`<<`). Of two entries with the same name, the first wins. */
   #merge(entries: Map<string, Entry>, from: Tree, offset: number): void {
     if (from.kind === 'list') {
       for (const item of from.items) this.#merge(entries, item, offset);
@@ -284,7 +284,7 @@ class Planting {
     return true;
   }
 
-  /** An anchor that nothing refers to was probably meant as text; before a list or keys it cannot be. */
+  /** An unused anchor was probably meant as text, unless it precedes a list or a mapping. */
   reportUnusedAnchors(): void {
     for (const { name, node, tree, isUsed } of this.#anchors) {
       if (isUsed || tree.kind === 'list' || tree.kind === 'entries') continue;

@@ -1,6 +1,6 @@
 /** CPU and memory for the last `size` slots of time. A slot's number is its start divided by its length. */
 export class Ring {
-  /** CPUs and bytes in turn; NaN in a slot without a sample. */
+  /** Alternating CPUs and bytes; NaN in a slot without a sample. */
   readonly values: Float32Array;
   readonly #size: number;
   /** The newest slot. */
