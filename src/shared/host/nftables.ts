@@ -1,6 +1,6 @@
 /**
  * Skein's nftables tables. Each is written by `nft -f -`, which applies a batch atomically, and is
- * written again when something else has deleted it, as a firewall reload does (SPEC.md, rules NFT1 to NFT3).
+ * written again when something else has deleted it, as a firewall reload does (NFT1 to NFT3).
  */
 import { NFT_NEEDS_ROOT, nftProblem, type RunNft, runNft } from './nft.ts';
 import { whyOf } from '../kit/why.ts';

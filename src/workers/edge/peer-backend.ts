@@ -1,4 +1,4 @@
-/** The tasks of another node, which forwards requests to them (../../shared/host/peers/http/peer-protocol.ts). */
+/** The tasks of another node, which forwards requests to them (src/shared/host/peers/http/peer-protocol.ts). */
 import type { ClientHttp2Stream } from 'node:http2';
 import {
   type Attempt,

@@ -5,7 +5,7 @@ import { isSea } from 'node:sea';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { callEngine } from '../../shared/host/engine-call.ts';
 
-/** The first argument with which the single binary runs `unpauseAfterCrash`; see tools/binary/entry.ts. */
+/** The first argument with which the single binary runs `unpauseAfterCrash`; see tools/binary/boot.ts. */
 const GUARD_ARGUMENT = '--unpause-containers';
 
 const CALL_TIMEOUT_MS = 60_000;

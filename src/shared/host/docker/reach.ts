@@ -1,5 +1,5 @@
 /**
- * How this host reaches a container's ingress ports (SPEC.md, rule DOC12). It uses the container's address if the
+ * How this host reaches a container's ingress ports (DOC12). It uses the container's address if the
  * engine's bridges are in this network namespace. Otherwise, as with Docker Desktop and rootless engines, the
  * engine publishes the ports on 127.0.0.1.
  */

@@ -1,6 +1,6 @@
 /**
  * The backends for a connection: local tasks as their controllers report them, and remote tasks as the leader
- * counts them (SPEC.md, rules MSH1 and MSH4). Pure.
+ * counts them (MSH1 and MSH4). Pure.
  */
 import type { OpenTask, PortSource } from '../../../lanes/mesh.ts';
 import { addressesOf } from '../../../model/port-options.ts';

@@ -1,4 +1,4 @@
-/** Weighted round robin over backends (SPEC.md, rules MSH1 and MSH2). Pure. */
+/** Weighted round robin over backends (MSH1 and MSH2). Pure. */
 import type { Backend } from './backends.ts';
 
 /** How long a backend that failed a connection is skipped, if there are others. */

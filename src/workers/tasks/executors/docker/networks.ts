@@ -229,7 +229,7 @@ export class EngineNetworks {
       const door = await this.#serve(attachment, found, old === undefined);
       if (door === undefined && isForMesh(found)) {
         const removal = await this.#remove(attachment, found.Id);
-        // No other worker was using it, so the mesh cannot serve DNS on this host.
+        // The bridge still existed, so the mesh cannot serve DNS on this host.
         if (removal === 'removed') hasNames = false;
         if (removal !== 'in use' || (await check())?.Id !== found.Id) continue;
       }

@@ -107,7 +107,7 @@ function resources(requirements: ResourceRequirements | undefined): HostConfig {
   };
 }
 
-/** Groups, privileges and namespace settings. */
+/** Groups, privileges, process limits and DNS settings. */
 function spaces(spec: ContainerSpec): HostConfig {
   return {
     GroupAdd: [...spec.groups],

@@ -22,7 +22,7 @@ export type ProcessOptions = {
   /** Where tasks keep their records, logs and working directories. */
   readonly stateDir: string;
   readonly labels: Readonly<Record<string, string>>;
-  /** Where secrets are stored. Default: the first writable tmpfs, or else the state directory. */
+  /** Where secrets are stored. Default: the first writable tmpfs, or else the temporary directory. */
   readonly filesBase?: string;
 };
 
