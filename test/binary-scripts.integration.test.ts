@@ -1,5 +1,6 @@
 /** A thread of the single file keeps each script that it loads in memory, so a script must hold only its own code. */
 import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { runInThisContext } from 'node:vm';
@@ -7,19 +8,7 @@ import { bundleDaemons, bundleFrequent } from '../tools/binary/bundle.ts';
 import { type Carrier, FREQUENT, type Main } from '../tools/binary/carrier.ts';
 import { LIBRARIES } from '../tools/binary/libraries.ts';
 
-/** What each thread may use of other threads' folders. */
-const BORROWED: Readonly<Record<string, readonly string[]>> = {
-  allocator: [],
-  companion: ['mesh', 'tasks'],
-  edge: ['mesh'],
-  http: [],
-  images: ['http'],
-  mesh: [],
-  placement: [],
-  records: ['tasks'],
-  tasks: ['mesh'],
-  volumes: ['mesh', 'tasks'],
-};
+const THREADS = readdirSync(new URL('../src/workers', import.meta.url)).toSorted();
 
 const scripts = await bundleDaemons();
 
@@ -31,15 +20,11 @@ function matches(script: string, pattern: RegExp): string[] {
 
 test("a thread's script has neither the main thread's code nor another thread", () => {
   const threads = Object.keys(scripts).flatMap((name) => /^thread-(.*)/.exec(name)?.[1] ?? []);
-  assert.deepEqual(threads.toSorted(), Object.keys(BORROWED));
-  for (const [thread, borrowed] of Object.entries(BORROWED)) {
+  assert.deepEqual(threads.toSorted(), THREADS);
+  for (const thread of THREADS) {
     const script = `thread-${thread}`;
-    assert.deepEqual(matches(script, /^src\/workers\/(\w+)\/entry\.ts$/), [thread]);
+    assert.deepEqual(matches(script, /^src\/workers\/(\w+)\//), [thread]);
     assert.deepEqual(matches(script, /^src\/main\/.*|node_modules\/(?:@oclif|lmdb|pino)\//), []);
-    const others = matches(script, /^src\/workers\/(\w+)\//).filter(
-      (folder) => folder !== thread && !borrowed.includes(folder),
-    );
-    assert.deepEqual(others, [], script);
   }
 });
 
@@ -91,7 +76,7 @@ test("each library loads, and each thread's script exports the function that Pis
     },
   };
   for (const library of Object.keys(LIBRARIES)) assert.notDeepEqual(carrier.load(library), {});
-  for (const thread of Object.keys(BORROWED)) {
+  for (const thread of THREADS) {
     const exported = carrier.load(`thread-${thread}`);
     assert.equal(typeof Reflect.get(Object(exported), 'run'), 'function', thread);
   }
