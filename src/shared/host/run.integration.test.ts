@@ -1,5 +1,10 @@
 import assert from 'node:assert/strict';
+import { mkdtempDisposable, readFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { isAlive } from '../../../test/support/run.ts';
+import { until } from '../../../test/support/until.ts';
 import { run, RunError, runSync } from './run.ts';
 
 const timeoutMs = 60_000;
@@ -23,4 +28,20 @@ test('a program is stopped by its timeout, its output limit and the signal', asy
   await assert.rejects(run('yes', [], { timeoutMs, outputBytesMax: 1000 }), RunError);
   const signal = AbortSignal.timeout(50);
   await assert.rejects(run('sleep', ['600'], { timeoutMs, signal }), { name: 'TimeoutError' });
+});
+
+test('the children of a wrapper script are stopped with it', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-run-'));
+  const file = join(directory.path, 'pid');
+  const stop = new AbortController();
+  const script = ['-c', 'sleep 100 & echo $! >"$0"; wait', file];
+  const running = assert.rejects(run('sh', script, { timeoutMs, signal: stop.signal }));
+  const pid = await until(
+    'the child runs',
+    timeoutMs,
+    async () => Number(await readFile(file, 'utf8')) || undefined,
+  );
+  stop.abort();
+  await running;
+  await until('the child has ended', timeoutMs, () => !isAlive(pid));
 });

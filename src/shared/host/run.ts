@@ -75,13 +75,19 @@ export async function run(
   const { timeoutMs, input, env, cwd, signal, outputBytesMax = OUTPUT_BYTES_MAX } = options;
   signal?.throwIfAborted();
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const child = spawn(program, args, { env, cwd });
+  // In a process group of its own, so that the children of a wrapper script can be killed too.
+  const child = spawn(program, args, { env, cwd, detached: true });
   child.on('error', (error) => reject(startError(program, error)));
   // It has not started, and may have no streams.
-  if (child.pid === undefined) return promise;
+  const { pid } = child;
+  if (pid === undefined) return promise;
   const stop = (reason: unknown): void => {
     reject(reason);
-    child.kill('SIGKILL');
+    try {
+      process.kill(-pid, 'SIGKILL');
+    } catch {
+      // The group has just ended, or belongs to another user. The caller gets `reason` either way.
+    }
     for (const stream of child.stdio) stream?.destroy();
     child.unref();
   };
