@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { BackupHeader } from '../../shared/wire/gen/operations.ts';
 import { BackupFile, writeBackup } from '../backup/backup-file.ts';
 import { credentialsOf, targetPassphraseOf } from './backup/secrets.ts';
-import { passphrasesOf } from './passphrase.ts';
+import { newPassphraseOf, passphrasesOf } from './passphrase.ts';
 import { pemFile } from './secret-file.ts';
 
 const utf16 = (text: string): Buffer => Buffer.from(`\uFEFF${text}\r\n`, 'utf16le');
@@ -25,7 +25,7 @@ test('a secret file means the same however an editor has saved it', async () => 
   const path = join(directory.path, 'secret');
   for (const [text, read, expected] of [
     ['two wörds', () => targetPassphraseOf(path), 'two wörds'],
-    ['two wörds', async () => String((await passphrasesOf(path)).at(-1)), 'two wörds'],
+    ['two wörds', async () => String(await newPassphraseOf(path)), 'two wörds'],
     ['-----A-----\nQQ==', () => pemFile('key', path), '-----A-----\nQQ==\n'],
     ['[default]\nregion = eu', () => credentialsOf(path), { AWS_DEFAULT_REGION: 'eu' }],
   ] as const) {
@@ -37,6 +37,9 @@ test('a secret file means the same however an editor has saved it', async () => 
   const random = Buffer.from([0x20, 0xff, 0x0d, 0x0a, 0x80, 0x20]);
   await writeFile(path, random);
   assert.deepEqual(await passphrasesOf(path), [random]);
+  await writeFile(path, ' \r\n');
+  await assert.rejects(newPassphraseOf(path), /is empty/);
+  assert.deepEqual(await passphrasesOf(path), [Buffer.from(' ')], 'an old backup still opens');
 });
 
 test("a backup opens with the exact bytes of the passphrase's file, or with its text", async () => {

@@ -7,7 +7,7 @@ import { contentOf, writeBackup } from '../../backup/backup-file.ts';
 import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { passphraseFlag, passphrasesOf } from '../../cli/passphrase.ts';
+import { newPassphraseOf, passphraseFlag } from '../../cli/passphrase.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 
 const WITHOUT_IMAGES =
@@ -39,7 +39,7 @@ export class ClusterBackupCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(ClusterBackupCommand);
-    const passphrase = (await passphrasesOf(flags['passphrase-file'])).at(-1);
+    const passphrase = await newPassphraseOf(flags['passphrase-file']);
     if (!flags.force && existsSync(args.file)) throw existsAlready(args.file);
     await withCluster(flags.socket, async ({ operations, images }) => {
       const { header, pieces } = await contentOf(operations.Backup({}));
