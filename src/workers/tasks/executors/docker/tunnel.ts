@@ -2,6 +2,7 @@
  * The VXLAN interface that connects a bridge of this engine to the same network on other hosts. The mesh programs
  * its entries. It exists as long as its bridge, also while no worker runs.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { run } from '../../../../shared/host/run.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import type { Plugin } from '../../../../shared/model/plugins.ts';
@@ -89,12 +90,24 @@ export async function fitToHost(network: Network, log: ExecutorLog): Promise<voi
   );
 }
 
+/** Well below the time after which a missing description counts as an outage of the engine. */
+const MTU_WAIT_MS = 2000;
+let describedMtu: number | undefined;
+
+/** The host's MTU, or the previous one if `ip` is slow. */
+async function recentHostMtu(): Promise<number> {
+  const previous =
+    describedMtu === undefined ? [] : [sleep(MTU_WAIT_MS, describedMtu, { ref: false })];
+  describedMtu = await Promise.race([hostMtu(), ...previous]);
+  return describedMtu;
+}
+
 /** The plugins with which a node describes its tunnels. */
 export async function tunnelPlugins(): Promise<readonly Plugin[]> {
   const means = (await canEncrypt()) ? ['vxlan', WIREGUARD_TUNNEL] : ['vxlan'];
   return [
     ...means.map((name) => ({ type: TUNNEL_PLUGIN, name })),
-    { type: HOST_MTU_PLUGIN, name: String(await hostMtu()) },
+    { type: HOST_MTU_PLUGIN, name: String(await recentHostMtu()) },
   ];
 }
 

@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { HOST_MTU_PLUGIN } from '../../../../shared/model/network-mtu.ts';
+import { tunnelPlugins } from './tunnel.ts';
+
+const IP = `#!/bin/sh
+while [ -e "$0.hang" ]; do sleep 0.1; done
+case "$1 $2" in
+  'route show') echo 'default via 192.0.2.1 dev eth9' ;;
+  'link show') echo '2: eth9: <UP> mtu 1400 state UP' ;;
+  *) exit 1 ;;
+esac`;
+
+test('a node describes its tunnels while ip hangs', async () => {
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-ip-'));
+  const ip = join(directory.path, 'ip');
+  await writeFile(ip, IP, { mode: 0o755 });
+  process.env['PATH'] = `${directory.path}:${process.env['PATH']}`;
+  const plugins = await tunnelPlugins();
+  assert.deepEqual(plugins.at(-1), { type: HOST_MTU_PLUGIN, name: '1400' });
+  await writeFile(`${ip}.hang`, '');
+  assert.deepEqual(await tunnelPlugins(), plugins);
+  await rm(`${ip}.hang`);
+});
