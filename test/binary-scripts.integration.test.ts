@@ -25,6 +25,7 @@ test("a thread's script has neither the main thread's code nor another thread", 
     const script = `thread-${thread}`;
     assert.deepEqual(matches(script, /^src\/workers\/(\w+)\//), [thread]);
     assert.deepEqual(matches(script, /^src\/main\/.*|node_modules\/(?:@oclif|lmdb|pino)\//), []);
+    assert.deepEqual(matches(script, /node_modules\/undici\/index\.js$/), [], 'all of undici');
   }
 });
 

@@ -14,7 +14,7 @@ const STAND_INS: readonly { readonly import: RegExp; readonly of: RegExp; readon
       // A thread starts from a file; the executable has only the text of one. Unless it has a heap limit of its
       // own, it gets that of its parent; see daemon.ts.
       import: /^node:worker_threads$/,
-      of: /\/piscina\/dist\/worker_pool\/|\/web\/upload-thread\.ts$/,
+      of: /\/piscina\/dist\/worker_pool\/|\/console\/upload-thread\.ts$/,
       is: `const threads = require('node:worker_threads');
       module.exports = { ...threads, Worker: class extends threads.Worker {
         constructor(_file, options) {
@@ -36,7 +36,7 @@ const STAND_INS: readonly { readonly import: RegExp; readonly of: RegExp; readon
     {
       // Its index loads fetch, WebSocket, caches and mocks: three times the code that the proxy uses.
       import: /^undici$/,
-      of: /\/src\/workers\//,
+      of: /\/src\//,
       is: `export { default as Pool } from 'undici/lib/dispatcher/pool.js';
       export { default as errors } from 'undici/lib/core/errors.js';`,
     },
