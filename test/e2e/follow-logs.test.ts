@@ -1,14 +1,13 @@
 /** `skein service logs --follow` while managers are killed, stopped and started again: each line once. */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { Managers } from '../support/managers.ts';
 import { killMarked } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
+import { SKEIN } from '../support/skein-command.ts';
 
-const SKEIN = join(import.meta.dirname, '../../bin/skein');
 /** Numbers its lines, many of one moment. */
 const WRITER =
   'i=0; while true; do i=$((i + 1)); echo "$i"; [ $((i % 40)) = 0 ] && sleep 0.05; done';

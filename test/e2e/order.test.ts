@@ -10,8 +10,7 @@ import { Lab } from '../support/lab.ts';
 import { processesOf } from '../support/processes.ts';
 import { type Finished, tryRunIn } from '../support/run.ts';
 import { until } from '../support/until.ts';
-
-const SKEIN = join(import.meta.dirname, '..', '..', 'bin', 'skein');
+import { SKEIN } from '../support/skein-command.ts';
 
 /** Each program writes its name when it begins, and the database when it answers. */
 const file = (directory: string): string => `

@@ -20,8 +20,8 @@ import {
   VARIABLES,
 } from '../support/stacks.ts';
 import { Undo } from '../support/undo.ts';
+import { SKEIN } from '../support/skein-command.ts';
 
-const SKEIN = join(import.meta.dirname, '..', '..', 'bin', 'skein');
 const around = { environment: VARIABLES, readFile: (path: string) => readFileSync(path) };
 
 describe('stacks', { timeout: 600_000 }, () => {

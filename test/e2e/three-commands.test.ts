@@ -19,10 +19,10 @@ import { SHOP_DIRECTORY, whyNoShop } from '../support/shop/shop.ts';
 import { SshHost, whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 
-const SKEIN = join(import.meta.dirname, '../../bin/skein.ts');
-/** Stands in for the binary, which takes too long to build. */
-const BINARY = `#!/bin/sh\nexec ${process.execPath} ${SKEIN} "$@"\n`;
+/** Stands in for the binary, so that the set-up copies only a few bytes. */
+const BINARY = `#!/bin/sh\nexec ${skeinCommand().join(' ')} "$@"\n`;
 const HOST = 'shop.example.com';
 const WAIT_MS = 180_000;
 const SETUP = ['--package=skein', '--timeout=5m'];
@@ -95,7 +95,7 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
   await laptop.sh('cp -r "$1" shop', SHOP_DIRECTORY);
   await laptop.write('shop/.env', `SHOP_HOST=${HOST}\n`);
 
-  const trySkein = (...words: readonly string[]) => laptop.try(process.execPath, SKEIN, ...words);
+  const trySkein = (...words: readonly string[]) => laptop.try(...skeinCommand(), ...words);
   async function describe(): Promise<string> {
     const tables = [['stack', 'ps', 'shop'], ['problems'], ['cert', 'ls']].map((words) =>
       trySkein(...words),

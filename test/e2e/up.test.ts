@@ -18,8 +18,7 @@ import { killMarked, programsWith } from '../support/programs.ts';
 import { tryRun } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
-
-const SKEIN = join(import.meta.dirname, '..', '..', 'bin', 'skein');
+import { SKEIN } from '../support/skein-command.ts';
 
 type Ended = { readonly code: number; readonly stdout: string; readonly stderr: string };
 

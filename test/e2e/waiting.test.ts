@@ -1,12 +1,10 @@
 /** A command that waits for a service, while the manager that it asks is killed and started again. */
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { Managers } from '../support/managers.ts';
 import { tryRun } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
-
-const SKEIN = join(import.meta.dirname, '../../bin/skein');
+import { SKEIN } from '../support/skein-command.ts';
 
 test('a wait goes on over a restart of the manager, and says so when none comes back', async () => {
   using undo = new Undo();

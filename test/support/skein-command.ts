@@ -11,3 +11,6 @@ export const TEST_BINARY: string | undefined = named === '' ? undefined : resolv
 export function skeinCommand(entry = SOURCE): readonly [string, ...string[]] {
   return entry === SOURCE && TEST_BINARY !== undefined ? [TEST_BINARY] : [process.execPath, entry];
 }
+
+/** The same as one executable: the single file, or the script that starts the source. */
+export const SKEIN: string = TEST_BINARY ?? join(import.meta.dirname, '../../bin/skein');
