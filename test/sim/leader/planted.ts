@@ -26,7 +26,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'global-start-first-loops': {
     what: 'a node’s new task is repeatedly stopped as surplus',
-    seed: 3,
+    seed: 8,
     file: PLAN,
     changes: [
       {
@@ -61,7 +61,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'paused-node-loses-its-task': {
     what: 'an update stops the task of a paused node, which gets no replacement',
-    seed: 13,
+    seed: 26,
     file: `${SERVICES}/core/survey.ts`,
     changes: [
       {
@@ -72,7 +72,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'rollback-tries-for-ever': {
     what: 'a rollback to a spec that also fails restarts its slots forever',
-    seed: 14,
+    seed: 71,
     file: `${SERVICES}/core/rules.ts`,
     changes: [
       {
@@ -84,7 +84,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'when some tasks of a service fit on no node, the others keep the old version',
-    seed: 42,
+    seed: 52,
     file: LEDGER,
     changes: [
       {
@@ -95,7 +95,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-waits-for-restarts': {
     what: 'a slot whose new task fails holds its permit until one runs',
-    seed: 5,
+    seed: 13,
     file: LEDGER,
     changes: [
       {
@@ -118,7 +118,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-without-delay': {
     what: 'the second slot of an update does not wait for its delay',
-    seed: 120,
+    seed: 131,
     file: LEDGER,
     changes: [
       {
@@ -135,7 +135,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'run-once-moves-from-a-drained-node': {
     what: 'a task without restarts is started again elsewhere when its node is drained',
-    seed: 12,
+    seed: 26,
     file: RESTART,
     changes: [
       {
@@ -272,7 +272,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'delay-ends-with-deleted-task': {
     what: 'deleting a new task ends the delay before the next slot',
-    seed: 9,
+    seed: 18,
     file: LEDGER,
     changes: [
       {
@@ -284,7 +284,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'finished-task-runs-again': {
     what: 'a task that exited with 0 is restarted under on-failure',
-    seed: 52,
+    seed: 61,
     file: RESTART,
     changes: [
       {

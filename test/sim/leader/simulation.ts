@@ -36,6 +36,8 @@ const PAUSES_MS = [10, 300, 4000, 15_000] as const;
 const MIDST_MS = [5, 50, 500] as const;
 /** After the last fault all must have come together by then. */
 const TIMEOUT_MS = 600_000;
+/** In ten seconds. A whole run has about a thousand, and a loop would take minutes of CPU time to reach the timeout. */
+const COMMITS_MAX = 5000;
 /** Then nothing is written. Longer than the longest pause between two tries; what comes later shows in few seeds. */
 const REST_MS = { most: 300_000, some: 3_600_000 } as const;
 
@@ -325,7 +327,9 @@ class Simulation {
     const { store } = this.#stage;
     for (let waitedMs = 0; store.view(unrest) !== undefined; waitedMs += 10_000) {
       assert.ok(waitedMs < TIMEOUT_MS, `${when} ${store.view(unrest)}`);
+      const index = store.appliedIndex;
       await this.#world.pass(10_000);
+      assert.ok(store.appliedIndex - index < COMMITS_MAX, `${when} the leader writes in a loop`);
     }
     if (this.#scenario !== undefined) await this.#scenario.rest();
     await this.#world.pass(60_000);
