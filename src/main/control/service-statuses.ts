@@ -14,6 +14,7 @@ import { endedByItself, hasEnded, isWanted } from '../leader/services/core/tasks
 import type { Handlers } from '../rpc/service.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
+import { wasInterrupted } from '../../shared/model/task-cause.ts';
 
 type ServiceStatus = ListServiceStatusesResponseServiceStatus;
 
@@ -110,7 +111,9 @@ function completedSlots(tasks: readonly TaskRow[], rules: Rules): ReadonlySet<Sl
 /** The nodes where a task is meant to run, or would be if it had not ended permanently. */
 function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
   const isOpen = ({ nodeId }: TaskRow): boolean => gateOf(view.nodes.get(nodeId), rules) === 'open';
-  const counting = tasks.filter((task) => isWanted(task) || (endedByItself(task) && isOpen(task)));
+  const counting = tasks.filter(
+    (task) => isWanted(task) || ((endedByItself(task) || wasInterrupted(task)) && isOpen(task)),
+  );
   return new Set(counting.map(({ nodeId }) => nodeId));
 }
 

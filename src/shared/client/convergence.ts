@@ -18,7 +18,7 @@ import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
-import { awaitsService, taskCause } from '../model/task-cause.ts';
+import { awaitsService, taskCause, wasInterrupted } from '../model/task-cause.ts';
 
 /** A snapshot of a service. */
 export type Observation = {
@@ -181,6 +181,7 @@ export class Convergence {
     const slotOf = slotsOf(service);
     for (const task of current) {
       if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
+      if (wasInterrupted(task.status)) continue;
       const slot = slotOf(task);
       this.#lastFailure = diagnoseTask(task) ?? stopped(task, 'failed');
       this.#failures.set(slot, (this.#failures.get(slot) ?? new Set()).add(task.id));

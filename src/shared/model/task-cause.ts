@@ -23,6 +23,8 @@ export const CAUSE_WORDS = {
   outOfMemory: 'out of memory',
   unhealthyContainer: 'dockerexec: unhealthy',
   unhealthyProcess: 'process: unhealthy',
+  hostRestart: 'the task ended because its host was restarted or lost power',
+  engineRestart: 'the task ended because its Docker Engine was restarted',
 } as const;
 
 const W = CAUSE_WORDS;
@@ -56,6 +58,10 @@ export type TaskCause = (typeof CAUSES_BY_TEXT)[number][0];
 /** Undefined if the task has no error, or one without a code. A task's row serves as its status. */
 export const taskCause = ({ err }: { readonly err: string }): TaskCause | undefined =>
   err === '' ? undefined : CAUSES_BY_TEXT.find(([, pattern]) => pattern.test(err))?.[0];
+
+/** Whether a task ended with its host or its Docker Engine. That says nothing about the task, so it is no crash. */
+export const wasInterrupted = ({ err }: { readonly err: string }): boolean =>
+  err.startsWith(W.hostRestart) || err.startsWith(W.engineRestart);
 
 /** The volume for whose absence a task was rejected. */
 export const missingVolumeOf = (err: string): string | undefined => MISSING.exec(err)?.[1];

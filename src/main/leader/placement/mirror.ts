@@ -18,6 +18,7 @@ import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { PlacementShapes } from './shapes.ts';
 import { type NetworkRules, NO_RULES } from './task-networks.ts';
+import { wasInterrupted } from '../../../shared/model/task-cause.ts';
 
 /** The thread placed the task, so after a refusal it requeues the task itself. */
 const DECIDED = 1;
@@ -103,7 +104,7 @@ export class PlacementMirror {
     const isStored = as === AS.held || as === AS.inactive;
     if (isStored) this.#settle(known);
     const isOver = row.state === TaskState.FAILED || row.state === TaskState.REJECTED;
-    if (isOver && this.#sent[known] === AS.held) this.#failed.push(known);
+    if (isOver && this.#sent[known] === AS.held && !wasInterrupted(row)) this.#failed.push(known);
     const node = as === AS.none || as === AS.waiting ? '' : row.nodeId;
     this.#setWant(known, as, node);
   }

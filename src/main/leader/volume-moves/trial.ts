@@ -18,7 +18,7 @@ import { volumeRecords } from '../../volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
-import { missingVolumeOf } from '../../../shared/model/task-cause.ts';
+import { missingVolumeOf, wasInterrupted } from '../../../shared/model/task-cause.ts';
 
 const { MOVE } = VolumeOperationKind;
 
@@ -66,6 +66,7 @@ function verdictOf(rows: readonly TaskRow[], sinceMs: number, nowMs: number): Ve
   const failures = rows.filter(
     (row) =>
       (row.state === TaskState.FAILED || row.state === TaskState.REJECTED) &&
+      !wasInterrupted(row) &&
       lastReportMs(row) >= sinceMs &&
       missingVolumeOf(row.err) === undefined,
   );

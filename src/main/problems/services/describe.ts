@@ -15,6 +15,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { downText, isDownProblem } from '../nodes.ts';
 import type { Found } from '../source.ts';
 import type { Finding } from './slot.ts';
+import { wasInterrupted } from '../../../shared/model/task-cause.ts';
 
 /** How long an automatic rollback is reported, unless the service changes. */
 const ROLLED_BACK_MS = 3_600_000;
@@ -104,9 +105,10 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
     const other = words?.cause === 'task-failed' ? undefined : words;
     return { cause: 'task-failed', command: logs, ...other, reason: `${reason}${end}` };
   }
-  if (words !== undefined) return words;
+  const isInterrupted = row !== undefined && wasInterrupted(row);
+  if (words !== undefined && !isInterrupted) return words;
   if (code === 'stopped') {
-    const reason = 'the task has ended, and its restart policy allows no other';
+    const reason = `${isInterrupted ? row.err : 'the task has ended'}, and its restart policy allows no other`;
     const command = skeinCommand('service', 'update', '--force', service.spec.annotations.name);
     return { cause: 'task-stopped', reason, command };
   }

@@ -21,6 +21,7 @@ import { DownNodes } from '../nodes.ts';
 import { labContext } from '../testing/context.ts';
 import { ProblemTracker } from '../tracker.ts';
 import { ServiceProblems } from './source.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 const { ANY, NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 const { ACTIVE, DRAIN } = NodeSpecAvailability;
@@ -308,5 +309,43 @@ test('[PRB7] after random faults the list equals one that is computed from scrat
     // A grace period may end in between.
     if (before === briefOf(await fleet.fromScratch())) assert.equal(kept, before, `round ${round}`);
     fleet.begin();
+  }
+});
+
+test('[PRB30] a task that ends with its host or engine is replaced at once, and uses no attempt', async () => {
+  const fleet = new Watched();
+  const restart = { condition: ON_FAILURE, maxAttempts: 1, delay: durationOf(30_000) };
+  await fleet.deploy('v1', { ...replicas(1), task: { restart } }, 2000);
+  const { hostRestart, engineRestart } = CAUSE_WORDS;
+  for (const err of [hostRestart, engineRestart, hostRestart]) {
+    await fleet.report(TaskState.FAILED, err);
+    const states = fleet.store.view(({ tasks }) => fleet.wanted.map((id) => tasks.get(id)?.state));
+    assert.deepEqual(states, [TaskState.RUNNING]);
+  }
+  assert.deepEqual(fleet.seen, ['']);
+  await fleet.report(TaskState.FAILED, 'task: non-zero exit (255)');
+  assert.equal(fleet.only.code, 'crashing');
+});
+
+test('[PRB30] a reboot in the monitor period does not pause an update', async () => {
+  const fleet = new Watched();
+  const spec = { ...replicas(1), update: { monitor: durationOf(30_000) } };
+  await fleet.deploy('v1', spec, 2000);
+  await fleet.deploy('v2', spec, 3000);
+  await fleet.report(TaskState.FAILED, CAUSE_WORDS.hostRestart);
+  await fleet.pass(60_000);
+  assert.deepEqual(fleet.seen, ['']);
+});
+
+test('[PRB30] a task that may not restart after a reboot is a problem that names the reboot', async () => {
+  for (const [mode, code] of [
+    [replicas(1), 'stopped'],
+    [JOB, 'job-failed'],
+  ] as const) {
+    const fleet = new Watched();
+    await fleet.deploy('v1', { ...mode, task: { restart: { condition: NONE } } }, 2000);
+    await fleet.report(TaskState.FAILED, CAUSE_WORDS.hostRestart);
+    assert.equal(fleet.only.code, code);
+    assert.match(fleet.only.reason, /host was restarted.*restart policy allows no/);
   }
 });

@@ -17,7 +17,7 @@ import {
 } from '../../leader/services/core/tasks.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { isDown } from '../nodes.ts';
-import { taskCause } from '../../../shared/model/task-cause.ts';
+import { taskCause, wasInterrupted } from '../../../shared/model/task-cause.ts';
 
 /** How long a task may wait before that is a problem. */
 const GRACE_MS = {
@@ -180,7 +180,9 @@ const ranMs = (row: TaskRow, before: TaskRow | undefined): number =>
   lastReportMs(row) - startableMs(row, before);
 
 /** Exit code 0 counts if it comes at once, unless a long restart delay shows that the task is periodic. */
-function hasFailed(row: TaskRow, before: TaskRow | undefined, { isJob }: Rules): boolean {
+function hasFailed(row: TaskRow, before: TaskRow | undefined, rules: Rules): boolean {
+  const { isJob } = rules;
+  if (wasInterrupted(row)) return isJob && !restartOf([row], rules).again;
   if (row.state === TaskState.FAILED || couldNotPrepare(row)) return true;
   if (row.state !== TaskState.COMPLETE || isJob || hasFinished(row)) return false;
   return restartDelayMs(row) < LOOP.shortRunMs && ranMs(row, before) < LOOP.shortRunMs;

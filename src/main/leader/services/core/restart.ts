@@ -4,6 +4,7 @@ import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wir
 import type { TaskRow } from '../../../store/view.ts';
 import type { Rules } from './rules.ts';
 import { couldNotPrepare, endedByItself, lastReportMs } from './tasks.ts';
+import { wasInterrupted } from '../../../../shared/model/task-cause.ts';
 
 export const RESTART = {
   /** Default delay between the end of a task and the start of the next. */
@@ -57,6 +58,7 @@ export function restartOf(
   if (newest === undefined) return AT_ONCE;
   const policy = newest.shared().spec.restart;
   const condition = policy === undefined ? ANY : policy.condition;
+  if (wasInterrupted(newest)) return condition === NONE ? NEVER : AT_ONCE;
   // It may have run, and must run only once. Exceptions: a global service runs again on a node that
   // returns, and a job runs to completion.
   if (!endedByItself(newest))

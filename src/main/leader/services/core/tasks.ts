@@ -9,16 +9,18 @@ import {
   TaskState,
 } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
+import { wasInterrupted } from '../../../../shared/model/task-cause.ts';
 
 /** Whether a task is meant to run, now or after a wait. */
 export const isWanted = (row: TaskRow): boolean => row.desiredState <= TaskState.COMPLETE;
 
 export const hasEnded = (row: TaskRow): boolean => row.state > TaskState.RUNNING;
 
-/** Whether a task ended on its own, rather than by shutdown, node loss or eviction. */
-export function endedByItself({ state, message }: TaskRow): boolean {
+/** Whether a task ended on its own, rather than by shutdown, node loss, a reboot or eviction. */
+export function endedByItself(row: TaskRow): boolean {
+  const { state, message } = row;
   if (state === TaskState.REJECTED) return message !== UNFIT_MESSAGE;
-  return state === TaskState.COMPLETE || state === TaskState.FAILED;
+  return state === TaskState.COMPLETE || (state === TaskState.FAILED && !wasInterrupted(row));
 }
 
 /** Whether a task completed, and its policy does not restart successful tasks. */
