@@ -10,6 +10,7 @@ import {
   NODE_LABEL_PREFIX,
   parseConstraints,
 } from '../model/constraints.ts';
+import { isDockerDiskFull } from '../model/disk-space.ts';
 import { engineOutageOf } from '../model/engine-outage.ts';
 import { HOST_ACCESS_CONSTRAINT } from '../model/host-access.ts';
 import { hasPlugin, pluginsNeededBy } from '../model/plugins.ts';
@@ -45,7 +46,10 @@ export function placementCause(task: Task, nodes: readonly Node[]): PlacementCau
   if (matching.length === 0) return unmetConstraints(task, constraints, candidates);
   const workers = matching.filter(hasExecutor);
   const usable = workers.filter((node) => outageOf(node) === undefined);
-  const cause = usable.length === 0 ? unavailable(workers, nodes) : missingPlugin(task, usable);
+  const cause =
+    usable.length === 0
+      ? unavailable(workers, nodes)
+      : (missingPlugin(task, usable) ?? fullDisks(usable));
   return cause ?? schedulerCause(task, workers.length === 0 ? matching : []);
 }
 
@@ -155,6 +159,12 @@ function referenceTo(node: Node, all: readonly Node[]): string {
   const name = nodeName(node);
   const isUnique = all.filter((other) => nodeName(other) === name).length === 1;
   return isUnique && !name.startsWith('-') ? name : node.id;
+}
+
+function fullDisks(nodes: readonly Node[]): PlacementCause | undefined {
+  if (!nodes.every((node) => isDockerDiskFull(pluginsOf(node)))) return undefined;
+  const detail = `free space in Docker's data root on ${nodeNames(nodes)}`;
+  return { code: 'no-suitable-node', detail, command: skeinCommand('top', '--nodes') };
 }
 
 function missingPlugin(task: Task, nodes: readonly Node[]): PlacementCause | undefined {

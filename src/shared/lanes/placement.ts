@@ -67,6 +67,8 @@ export type Profile = {
   readonly runtime: string;
   /** Ids of the only nodes that have the task's data; absent for any node. */
   readonly homes?: readonly string[];
+  /** ID of the node that has data which the task would leave behind on any other. */
+  readonly dataNode?: string;
   /** Present if the task may run on a home that is drained, because its data has yet to move. */
   readonly outlastsDrain?: true;
   readonly networkLimits?: readonly NetworkLimit[];
@@ -97,6 +99,8 @@ export type ToPlacement =
   | { readonly t: 'shapesGone'; readonly shapes: Int32Array }
   /** These tasks need a node. */
   | { readonly t: 'place'; readonly tasks: Int32Array; readonly shapes: Int32Array }
+  /** These nodes could not start this waiting task's predecessors, the latest first. */
+  | { readonly t: 'avoid'; readonly task: number; readonly nodes: Int32Array }
   /** These tasks have a preassigned node, which must be confirmed. */
   | {
       readonly t: 'confirm';

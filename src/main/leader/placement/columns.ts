@@ -16,6 +16,7 @@ export class PlacementColumns {
   readonly #claims: TaskClaims[] = [];
   readonly #confirm = [new Int32List(), new Int32List(), new Int32List()] as const;
   readonly #place = [new Int32List(), new Int32List()] as const;
+  readonly #avoid: ToPlacement[] = [];
 
   held(task: number, shape: number, node: number, isActive: boolean): void {
     const [tasks, shapes, nodes, active] = this.#held;
@@ -41,6 +42,10 @@ export class PlacementColumns {
     const [tasks, shapes] = this.#place;
     tasks.push(task);
     shapes.push(shape);
+  }
+
+  avoid(task: number, nodes: readonly number[]): void {
+    if (nodes.length > 0) this.#avoid.push({ t: 'avoid', task, nodes: Int32Array.from(nodes) });
   }
 
   /** Sends the batch. `shapes` sends the new tasks' shapes before the tasks. */
@@ -69,6 +74,7 @@ export class PlacementColumns {
         nodes: confirm[2].copy(),
       });
     }
+    for (const message of this.#avoid) send(message);
     if (place[0].length > 0) {
       send({ t: 'place', tasks: place[0].copy(), shapes: place[1].copy() });
     }

@@ -12,6 +12,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { PlacementColumns } from './columns.ts';
 import { claimsOf } from './facts.ts';
+import { FailedStarts, nodesThatFailed } from './failed-starts.ts';
 import { AS, meaning, type As } from './meaning.ts';
 import { PlacementNodes } from './nodes.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
@@ -59,6 +60,7 @@ export class PlacementMirror {
   /** Tasks that may need syncing, without duplicates. */
   readonly #dirty = new Int32Queue();
   readonly #failed = new Int32List();
+  readonly #failedStarts = new FailedStarts();
   #turn = 0;
   /** Whether anything was sent since the last `turn` message. */
   #owesTurn = false;
@@ -96,6 +98,7 @@ export class PlacementMirror {
   /** Records a created or updated task. */
   task(row: TaskRow): void {
     const as = meaning(row);
+    if (as === AS.none) this.#failedStarts.note(row);
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) {
       if (as !== AS.none) this.#enter(row, as);
@@ -111,6 +114,7 @@ export class PlacementMirror {
 
   /** Records a removed task. */
   taskGone(row: TaskRow): void {
+    this.#failedStarts.forget(row);
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) return;
     this.#settle(known);
@@ -357,6 +361,8 @@ export class PlacementMirror {
     this.#moveSent(number, node);
     if (want === AS.waiting) {
       columns.place(number, shape);
+      if (this.#failedStarts.has(this.shapes.serviceIdOf(shape)))
+        columns.avoid(number, this.#avoidedBy(number, view));
       return;
     }
     if (want === AS.confirming) {
@@ -368,6 +374,13 @@ export class PlacementMirror {
     const task = view.tasks.get(this.#tasks.idOf(number))?.toTask();
     const claims = claimsOf(task?.assignedGenericResources ?? []);
     if (claims.length > 0) columns.claims({ task: number, claims });
+  }
+
+  #avoidedBy(number: number, view: View): number[] {
+    const dataNode = this.shapes.dataNodeOf(this.#shape[number] ?? 0);
+    return nodesThatFailed(view, this.#tasks.idOf(number))
+      .filter((id) => id !== dataNode)
+      .flatMap((id) => this.nodes.numberOf(id) ?? []);
   }
 
   #retire(number: number): void {

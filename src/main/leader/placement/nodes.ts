@@ -48,6 +48,10 @@ export class PlacementNodes {
     if (node.tasks === 0 && !node.isSent) this.#changed.add(node);
   }
 
+  numberOf(id: string): number | undefined {
+    return this.#known.get(id)?.number;
+  }
+
   idOf(number: number): string | undefined {
     return this.#known.at(number)?.id;
   }

@@ -326,3 +326,24 @@ test('[PL70] tasks of one version that got different ports are placed each by it
     /port already in use/,
   );
 });
+
+for (const [state, message, err, next] of [
+  [TaskState.REJECTED, 'preparing', 'no space left on device', 'b'],
+  [TaskState.FAILED, 'starting', 'starting container failed: address already in use', 'b'],
+  [TaskState.FAILED, 'starting', 'task: non-zero exit (1)', 'a'],
+] as const) {
+  test(`[PL18] after "${err}" on node a, this leader and the next choose ${next}`, async () => {
+    await using cluster = new PlacementCluster();
+    for (const id of ['a', 'b']) await cluster.node(id);
+    const running = { nodeId: 'b', status: { state: TaskState.RUNNING } };
+    await cluster.tasks(await cluster.service({}), 5, running);
+    for (const isNewLeader of [true, false]) {
+      const service = await cluster.service({});
+      await cluster.tasks(service, 1, { nodeId: 'a', status: { state, message, err } });
+      const ids = await cluster.tasks(service, 1);
+      if (isNewLeader) await cluster.lead();
+      await cluster.assigned(ids);
+      assert.deepEqual(cluster.spread(ids), { [next]: 1 });
+    }
+  });
+}

@@ -104,6 +104,15 @@ export class PlacementShapes {
     return (this.#byNumber[number]?.profile.facts.generic.length ?? 0) > 0;
   }
 
+  serviceIdOf(number: number): string {
+    return this.#byNumber[number]?.serviceId ?? '';
+  }
+
+  /** The node on which tasks of the shape would leave data behind, if any. */
+  dataNodeOf(number: number): string | undefined {
+    return this.#byNumber[number]?.profile.facts.dataNode;
+  }
+
   /** Called when a service changes or is removed, which may leave its shapes unused. */
   serviceChanged(serviceId: string): void {
     for (const shape of this.#ofService.get(serviceId) ?? []) {
@@ -286,7 +295,11 @@ function limited(profile: Profile, rules: NetworkRules): Profile {
 function pinned(profile: Profile, { homes, preferred, outlastsDrain }: Pin): Profile {
   if (homes !== undefined) return { ...profile, homes, ...(outlastsDrain && { outlastsDrain }) };
   if (preferred === undefined) return profile;
-  return { ...profile, preferences: [`affinity=node.id==${preferred}`, ...profile.preferences] };
+  return {
+    ...profile,
+    dataNode: preferred,
+    preferences: [`affinity=node.id==${preferred}`, ...profile.preferences],
+  };
 }
 
 /** Whether this is the service's current version, which may get new tasks at any time. */

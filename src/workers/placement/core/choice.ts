@@ -17,6 +17,9 @@ const PASSING_COST = 3;
 /** An exclusive upper bound on replica counts. */
 const REPLICAS_MAX = 2 ** 31;
 
+/** A taint is the avoidance above these bits, and the failures in them. */
+const FAILURE_BITS = 8;
+
 export class Choice {
   readonly nodes: NodeTable;
   readonly #tally: Tally;
@@ -117,6 +120,16 @@ export class Choice {
     if (this.replicas(node) === 0) this.#marked[this.#markedCount++] = node;
     this.#taint[node] = failures;
     this.#hasTaint = true;
+  }
+
+  /** Ranks the node after all with a lower avoidance. Call it after `setTaint`, once per node. */
+  avoid(node: number, avoidance: number): void {
+    if (this.taint(node) === 0) this.setTaint(node, avoidance << FAILURE_BITS);
+    else this.#taint[node]! += avoidance << FAILURE_BITS;
+  }
+
+  avoidance(node: number): number {
+    return this.taint(node) >> FAILURE_BITS;
   }
 
   /** Counts one more task of the service on the node. @returns the tally's entry */

@@ -17,6 +17,7 @@ export type CompiledProfile = {
   readonly plugins: readonly Plugin[];
   readonly runtime: string;
   readonly homes: readonly string[] | undefined;
+  readonly dataNode?: string | undefined;
   readonly outlastsDrain?: true;
   readonly networkLimits?: readonly NetworkLimit[];
   readonly host?: HostNeeds | undefined;
@@ -71,6 +72,7 @@ export function compileProfile(profile: Profile): CompiledProfile {
     host,
     networkLimits,
     profile.outlastsDrain,
+    profile.dataNode,
   ];
   const ofTaking = [nanoCpus, memoryBytes, generic, hostPorts];
   return {
@@ -79,6 +81,7 @@ export function compileProfile(profile: Profile): CompiledProfile {
     plugins,
     runtime,
     homes,
+    dataNode: profile.dataNode,
     ...(profile.outlastsDrain && { outlastsDrain: true }),
     networkLimits,
     host,

@@ -13,6 +13,9 @@ import type { PackedLeaf } from './packed-leaf.ts';
 
 export type Branch = Leaf | PackedLeaf | Fork;
 
+/** Exceeds every `branchRank`. */
+const AVOIDANCE_RANK = 2 ** 28;
+
 export class Fork {
   readonly parent: Fork | undefined;
   readonly branches = new Map<string, Branch>();
@@ -30,6 +33,7 @@ export class Fork {
   /** Indices of the branches that can take a task. */
   #heap = new Int32Array(0);
   #size = 0;
+  #choice: Choice | undefined;
 
   constructor(parent: Fork | undefined, by: Level['by']) {
     this.parent = parent;
@@ -38,6 +42,7 @@ export class Fork {
 
   /** Starts a search in this branch and all below it. */
   begin(choice: Choice): void {
+    this.#choice = choice;
     this.count = 0;
     this.#size = 0;
     for (const branch of this.branches.values()) branch.begin(choice);
@@ -91,8 +96,11 @@ export class Fork {
   /** Records a branch's ranks; false if it can take no task. */
   #check(index: number): boolean {
     const branch = this.#open[index];
-    if (branch === undefined || branch.peek() < 0) return false;
-    this.#places[index] = branchRank(this.#by, this.#values[index] ?? '', branch.count);
+    const node = branch?.peek() ?? -1;
+    if (branch === undefined || node < 0) return false;
+    this.#places[index] =
+      (this.#choice?.avoidance(node) ?? 0) * AVOIDANCE_RANK +
+      branchRank(this.#by, this.#values[index] ?? '', branch.count);
     this.#grades[index] = branch.grade;
     this.#ranks[index] = branch.rank;
     return true;

@@ -1,5 +1,6 @@
 /**
- * The complete order in which eligible nodes get tasks.
+ * The complete order in which eligible nodes get tasks. Nodes that a task avoids (`Choice.avoid`) come
+ * after all others.
  *
  * 1. The service's preferences, outermost first. Each splits the nodes into branches, and
  *    `branchRank` picks one. Ties go to the branch with the better node.

@@ -734,3 +734,52 @@ test('[PL10] a service is spread evenly while the cluster grows node by node', (
   const nodes = bench.decide();
   for (const half of [nodes.slice(0, 100), nodes.slice(100)]) assert.equal(new Set(half).size, 100);
 });
+
+test('[PL18] a task avoids the nodes that could not start it, whatever it prefers', () => {
+  const zones = ['a', 'b', 'c'].map((zone) => nodeFacts({}, { labels: { zone } }));
+  for (const preferences of [
+    [],
+    ['pack'],
+    ['node.labels.zone'],
+    ['affinity=node.labels.zone==a'],
+  ]) {
+    const nodeFor = (avoided: number[], nodes = zones): number[] => {
+      const bench = new Bench(nodes);
+      const shape = bench.shape({ preferences });
+      if (nodes.length > 1) bench.hold(shape, 2);
+      const [task = -1] = bench.place(shape);
+      bench.placer.apply({ t: 'avoid', task, nodes: Int32Array.from(avoided) });
+      return bench.decide();
+    };
+    assert.deepEqual(nodeFor([0, 1]), [2]);
+    assert.deepEqual(nodeFor([2, 0]), [1]);
+    assert.notDeepEqual(nodeFor([0, 1, 2]), [0]);
+    assert.deepEqual(nodeFor([0], zones.slice(0, 1)), [0], 'no other node can take it');
+  }
+});
+
+test('[PL18] other tasks of the service avoid nothing, and any number of retries is placed', () => {
+  const bench = new Bench([nodeFacts(), nodeFacts()]);
+  const shape = bench.shape();
+  const avoid = (task = -1): void =>
+    bench.placer.apply({ t: 'avoid', task, nodes: Int32Array.of(0) });
+  avoid(bench.place(shape, 4)[2]);
+  assert.deepEqual(bench.decide(), [0, 1, 1, 0]);
+  for (const task of bench.place(shape, 300)) avoid(task);
+  assert.equal(bench.decide().length, 300);
+});
+
+const withDisk = (name: string): NodeFacts => nodeFacts({ plugins: [{ type: 'Disk', name }] });
+
+test('[PL82] a node without space for Docker takes tasks again when it has some', () => {
+  const full = withDisk('docker full');
+  assert.equal(outcome({}, [full, withDisk('state full')]), 1);
+  assert.equal(outcome({ dataNode: full.subject.id }, [full]), 0);
+  const bench = new Bench([full]);
+  bench.confirm(bench.shape(), 0);
+  bench.place(bench.shape());
+  const reason = 'no disk space for Docker on 1 node';
+  assert.deepEqual(bench.explain(), [reason, `no suitable node (${reason})`]);
+  bench.node(0, withDisk('docker low'));
+  assert.deepEqual(bench.decide(), [0, 0]);
+});

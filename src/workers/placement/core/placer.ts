@@ -29,6 +29,12 @@ const CONFIRMING = 0;
 /** Maximum decisions per turn. */
 const DECISIONS_MAX = 65_536;
 
+/**
+ * Tasks of a shape that avoid nodes in one turn. Each needs its own search. When more fail at once,
+ * either the service is at fault or the nodes are tainted.
+ */
+const AVOIDING_MAX = 100;
+
 /** What a turn decided. */
 export type Outcome = {
   /** `tasks[i]` goes to `nodes[i]`. */
@@ -51,6 +57,8 @@ export class Placer {
   readonly #shapes = new Shapes();
   readonly #tally = new Tally();
   readonly #failures = new FailureLog();
+  /** By task: the nodes that could not start its predecessors. */
+  readonly #avoided = new Map<number, Int32Array>();
   readonly #holdings: Holdings;
   readonly #search: Search;
   readonly #explainer: Explainer;
@@ -99,6 +107,9 @@ export class Placer {
         return;
       case 'place':
         return this.#place(message.tasks, message.shapes);
+      case 'avoid':
+        for (const node of message.nodes) this.#nodes.ensure(node);
+        return void this.#avoided.set(message.task, message.nodes);
       case 'confirm':
         return this.#confirm(message);
       case 'held':
@@ -216,6 +227,7 @@ export class Placer {
         assert.fail(`task ${task} is not known`);
     }
     this.#tasks.leave(task);
+    if (this.#avoided.size > 0) this.#avoided.delete(task);
   }
 
   #waitNoMore(task: number): void {
@@ -339,9 +351,34 @@ export class Placer {
   }
 
   #placeShape(shape: number, nowMs: number, limit: number): number {
+    if (this.#avoided.size === 0) return this.#placeFirst(shape, nowMs, limit);
+    let placed = 0;
+    for (let avoiding = 0; placed < limit && avoiding < AVOIDING_MAX;) {
+      const first = this.#tasks.first(this.#shapes.queue(shape));
+      const avoided = this.#avoided.get(first);
+      if (avoided !== undefined) avoiding++;
+      const wanted = avoided === undefined ? this.#countUntilAvoiding(first, limit - placed) : 1;
+      const count = this.#placeFirst(shape, nowMs, wanted, avoided);
+      placed += count;
+      if (count < wanted) return placed;
+    }
+    return placed + this.#placeFirst(shape, nowMs, limit - placed);
+  }
+
+  /** Counts the queue's tasks from `first` up to the next one that avoids nodes. */
+  #countUntilAvoiding(first: number, limit: number): number {
+    let count = 0;
+    for (let task = first; count < limit && !this.#avoided.has(task); count++)
+      task = this.#tasks.next(task);
+    return count;
+  }
+
+  /** Places the first tasks of the shape's queue in one search. */
+  #placeFirst(shape: number, nowMs: number, limit: number, avoided?: Int32Array): number {
     if (limit === 0) return 0;
-    if (limit === 1 && this.#search.isLone(shape)) return this.#placeLone(shape);
-    const picks = this.#search.run(shape, nowMs, limit);
+    if (limit === 1 && avoided === undefined && this.#search.isLone(shape))
+      return this.#placeLone(shape);
+    const picks = this.#search.run(shape, nowMs, limit, avoided);
     if (picks.length < limit) this.#exhaust(shape);
     const from = this.#placedTasks.length;
     this.#tasks.holdFirst(this.#shapes.queue(shape), picks, this.#placedTasks);

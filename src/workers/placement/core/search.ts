@@ -48,19 +48,20 @@ export class Search {
   }
 
   /** Picks nodes for up to `limit` tasks of the shape: fewer when no node can take another. */
-  run(shape: number, nowMs: number, limit: number): Picks {
+  run(shape: number, nowMs: number, limit: number, avoided?: Int32Array): Picks {
     const picks = this.#picks;
     const nodes = this.#nodes;
     const profile = this.#shapes.profile(shape);
     const choice = this.#choice;
-    let { root } = this.#goOn(shape, limit) ?? this.#begin(shape, { nowMs, tasks: limit });
+    if (avoided !== undefined) this.#end();
+    let { root } = this.#goOn(shape, limit) ?? this.#begin(shape, { nowMs, tasks: limit, avoided });
     picks.clear();
     while (picks.length < limit) {
       const node = root.peek();
       if (node < 0) break;
       // Another branch has taken the ports, on a node of the same host.
       if (!nodes.portsFree(node, profile.hostPorts)) {
-        ({ root } = this.#begin(shape, { nowMs, tasks: limit - picks.length }));
+        ({ root } = this.#begin(shape, { nowMs, tasks: limit - picks.length, avoided }));
         continue;
       }
       picks.add(node, choice.gain(node));
@@ -140,7 +141,11 @@ export class Search {
 
   #begin(
     shape: number,
-    { nowMs, tasks }: { readonly nowMs: number; readonly tasks: number },
+    {
+      nowMs,
+      tasks,
+      avoided,
+    }: { readonly nowMs: number; readonly tasks: number; readonly avoided: Int32Array | undefined },
   ): Pool {
     this.#end();
     const choice = this.#choice;
@@ -152,6 +157,8 @@ export class Search {
     for (const [node, failures] of this.#failures.tainted(shape, nowMs)) {
       choice.setTaint(node, failures);
     }
+    // If every node has failed, the task still leaves the node of its last attempt.
+    avoided?.forEach((node, at) => choice.avoid(node, at === 0 ? 2 : 1));
     this.#addMarked(pool);
     if (pool.root instanceof Fork) pool.root.ready();
     this.#pool = pool;

@@ -1,0 +1,21 @@
+/** When a node's disk is low or full, and how the node says so in the plugin list of its description. */
+import type { Plugin } from './plugins.ts';
+
+/** Its name is the kind of disk and its level, such as `docker full`. */
+export const DISK_PLUGIN = 'Disk';
+
+/** The limits are higher for a disk that was below them, so that a disk near a limit does not keep changing. */
+export const isLow = (freeShare: number, wasLow: boolean): boolean =>
+  freeShare < (wasLow ? 0.12 : 0.1);
+
+/** Full means too little for a new container, so the limit does not grow with a large disk. */
+export const isFull = (freeBytes: number, totalBytes: number, wasFull: boolean): boolean =>
+  freeBytes < Math.min(64 << 20, totalBytes * 0.05) * (wasFull ? 2 : 1);
+
+export const diskPlugin = (disk: { readonly kind: string; readonly full: boolean }): Plugin => ({
+  type: DISK_PLUGIN,
+  name: `${disk.kind} ${disk.full ? 'full' : 'low'}`,
+});
+
+export const isDockerDiskFull = (plugins: readonly Plugin[] | undefined): boolean =>
+  plugins?.some(({ type, name }) => type === DISK_PLUGIN && name === 'docker full') ?? false;
