@@ -12,6 +12,8 @@ const PAUSE = { minimumMs: 1000, bytesPerMs: 100 } as const;
 export type CacheFileOptions = {
   readonly directory: string;
   readonly name: string;
+  /** What the file holds, for the daemon log; by default routes. */
+  readonly content?: string;
   readonly key: Uint8Array;
   readonly encode: () => Uint8Array;
   readonly log: Log;
@@ -62,7 +64,7 @@ export class CacheFile {
   }
 
   async #write(): Promise<void> {
-    const { name, encode, log } = this.#options;
+    const { name, content = 'routes', encode, log } = this.#options;
     // The threads get a change before the disk does.
     await new Promise(setImmediate);
     this.#isQueued = false;
@@ -76,7 +78,7 @@ export class CacheFile {
     } catch (error) {
       this.#isDirty = true;
       const fields = { file: this.path, reason: whyOf(error) };
-      if (!this.#hasFailed) log.warn(fields, 'cannot save the routes; retrying');
+      if (!this.#hasFailed) log.warn(fields, `cannot save the ${content}; retrying`);
       this.#hasFailed = true;
     }
   }

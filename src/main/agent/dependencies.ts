@@ -1,7 +1,9 @@
-/** The secrets and configs of this node's tasks, which are kept only in memory. */
+/** The secrets and configs of this node's tasks. Secrets are kept only in memory. */
 import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
 
 export class Dependencies {
+  /** Called for each assignment message, with all configs. */
+  onConfigs: ((configs: Iterable<Config>) => void) | undefined;
   readonly #secrets = new Map<string, Secret>();
   readonly #configs = new Map<string, Config>();
 
@@ -27,5 +29,6 @@ export class Dependencies {
   changeConfigs(put: readonly Config[], drop: readonly string[]): void {
     for (const config of put) this.#configs.set(config.id, config);
     for (const id of drop) this.#configs.delete(id);
+    this.onConfigs?.(this.configs());
   }
 }

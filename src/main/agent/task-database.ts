@@ -1,7 +1,7 @@
 /**
  * Stores this node's tasks in LMDB, so that a restarted worker resumes them (AGT3). Statuses are
  * stored separately, because they change often and the local status outranks the manager's copy.
- * Secrets and configs are never stored.
+ * Secrets and configs are not stored here.
  *
  * Everything is encrypted: a spec contains environment variables, and a status may contain the
  * process's output.

@@ -23,6 +23,7 @@ import {
   type ExecutorChoice,
   type FromTasks,
   type NodeCalls,
+  type ResumeDecision,
   type TaskThreadData,
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
@@ -80,6 +81,13 @@ export type TaskThreadsOptions = {
   readonly onImageEndpoint?: () => Promise<string>;
   /** A task has stopped, and is removed when this resolves. Never rejects. */
   readonly beforeRemoval?: ((taskId: string) => Promise<void>) | undefined;
+  /** The tasks that a reboot has ended, and whether this node starts one again. */
+  readonly reboot?:
+    | {
+        readonly taskIds: ReadonlySet<string>;
+        decide(taskId: string): Promise<ResumeDecision>;
+      }
+    | undefined;
   /** These tasks have been removed from the host. */
   readonly onRemoved: (ids: readonly string[]) => void | Promise<void>;
 };
@@ -106,7 +114,7 @@ export class TaskThreads implements AsyncDisposable {
   readonly #removing = new Set<string>();
   readonly #logs = new Map<number, TaskLogs>();
   #nextSubscription = 1;
-  /** Secrets and configs are not stored: after a restart they are unknown until a complete assignment. */
+  /** After a restart, the set of secrets and configs is unknown until a complete assignment. */
   #hasDependencies = false;
   #describing: PromiseWithResolvers<NodeDescription> | undefined;
 
@@ -118,6 +126,7 @@ export class TaskThreads implements AsyncDisposable {
       labels: Object.entries(options.labels ?? {}),
       executor: options.executor,
       asksBeforeRemoval: options.beforeRemoval !== undefined,
+      rebootedTaskIds: [...(options.reboot?.taskIds ?? [])],
       threads,
     };
     this.#options = options;
@@ -349,12 +358,13 @@ export class TaskThreads implements AsyncDisposable {
   }
 
   #handlers(): Handlers<NodeCalls> {
-    const { source, onBridge, onSocket, onImageEndpoint, beforeRemoval } = this.#options;
+    const { source, onBridge, onSocket, onImageEndpoint, beforeRemoval, reboot } = this.#options;
     return {
       bridge: (bridge) => onBridge?.(bridge) ?? false,
       endingAmong: (ids) => endingAmong(source.tasks(), ids),
       socket: (mode) => onSocket?.(mode) ?? NO_MANAGER,
       beforeRemoval: (id) => beforeRemoval?.(id),
+      resume: (id) => reboot?.decide(id) ?? { resumes: false },
       imageEndpoint: () =>
         (onImageEndpoint?.() ?? Promise.reject(new Error('the node has none'))).catch(
           (cause: unknown) => {

@@ -77,6 +77,8 @@ export type ComponentContext = {
   readonly listen: { readonly host: string };
   /** Absent if the manager has no HTTP listener. */
   readonly httpListener?: (() => GetListenerResponse) | undefined;
+  /** The tasks that should run on this node and do not, with the causes. */
+  readonly stoppedTasks?: (() => readonly string[]) | undefined;
   readonly pluginDirectories?: readonly string[] | undefined;
   /** With the host's clock, which certificates use. */
   readonly env: Env;

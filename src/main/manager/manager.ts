@@ -62,6 +62,8 @@ export type ManagerOptions = {
   readonly controlSocket: string;
   /** Absent if the manager has no HTTP listener. */
   readonly httpListener?: (() => GetListenerResponse) | undefined;
+  /** The tasks that should run on this node and do not, with the causes. */
+  readonly stoppedTasks?: (() => readonly string[]) | undefined;
   readonly tickMs: number;
   /** In ticks; those of the raft core when not given. */
   readonly raft?: { readonly heartbeatTicks: number; readonly electionTicks: number };

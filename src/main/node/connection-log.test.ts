@@ -36,7 +36,7 @@ test('[NODE31] each outage is one warning and one line at its end; a short gap i
     fail(100, 'timed out');
     connection.opened(ADDRESS);
     assert.deepEqual(lines.splice(0), [
-      `cannot reach a manager; tasks keep running, retrying {"address":"${ADDRESS}","reason":"refused"}`,
+      `cannot reach a manager; running tasks are not stopped, retrying {"address":"${ADDRESS}","reason":"refused"}`,
       `connected to a manager again {"address":"${ADDRESS}"}`,
     ]);
   }

@@ -10,7 +10,7 @@ const JOIN_AGAIN =
   'run "skein leave" on this host, then start the node with --join-addr and a current --join-token';
 
 const WARNINGS = {
-  unreachable: 'cannot reach a manager; tasks keep running, retrying',
+  unreachable: 'cannot reach a manager; running tasks are not stopped, retrying',
   removed: `this node was removed from the cluster or is unknown to it, and must join again: ${JOIN_AGAIN}`,
   untrusted:
     'cannot verify the manager: its root CA is not the one that this node trusts. If the root CA was rotated ' +

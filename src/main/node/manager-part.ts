@@ -54,6 +54,8 @@ export type ManagerPartOptions = {
   readonly settings: ManagerSettings;
   /** Absent if the manager has no HTTP listener. */
   readonly httpListener?: (() => GetListenerResponse) | undefined;
+  /** The tasks that should run on this node and do not, with the causes. */
+  readonly stoppedTasks?: (() => readonly string[]) | undefined;
   /** Used only when bootstrapping a cluster. */
   readonly availability: NodeSpecAvailability;
   readonly env: Env;
@@ -113,6 +115,7 @@ export class ManagerPart {
     const { Manager } = await import('../manager/manager.ts');
     const manager = await Manager.open({
       ...settings,
+      stoppedTasks: this.#options.stoppedTasks,
       httpListener: this.#options.httpListener,
       security,
       raftLog,

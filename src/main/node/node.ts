@@ -346,6 +346,7 @@ export class Node {
       remotes: this.#remotes,
       joinAddress: this.#options.join?.address,
       settings,
+      stoppedTasks: () => this.#worker?.reboot?.stoppedTasks() ?? [],
       httpListener: this.console?.describe,
       availability,
       env,

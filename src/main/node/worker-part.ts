@@ -45,6 +45,9 @@ import { MeshFile } from '../mesh/mesh-file.ts';
 import { type MeshSettings, NodeMesh } from '../mesh/node.ts';
 import { type NodeOffer, withOffer, withRefusals } from './offer.ts';
 import { writePeers } from './peers-file.ts';
+import { Reboot } from '../agent/reboot.ts';
+import { readBootId, ResumeFile } from '../agent/resume-file.ts';
+import { REAL_TURNS } from '../kit/turns.ts';
 
 const SOCKET = '/var/run/docker.sock';
 
@@ -94,6 +97,7 @@ export class WorkerPart implements Component {
   mesh: NodeMesh | undefined;
   volumes: VolumeAgent | undefined;
   telemetry: Telemetry | undefined;
+  reboot: Reboot | undefined;
   /** The Docker Engine that runs this node's tasks, if one does. */
   engineSocket: string | undefined;
   readonly #options: WorkerOptions;
@@ -128,6 +132,7 @@ export class WorkerPart implements Component {
     const executor = await settleExecutor(this.#options.executor, context);
     const runsContainers = executor?.kind === 'docker';
     if (runsContainers) this.#transferSocket = transferSocketIn(this.#directory);
+    await this.#openReboot(database);
     await this.#startMesh(runsContainers);
     if (runsContainers) this.mesh?.restoreNames(database.all());
     if (executor && executor.kind !== 'simulated') await this.#startRecords(executor, database);
@@ -135,6 +140,7 @@ export class WorkerPart implements Component {
     const controllers = await this.#startControllers(executor, database);
     await this.#startLinks();
     await this.#startAgent(database, this.mesh?.guard(controllers) ?? controllers);
+    this.reboot?.start();
     onFailure.move();
   }
 
@@ -148,6 +154,22 @@ export class WorkerPart implements Component {
     const others = remotes.peers().filter(({ nodeId }) => nodeId !== security.identity.nodeId);
     const addresses = [ownManager(), ...others.map(({ addr }) => addr), this.#usedJoinAddress];
     this.#links?.setManagers(addresses.filter((address) => address !== undefined));
+  }
+
+  async #openReboot(database: TaskDatabase): Promise<void> {
+    const { taskKey: key, log } = this.#options;
+    const bootId = await readBootId();
+    const file = await ResumeFile.open({ directory: this.#directory, key, bootId, log });
+    const reboot = (this.reboot = new Reboot({ database, file, turns: REAL_TURNS, log }));
+    this.#dependencies.onConfigs = (configs) => file.save(configs);
+    await this.#components.start({
+      name: 'reboot',
+      stop: () => {
+        reboot.stop();
+        return file.close();
+      },
+      onNode: () => reboot.cancel(),
+    });
   }
 
   async #startLinks(): Promise<void> {
@@ -249,7 +271,8 @@ export class WorkerPart implements Component {
       services: [...nodeLogServices(telemetry), nodeUsageService(telemetry)],
       start: async () => {
         await telemetry.start();
-        for (const { bytes } of database.all()) tasks.restore(bytes);
+        for (const { id, bytes } of database.all())
+          tasks.restore(bytes, this.reboot?.taskIds.has(id));
       },
       stop: () => telemetry.stop(),
       onStatuses: (updates) => {
@@ -298,6 +321,7 @@ export class WorkerPart implements Component {
         offer,
       ),
       threads: taskThreads,
+      reboot: this.reboot,
       onSocket: this.#options.onSocket,
       onImageEndpoint: async () => (await this.#loadImageEndpoint()).address(),
       beforeRemoval: telemetry?.hasLogStore === true ? (id) => telemetry.drain(id) : undefined,

@@ -18,6 +18,8 @@ export type ProblemsContext = {
   readonly log: Log;
   /** Resolves when a leader has confirmed that the store is up to date. */
   readonly confirmRead: (signal: AbortSignal) => Promise<void>;
+  /** The tasks that should run on this node and do not, with the causes. */
+  readonly stoppedTasks?: (() => readonly string[]) | undefined;
   /** Calls this manager's API, which relays to the leader where needed. */
   readonly call: (call: LocalCall) => Promise<void>;
   /** Asks the nodes which tags mean different images to the tasks of a service. */

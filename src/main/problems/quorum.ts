@@ -17,7 +17,20 @@ const UNREACHABLE_GRACE_MS = 10_000;
 
 const command = skeinCommand('cluster', 'status');
 
-type Context = Pick<ProblemsContext, 'confirmRead' | 'turns' | 'nowMs' | 'clusterId'>;
+type Context = Pick<
+  ProblemsContext,
+  'confirmRead' | 'turns' | 'nowMs' | 'clusterId' | 'stoppedTasks'
+>;
+
+const TASKS_NAMED_MAX = 20;
+
+function effectOf(stopped: readonly string[]): string {
+  if (stopped.length === 0)
+    return 'running tasks continue, but none is replaced and nothing can be changed';
+  const more = stopped.length - TASKS_NAMED_MAX;
+  const names = [...stopped.slice(0, TASKS_NAMED_MAX), ...(more > 0 ? [`and ${more} more`] : [])];
+  return `no task is replaced and nothing can be changed. Not running on this host: ${names.join(', ')}`;
+}
 
 export class QuorumSource implements ProblemSource {
   readonly subject = 'the quorum';
@@ -65,7 +78,7 @@ export class QuorumSource implements ProblemSource {
     if (this.#lostAtMs === undefined) return { found: [] };
     const reason =
       'this manager has no contact with a leader. Unless a majority of the managers can reach ' +
-      'each other, running tasks continue, but none is replaced and nothing can be changed';
+      `each other, ${effectOf(this.#context.stoppedTasks?.() ?? [])}`;
     const cluster = {
       kind: 'cluster',
       objectId: this.#context.clusterId,

@@ -23,6 +23,8 @@ export class AssignedTasks {
   readonly #telemetry: Telemetry;
   readonly #executor: Runtime;
   readonly #awaitsRunning: boolean;
+  /** Containers that may start again. The thread would take their logs for complete. */
+  readonly #rebooted = new Set<string>();
 
   /** @param awaitsRunning `running` is called for each container, so the thread need not poll one that is starting */
   constructor(telemetry: Telemetry, executor: Runtime, { awaitsRunning = false } = {}) {
@@ -32,13 +34,17 @@ export class AssignedTasks {
   }
 
   /** A task from the task database, with its stored status. */
-  restore(bytes: Uint8Array): void {
+  restore(bytes: Uint8Array, wasRebooted = false): void {
     const task = Task.decode(bytes);
     const recorded = this.#recorded(task, task.status);
-    if (recorded !== undefined) this.#telemetry.put(recorded);
+    if (recorded === undefined) return;
+    if (!wasRebooted || !this.#awaitsRunning) return this.#telemetry.put(recorded);
+    this.#rebooted.add(task.id);
+    this.#telemetry.hold(recorded);
   }
 
   update(taskId: string, status: TaskStatus, stored: () => Uint8Array | undefined): void {
+    if (this.#rebooted.has(taskId) && !hasEnded(status)) return;
     const known = this.#telemetry.task(taskId);
     const bytes = known === undefined && mayHaveStarted(status) ? stored() : undefined;
     const task = known ?? (bytes && this.#recorded(Task.decode(bytes), status));
@@ -48,6 +54,7 @@ export class AssignedTasks {
   }
 
   running(taskId: string, running: RunningContainer): void {
+    this.#rebooted.delete(taskId);
     const task = this.#telemetry.task(taskId);
     if (task?.place.kind !== 'container') return;
     this.#telemetry.put({ ...task, place: { ...task.place, running } });

@@ -60,6 +60,8 @@ export type TaskThreadData = {
   readonly threads: number;
   /** Call `beforeRemoval` before removing a task. */
   readonly asksBeforeRemoval?: boolean;
+  /** The tasks that had not ended when the host went down, if it has rebooted. */
+  readonly rebootedTaskIds?: readonly string[];
 };
 
 /** What the main thread calls on a controller thread. */
@@ -80,7 +82,14 @@ export type NodeCalls = {
   imageEndpoint(): string;
   /** The task has stopped. Returns when it may be removed: the log store has read its log to the end. */
   beforeRemoval(taskId: string): void;
+  /** The task has ended with its host. Returns when it is known whether this node starts it again. */
+  resume(taskId: string): ResumeDecision;
 };
+
+/** `configs` are the task's, as `docker.swarmkit.v1.Config`. */
+export type ResumeDecision =
+  | { readonly resumes: false }
+  | { readonly resumes: true; readonly configs: readonly Uint8Array[] };
 
 export type ToTasks =
   | CallMessage

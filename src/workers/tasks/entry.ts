@@ -48,6 +48,7 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
       threads: data.threads,
       beforeRemoval:
         data.asksBeforeRemoval === true ? (id) => node.call('beforeRemoval', id) : undefined,
+      askToResume: (id) => node.call('resume', id),
       volumes: (request) =>
         (volumes ??= openVolumeKeeper(data, () => lane.send({ t: 'volumesChanged' }))).answer(
           request,

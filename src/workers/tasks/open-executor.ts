@@ -37,7 +37,11 @@ function chosenExecutor(
   data: TaskThreadData,
   { clock, log, names, ...asks }: ExecutorParts,
 ): Executor {
-  const node = { nodeId: data.nodeId, hostname: data.hostname };
+  const node = {
+    nodeId: data.nodeId,
+    hostname: data.hostname,
+    rebootedTaskIds: new Set(data.rebootedTaskIds),
+  };
   const labels = Object.fromEntries(data.labels);
   const choice = data.executor;
   if (choice.kind === 'docker')

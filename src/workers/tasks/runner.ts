@@ -9,10 +9,11 @@ import { NOTHING_ATTACHED, type Attached, type Operation, type Outcome } from '.
 import type { TaskMachine, Effect } from './core/task-machine.ts';
 import { Cancellation } from '../../shared/host/tasks/cancellation.ts';
 import { outcomeOf } from './executors/outcome.ts';
-import { TemporaryError } from '../../shared/host/tasks/errors.ts';
+import { TemporaryError, InterruptedError } from '../../shared/host/tasks/errors.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import type { Controller } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';
+import { abortable } from '../../shared/kit/abortable.ts';
 
 /** What all runners of a thread share. */
 export type RunnerHost = {
@@ -22,11 +23,15 @@ export type RunnerHost = {
   /** Called when the task can accept connections from the cluster. */
   readonly open: (task: OpenTask) => void;
   readonly forget: (taskId: string) => void;
+  /** Whether this node starts a task again that has ended with its host. */
+  readonly mayResume: (taskId: string) => Promise<boolean>;
   /** Runs after a task has stopped, before its resources are removed. */
   readonly beforeRemoval?: ((taskId: string) => Promise<void>) | undefined;
 };
 
 const DONE: Outcome = { kind: 'done' };
+/** Reports the new process and ports, and repeats the operation that was interrupted. */
+const RESUMED: Outcome = { kind: 'temporary', text: '' };
 
 export class TaskRunner {
   readonly taskId: string;
@@ -134,8 +139,30 @@ export class TaskRunner {
     this.#cancellation = cancellation;
     this.controller[operation](cancellation).then(
       () => this.#finish(DONE),
-      (error: unknown) => this.#finish(outcomeOf(error)),
+      (error: unknown) => this.#failed(error, cancellation),
     );
+  }
+
+  #failed(error: unknown, cancellation: Cancellation): void {
+    if (error instanceof InterruptedError && error.by === 'hostRestart') {
+      void this.#resume(error, cancellation).then((outcome) => this.#finish(outcome));
+    } else this.#finish(outcomeOf(error));
+  }
+
+  /** The end is not reported if the task starts again, so its state never goes backwards (TSK30). */
+  async #resume(end: InterruptedError, cancellation: Cancellation): Promise<Outcome> {
+    try {
+      const mayResume = await abortable(this.#host.mayResume(this.taskId), cancellation.signal);
+      if (!mayResume || this.controller.resume === undefined) return outcomeOf(end);
+      await this.controller.resume(cancellation);
+      return RESUMED;
+    } catch (error) {
+      if (cancellation.cancelled) return { kind: 'cancelled' };
+      const outcome = outcomeOf(error);
+      if (outcome.kind !== 'fatal') return outcome;
+      this.#warn('cannot start a task again after a reboot', error);
+      return { ...outcome, text: `${end.message}; cannot start it again: ${outcome.text}` };
+    }
   }
 
   /** Also called for a task that an earlier thread started. */

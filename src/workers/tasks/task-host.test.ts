@@ -6,6 +6,7 @@ import {
   LOG_CREDIT_BYTES,
   threadOf,
   type FromTasks,
+  type ResumeDecision,
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
 import {
@@ -18,11 +19,12 @@ import { NodeDescription, TaskState, TaskStatus } from '../../shared/wire/gen/ty
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Agenda } from '../../shared/kit/agenda.ts';
 import { TaskHost } from './task-host.ts';
-import { FatalError, TemporaryError } from '../../shared/host/tasks/errors.ts';
+import { FatalError, TemporaryError, InterruptedError } from '../../shared/host/tasks/errors.ts';
 import type { LogOptions, LogRecord } from '../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import { simulatedExecutor } from './executors/simulated/executor.ts';
 import { logOptions } from './logs.ts';
+import { CAUSE_WORDS } from '../../shared/model/task-cause.ts';
 
 const S = TaskState;
 
@@ -62,6 +64,7 @@ class FakeLane {
 type Parts = {
   readonly executor?: Partial<Executor>;
   readonly controller?: Partial<Controller>;
+  readonly askToResume?: () => Promise<ResumeDecision>;
   readonly index?: number;
   readonly threads?: number;
 };
@@ -88,8 +91,8 @@ function engineWith(parts: Parts = {}) {
     info: () => undefined,
     warn: (_: unknown, text: string) => void warnings.push(text),
   };
-  const { index = 0, threads = 1 } = parts;
-  const engine = new TaskHost({ nodeId: 'n1', executor, clock, log, lane, index, threads });
+  const { index = 0, threads = 1, askToResume = assert.fail } = parts;
+  const engine = new TaskHost({ nodeId: 'n1', executor, clock, log, lane, index, threads, askToResume });
   return {
     engine,
     executor,
@@ -416,4 +419,52 @@ test('[ENG6] simulated tasks need no timer each, and little memory', async () =>
   assert.ok(perTask < 2_048, `${perTask} bytes a task`);
   const timers = process.getActiveResourcesInfo().filter((name) => name === 'Timeout');
   assert.ok(timers.length < 10, `${timers.length} timers`);
+});
+
+/** A running task that has ended with its host, and whose node has yet to decide. */
+async function rebooted(failure?: Error) {
+  const decision = Promise.withResolvers<ResumeDecision>();
+  const calls: string[] = [];
+  const parts = engineWith({
+    askToResume: () => decision.promise,
+    controller: {
+      wait: async () => {
+        if (calls.push('wait') === 1) throw new InterruptedError('hostRestart');
+        await new Promise(() => undefined);
+      },
+      resume: async () => {
+        calls.push('resume');
+        if (failure !== undefined) throw failure;
+      },
+      shutdown: () => Promise.resolve(),
+    },
+  });
+  await parts.handle(assign(taskOf('t1', { status: { state: S.RUNNING } })));
+  assert.deepEqual(parts.lane.statuses, []);
+  /** Returns the reported ends. */
+  const decide = async (resumes: boolean) => {
+    decision.resolve(resumes ? { resumes, configs: [] } : { resumes });
+    await turn();
+    await parts.advance(1000);
+    const all = parts.lane.take('statuses').flatMap(({ statuses }) => statuses);
+    return all.map((bytes) => TaskStatus.decode(bytes)).filter(({ state }) => state !== S.RUNNING).map(({ state, err }) => [state, err]);
+  };
+  return { ...parts, calls, decide };
+}
+
+test('[TSK30] a task that starts again after a reboot stays RUNNING, and any other fails with the cause', async () => {
+  const resumed = await rebooted();
+  assert.deepEqual(await resumed.decide(true), []);
+  assert.deepEqual(resumed.calls, ['wait', 'resume', 'wait']);
+  const refused = await rebooted();
+  assert.deepEqual(await refused.decide(false), [[S.FAILED, CAUSE_WORDS.hostRestart]]);
+  const broken = await rebooted(new FatalError('no device'));
+  assert.deepEqual(await broken.decide(true), [[S.FAILED, `${CAUSE_WORDS.hostRestart}; cannot start it again: no device`]]);
+});
+
+test('[TSK30] a task that is shut down before the decision does not start again', async () => {
+  const { handle, decide, calls } = await rebooted();
+  await handle(assign(taskOf('t1', { desiredState: S.SHUTDOWN })));
+  assert.deepEqual(await decide(true), [[S.SHUTDOWN, '']]);
+  assert.deepEqual(calls, ['wait']);
 });

@@ -9,6 +9,7 @@ import {
   threadOf,
   type ControllerCalls,
   type FromTasks,
+  type ResumeDecision,
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
 import type { NodeVolume, VolumeRequest } from '../../shared/lanes/volumes.ts';
@@ -41,6 +42,7 @@ export type TaskHostOptions = {
   readonly index: number;
   readonly threads: number;
   readonly beforeRemoval?: RunnerHost['beforeRemoval'];
+  readonly askToResume?: (taskId: string) => Promise<ResumeDecision>;
   readonly volumes?: (request: VolumeRequest) => Promise<readonly NodeVolume[]>;
 };
 
@@ -69,6 +71,7 @@ export class TaskHost {
       open: (task) => void options.lane.send({ t: 'open', tasks: [task] }),
       forget: (taskId) => this.#forget(taskId),
       beforeRemoval: options.beforeRemoval,
+      mayResume: (taskId) => this.#mayResume(taskId),
     };
     this.#logs = new LogSubscriptions(options.nodeId, (message) => void options.lane.send(message));
     this.#calls = new Responder<ControllerCalls>(
@@ -198,6 +201,13 @@ export class TaskHost {
       if (status !== task.status) this.#host.report(task.id, status);
       return undefined;
     }
+  }
+
+  async #mayResume(taskId: string): Promise<boolean> {
+    const decision = await this.#options.askToResume?.(taskId);
+    if (decision?.resumes !== true) return false;
+    for (const bytes of decision.configs) this.#dependencies.putSavedConfig(Config.decode(bytes));
+    return true;
   }
 
   #remove(taskId: string): void {

@@ -1,4 +1,5 @@
 /** The errors of operations on tasks. */
+import { CAUSE_WORDS } from '../../model/task-cause.ts';
 
 /** The operation was cancelled, and left the task as it was. */
 export class CancelledError extends Error {
@@ -23,6 +24,20 @@ export class ExitError extends Error {
   constructor(exitCode: number, reason = '') {
     super(`task: non-zero exit (${exitCode})${reason === '' ? '' : `: ${reason}`}`);
     this.exitCode = exitCode;
+  }
+}
+
+/** What Docker Engine records for a container whose exit it has not seen. */
+const UNKNOWN_EXIT_CODE = 255;
+
+/** The task ended with its host or its Docker Engine. */
+export class InterruptedError extends ExitError {
+  readonly by: 'hostRestart' | 'engineRestart';
+
+  constructor(by: InterruptedError['by'], exitCode: number = UNKNOWN_EXIT_CODE) {
+    super(exitCode);
+    this.by = by;
+    this.message = CAUSE_WORDS[by];
   }
 }
 

@@ -27,6 +27,8 @@ export type Dependencies = {
 export class DependencyStore {
   readonly #secrets = new Map<string, Secret>();
   readonly #configs = new Map<string, Config>();
+  /** From the state directory, for tasks that start again after a reboot. */
+  readonly #savedConfigs = new Map<string, Config>();
   #isPending = false;
 
   putSecret(secret: Secret): void {
@@ -35,6 +37,11 @@ export class DependencyStore {
 
   putConfig(config: Config): void {
     this.#configs.set(config.id, config);
+  }
+
+  /** Available even while the set is pending, and dropped with it. */
+  putSavedConfig(config: Config): void {
+    this.#savedConfigs.set(config.id, config);
   }
 
   dropSecret(id: string): void {
@@ -49,6 +56,7 @@ export class DependencyStore {
   clear(): void {
     this.#secrets.clear();
     this.#configs.clear();
+    this.#savedConfigs.clear();
   }
 
   /** While the set is pending every lookup fails, so that no task starts with a part of it. */
@@ -79,6 +87,8 @@ export class DependencyStore {
         if (!configs.has(id)) {
           throw new DependencyError(`task not authorized to access config ${id}`);
         }
+        const saved = this.#savedConfigs.get(id);
+        if (saved !== undefined) return saved;
         if (this.#isPending) throw new DependenciesPendingError();
         const found = this.#configs.get(id);
         if (found === undefined) throw new DependencyError(`config ${id} not found`);

@@ -2,7 +2,7 @@
  * The executor interface: it describes the host, and creates a controller for each task. One contract suite tests
  * all executors.
  *
- * Every operation must be idempotent across a crash at any point: a task is never started twice.
+ * Every operation must be idempotent across a crash at any point: a task is never started twice, except by `resume`.
  */
 import type { TaskAddress } from '../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../shared/lanes/mesh.ts';
@@ -56,6 +56,8 @@ export type Controller = {
   readonly start: (cancellation: Cancellation) => Promise<void>;
   /** Resolves when the task exits with code 0, and rejects for any other exit. */
   readonly wait: (cancellation: Cancellation) => Promise<void>;
+  /** Like `start`, for a task that ended with its host. Absent if no task outlives its node's process. */
+  readonly resume?: (cancellation: Cancellation) => Promise<void>;
   /** Signals the task to stop, and kills it after its grace period. Succeeds if it is not running. */
   readonly shutdown: (cancellation: Cancellation) => Promise<void>;
   /** Kills the task immediately. */
@@ -79,6 +81,8 @@ export type Controller = {
 export type ExecutorNode = {
   readonly nodeId: string;
   readonly hostname: string;
+  /** The tasks that had not ended when the host went down, if it has rebooted. */
+  readonly rebootedTaskIds?: ReadonlySet<string>;
 };
 
 /** Calls from an executor to the node: see `NodeCalls`. */

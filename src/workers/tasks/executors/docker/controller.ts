@@ -61,6 +61,7 @@ import { socketLinks, withManagerSocket } from './socket-mounts.ts';
 import { tar } from '../../../../shared/host/docker/tar.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { Interruption, NEVER } from './interruption.ts';
 
 /** What all containers of one engine share. */
 export type DockerParts = {
@@ -70,6 +71,7 @@ export type DockerParts = {
   readonly logLimit: LogLimit;
   readonly networks: EngineNetworks;
   readonly files: TaskFiles;
+  readonly rebootedTaskIds: ReadonlySet<string> | undefined;
   readonly askForSocket: AskForSocket | undefined;
   /** Called when a task's container is first seen running, which is before it is healthy. */
   readonly onRunning: ((taskId: string, container: RunningContainer) => void) | undefined;
@@ -80,14 +82,12 @@ export type DockerParts = {
 
 type Inspected = Docker.ContainerInspectInfo;
 
-/** The engine's zero timestamp. */
-const NEVER = '0001-01-01T00:00:00Z';
-
 export class DockerController implements Controller {
   readonly #parts: DockerParts;
   readonly #spec: ContainerSpec;
   readonly #sources: PayloadSources;
   readonly #name: string;
+  readonly #interruption: Interruption;
   #task: Task;
   /** Empty until the container has started. */
   #containerId: string;
@@ -118,6 +118,7 @@ export class DockerController implements Controller {
     this.#spec = sources.spec;
     this.#sources = sources;
     this.#name = taskName(task);
+    this.#interruption = new Interruption(parts, task);
     this.#containerId = reportedContainerId(task);
     this.#showsError = task.status.err !== '';
     this.#isNew = task.status.state < TaskState.PREPARING;
@@ -169,7 +170,36 @@ export class DockerController implements Controller {
 
   start(cancellation: Cancellation): Promise<void> {
     this.#showsError = false;
-    return this.#confirmingEnd(this.#start(cancellation), cancellation);
+    return this.#confirmingEnd(this.#start(cancellation), cancellation).catch((error: unknown) => {
+      throw this.#interruption.explain(error);
+    });
+  }
+
+  resume(cancellation: Cancellation): Promise<void> {
+    this.#showsError = false;
+    return this.#confirmingEnd(this.#resume(cancellation), cancellation);
+  }
+
+  /** Replaces a container that a power cut has lost or damaged, unless it is known to have volumes. */
+  async #resume(cancellation: Cancellation): Promise<void> {
+    const { docker } = this.#parts;
+    const filters = { label: [`${TASK_ID_LABEL}=${this.#task.id}`] };
+    // A damaged container is listed, but cannot be inspected.
+    const [old] = await call(() => docker.listContainers({ all: true, filters }), cancellation);
+    try {
+      const found = await this.#existing(cancellation);
+      this.#containerId = found.Id;
+      await this.#launch(socketLinks(this.#spec, found), cancellation);
+    } catch (error) {
+      if (
+        !(error instanceof FatalError) ||
+        old?.Mounts.some(({ Type }) => Type === 'volume') === true
+      )
+        throw error;
+      if (old !== undefined) await removeContainer(docker, old);
+      await this.#prepare(cancellation);
+    }
+    await this.#start(cancellation);
   }
 
   async #start(cancellation: Cancellation): Promise<void> {
@@ -219,6 +249,7 @@ export class DockerController implements Controller {
         [304],
         call(() => container.start(), cancellation),
       );
+      this.#interruption.reset();
     } catch (error) {
       // The engine also returns 404 for a missing network.
       if (isNotFound(error)) await this.#existing(cancellation);
@@ -231,7 +262,7 @@ export class DockerController implements Controller {
       await this.#confirmingEnd(this.#wait(cancellation), cancellation);
     } catch (error) {
       if (error instanceof TemporaryError) this.#showsError = error.message !== '';
-      throw error;
+      throw this.#interruption.explain(error);
     }
   }
 
@@ -239,6 +270,7 @@ export class DockerController implements Controller {
     const identity = { hostname: this.#spec.hostname, containerId: this.#containerId };
     await this.#parts.networks.show(this.#task, identity, cancellation, !this.#isCreator);
     if (this.#showsError && (await this.#existing(cancellation)).State.Running) {
+      this.#interruption.reset();
       // The container has survived an outage of the engine. An empty text clears the task's error.
       throw new TemporaryError('');
     }
@@ -462,6 +494,7 @@ export class DockerController implements Controller {
         this.#parts.onRunning?.(this.#task.id, { id, pid: State.Pid, hasTty: Config.Tty });
       }
       if (!this.#hasReportedMounts) void this.#reportMounts(found);
+      await this.#interruption.check(State);
       return { value: found, watch };
     } catch (error) {
       watch.stop();

@@ -20,6 +20,8 @@ export type Watch = {
 type Waiter = (action: string | undefined, exitCode: string | undefined) => void;
 
 export class EngineEvents {
+  /** How often the stream has broken, which it does when the engine stops. */
+  breaks = 0;
   readonly #docker: Docker;
   readonly #nodeId: string;
   readonly #waiters = new Map<string, Set<Waiter>>();
@@ -93,6 +95,7 @@ export class EngineEvents {
     });
     const broken = (): void => {
       if (this.#stream !== stream) return;
+      this.breaks += 1;
       this.#opening = undefined;
       this.#stream = undefined;
       for (const name of this.#waiters.keys()) this.#wake(name);

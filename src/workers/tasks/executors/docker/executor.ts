@@ -87,6 +87,7 @@ export function dockerExecutor(
     images,
     networks: new EngineNetworks({ docker, log, names, events }),
     files,
+    rebootedTaskIds: node.rebootedTaskIds,
     askForSocket: options.askForSocket,
     onRunning: options.onRunning,
     onMounts: options.onMounts,

@@ -7,6 +7,7 @@ import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { dockerExecutor } from './executor.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 
 const NEVER = '0001-01-01T00:00:00Z';
 const STARTED = '2020-01-01T00:00:00Z';
@@ -28,11 +29,12 @@ const running = (taskId = 't1'): Container => ({
 });
 
 /** An engine with room for one container, and a controller for a task that is new to the node. */
-async function open(t: TestContext) {
+async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
   const state = {
     container: undefined as Container | undefined,
     hasImage: true,
     canPull: true,
+ engineStartedAt: '2019-01-01T00:00:00Z',
     events: undefined as ServerResponse | undefined,
   };
   const calls: string[] = [];
@@ -43,6 +45,7 @@ async function open(t: TestContext) {
   const answer = (call: string): readonly [status: number, body: unknown] => {
     const { container, hasImage, canPull } = state;
     if (call === 'containers/json') return [200, container?.Running === true ? [{}] : []];
+    if (call === 'networks/bridge') return [200, { Created: state.engineStartedAt }];
     if (call === 'images/json') return [hasImage ? 200 : 404, {}];
     if (call === 'images/create') {
       state.hasImage = canPull;
@@ -83,7 +86,7 @@ async function open(t: TestContext) {
   });
   const seen: unknown[] = [];
   const executor = dockerExecutor(
-    { nodeId: 'n1', hostname: '' },
+    { nodeId: 'n1', hostname: '', rebootedTaskIds: new Set(wasRebooted ? [task.id] : []) },
     {
       socketPath: engine.socketPath,
       pull: 'missing',
@@ -97,7 +100,7 @@ async function open(t: TestContext) {
     await executor.close();
     await engine[Symbol.asyncDispose]();
   });
-  const controller = executor.controller(TASK, { secret: assert.fail, config: assert.fail });
+  const controller = executor.controller(task, { secret: assert.fail, config: assert.fail });
   return { state, calls, queries, emit, seen, controller };
 }
 
@@ -182,4 +185,43 @@ test('[DOC70] a container that is removed before its start fails the task, also 
   await controller.prepare(go());
   state.container = undefined;
   await assert.rejects(controller.start(go()), /dockerexec: container destroyed/);
+});
+
+const exited = (ExitCode: number): Container => ({ ...running(), Running: false, ExitCode });
+
+test('[DOC80] a container that a reboot has ended or lost can start again, and its next exit is its own', async (t) => {
+  for (const container of [exited(255), exited(0), { ...exited(0), StartedAt: NEVER }, undefined]) {
+    const { state, calls, emit, controller } = await open(t, { wasRebooted: true });
+    state.container = container;
+    await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
+    await controller.resume?.(go());
+    assert.deepEqual(state.container, running());
+    assert.equal(calls.includes('containers/create'), container === undefined);
+    state.container = exited(255);
+    emit('die');
+    await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (255)' });
+  }
+});
+
+test('[DOC80] a job that exited with code 0 before a reboot is complete', async (t) => {
+  const task = { ...TASK, jobIteration: { index: 1 } };
+  const { state, controller } = await open(t, { task, wasRebooted: true });
+  state.container = { ...exited(0), StartedAt: NEVER };
+  await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
+  state.container = exited(0);
+  await controller.wait(go());
+});
+
+test('[DOC80] a restart of the engine is named, also if no worker saw it', async (t) => {
+  const watched = await open(t);
+  await watched.controller.prepare(go());
+  await watched.controller.start(go());
+  watched.state.container = exited(0);
+  watched.state.events?.destroy();
+  await assert.rejects(watched.controller.wait(go()), { message: CAUSE_WORDS.engineRestart });
+  const { state, controller } = await open(t);
+  state.container = exited(137);
+  await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (137)' });
+  state.engineStartedAt = '2021-01-01T00:00:00Z';
+  await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.engineRestart });
 });

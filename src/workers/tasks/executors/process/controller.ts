@@ -28,6 +28,7 @@ import {
   ExitError,
   FatalError,
   TemporaryError,
+  InterruptedError,
 } from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog, LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { Controller, ExecutorNode } from '../executor.ts';
@@ -85,10 +86,13 @@ export class ProcessController implements Controller {
   #child: ChildProcess | undefined;
   #live: Live | undefined;
   #health: Health | undefined;
+  /** The host has rebooted, and this controller has not launched the task since. */
+  #wasRebooted: boolean;
 
   constructor(parts: ProcessParts, task: Task, sources: PayloadSources) {
     this.#parts = parts;
     this.#task = task;
+    this.#wasRebooted = parts.node.rebootedTaskIds?.has(task.id) ?? false;
     this.#spec = sources.spec;
     this.#sources = sources;
     this.#directory = join(parts.directory, task.id);
@@ -120,6 +124,7 @@ export class ProcessController implements Controller {
 
   async start(cancellation: Cancellation): Promise<void> {
     const record = readRecord(this.#directory);
+    if (record?.state !== 'prepared') this.#failIfRebooted();
     if (record === undefined) throw new FatalError('process: the task was not prepared');
     const wasLaunched = record.state === 'started' || record.state === 'ended';
     if (this.#adopt() === undefined && !wasLaunched) await this.#launch();
@@ -134,7 +139,24 @@ export class ProcessController implements Controller {
     throw new CompletedEarly();
   }
 
+  async resume(cancellation: Cancellation): Promise<void> {
+    await this.prepare();
+    await this.#launch();
+    await this.start(cancellation);
+  }
+
+  #failIfRebooted(): void {
+    if (!this.#wasRebooted) return;
+    const record = readRecord(this.#directory);
+    if (record?.state === 'ended' && record.exitCode !== undefined) return;
+    // An earlier worker may have started it again.
+    const runs = record?.state === 'started' ? stateOf(record.identity) : this.#adopt();
+    if (runs === undefined) throw new InterruptedError('hostRestart');
+    this.#wasRebooted = false;
+  }
+
   async wait(cancellation: Cancellation): Promise<void> {
+    this.#failIfRebooted();
     const live = this.#adopt();
     const health = this.#watchHealth();
     if (live !== undefined) {
@@ -305,6 +327,7 @@ export class ProcessController implements Controller {
         );
       });
     });
+    this.#wasRebooted = false;
     this.#child = child;
     this.#live = { pid, ended };
     this.#output.collect();

@@ -27,6 +27,7 @@ import {
   stateOf,
 } from '../../../../shared/host/tasks/process-identity.ts';
 import { writeRecord } from '../../../../shared/host/tasks/process-record.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 
 const LOG = { info: () => undefined, warn: () => undefined };
 const NODE = { nodeId: `test${process.pid}`, hostname: 'host1' };
@@ -431,4 +432,23 @@ describe('process', () => {
     assert.match(String(end), /task: non-zero exit \(\d+\): out of memory/);
     assert.ok(!text.includes('done'), text);
   });
+});
+
+test('[TSK30] a process that a reboot has ended can start again', async (t) => {
+  const stateDir = mkdtempSync(join(tmpdir(), 'skein-reboot-'));
+  const task = taskOf(shell('exit 3'));
+  const node = { ...NODE, rebootedTaskIds: new Set([task.id]) };
+  const executor = processExecutor(node, { stateDir, labels: {} }, LOG);
+  const controller = executor.controller(task, NONE);
+  t.after(async () => {
+    await controller.remove();
+    await executor.close();
+    rmSync(stateDir, { recursive: true });
+  });
+  await controller.prepare(go());
+  const identity = { pid: process.pid, startTicks: 0, bootId: 'another' };
+  writeRecord(join(stateDir, 'tasks', task.id), { state: 'started', identity });
+  await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
+  await controller.resume?.(go());
+  await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (3)' });
 });

@@ -1,0 +1,64 @@
+/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80). */
+import type Docker from 'dockerode';
+import { callOptional } from '../../../../shared/host/docker/calls.ts';
+import { FatalError, InterruptedError } from '../../../../shared/host/tasks/errors.ts';
+import { whyRunsOnce } from '../../../../shared/model/run-once.ts';
+import type { Task } from '../../../../shared/wire/gen/objects.ts';
+import type { EngineEvents } from './events.ts';
+
+/** The engine's zero timestamp. */
+export const NEVER = '0001-01-01T00:00:00Z';
+
+type State = Docker.ContainerInspectInfo['State'];
+
+type Parts = {
+  readonly docker: Docker;
+  readonly events: EngineEvents;
+  readonly rebootedTaskIds: ReadonlySet<string> | undefined;
+};
+
+export class Interruption {
+  readonly #parts: Parts;
+  readonly #runsOnce: boolean;
+  /** The container is from before a reboot, and has not run since. */
+  #wasRebooted: boolean;
+  /** The number of broken event streams when the container was last known to be intact. */
+  #breaks: number | undefined;
+
+  constructor(parts: Parts, task: Task) {
+    this.#parts = parts;
+    this.#runsOnce = whyRunsOnce(task) !== undefined;
+    this.#wasRebooted = parts.rebootedTaskIds?.has(task.id) ?? false;
+  }
+
+  /** Call when the container has been started. Earlier restarts no longer explain its end. */
+  reset(): void {
+    this.#wasRebooted = false;
+    this.#breaks = this.#parts.events.breaks;
+  }
+
+  /** Takes each inspection of a started container. @throws InterruptedError */
+  async check({ Running, OOMKilled, ExitCode, StartedAt }: State): Promise<void> {
+    if (Running) return this.reset();
+    // A server exits with 0 when it is stopped, but a job that did so has probably finished.
+    if (OOMKilled || (this.#runsOnce && ExitCode === 0 && StartedAt !== NEVER)) return;
+    if (this.#wasRebooted) throw new InterruptedError('hostRestart', ExitCode);
+    if (await this.#hasEngineRestarted(StartedAt))
+      throw new InterruptedError('engineRestart', ExitCode);
+  }
+
+  /** A power cut can lose or damage a container whose files were not synced yet. */
+  explain(error: unknown): unknown {
+    return this.#wasRebooted && error instanceof FatalError
+      ? new InterruptedError('hostRestart')
+      : error;
+  }
+
+  async #hasEngineRestarted(startedAt: string): Promise<boolean> {
+    const { docker, events } = this.#parts;
+    if (this.#breaks !== undefined) return this.#breaks !== events.breaks;
+    // It ended while no worker was watching. An engine creates its default network at each start.
+    const network = await callOptional(async () => docker.getNetwork('bridge').inspect());
+    return network !== undefined && Date.parse(network.Created) > Date.parse(startedAt);
+  }
+}
