@@ -189,6 +189,18 @@ describe('a renewer', () => {
     assert.deepEqual(await saved.promise, { kept: 'yes', role: Role.WORKER });
   });
 
+  test('replaces a certificate that is not valid yet', async () => {
+    const before = { ...security.identity, notBeforeMs: Date.now() + 86_400_000 };
+    security = new SecurityContext(before, noStore);
+    const { credentials: identity } = before;
+    const approach = () =>
+      ({ to: 'manager', address, rootPem: identity.rootPem, identity }) as const;
+    renewer = new Renewer({ security, approach, env, log: silentLog });
+    renewer.start();
+    await new Promise<void>((resolve) => void security.watch(() => resolve()));
+    assert.ok(security.identity.notBeforeMs <= Date.now());
+  });
+
   test('tries again after a failure, and stops at once while it waits', async () => {
     address = '127.0.0.1:1';
     backoffMs = 1_000_000;

@@ -39,6 +39,8 @@ const PAUSES: Pauses = { forcedDelayMs: RENEWAL_LIMITS.forcedDelayMs, backoffMs:
 
 /** Longer waits are split, because timers overflow at 2^31 ms. */
 const WAIT_PIECE_MS = 86_400_000;
+/** How soon a certificate is replaced that is not valid yet, because the clock was set back. */
+const CLOCK_CHECK_MS = 60_000;
 
 export class Renewer {
   readonly #options: RenewerOptions;
@@ -90,8 +92,13 @@ export class Renewer {
   async #untilDue(): Promise<void> {
     const { security, env } = this.#options;
     const dueMs = env.nowMs() + renewalDelayMs(security.identity, env);
-    while (env.nowMs() < dueMs && this.#forced === undefined && !this.#stopping.signal.aborted) {
-      await this.#wait(Math.min(dueMs - env.nowMs(), WAIT_PIECE_MS));
+    // A jump ahead is noticed only once a day: renewing at once would get a certificate from the future.
+    let leftMs = 0;
+    while (this.#forced === undefined && !this.#stopping.signal.aborted) {
+      if (leftMs <= 0) leftMs = Math.min(dueMs - env.nowMs(), WAIT_PIECE_MS);
+      if (leftMs <= 0 || env.nowMs() < security.identity.notBeforeMs) return;
+      await this.#wait(Math.min(leftMs, CLOCK_CHECK_MS));
+      leftMs -= CLOCK_CHECK_MS;
     }
   }
 

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IssuedCertificate } from '../../shared/wire/gen/certificates.ts';
+import { IssuedCertificate, StoredCertificate } from '../../shared/wire/gen/certificates.ts';
 import { Service } from '../../shared/wire/gen/objects.ts';
 import { LeaderLab } from '../leader/testing/lab.ts';
 import { CertificateController } from './controller.ts';
+import { issueAtMs, withFailure, withIssued, withPlausibleTimes } from './core/schedule.ts';
 
 const HOUR = 3_600_000;
 
@@ -26,4 +27,43 @@ test("[CRT5] renewals follow the host's clock while the leader's clock is ahead 
   );
   await lab.pass(5 * HOUR);
   assert.deepEqual(issuedAtMinutes, [0, 120, 240]);
+});
+
+test('[CRT16] a certificate from a clock that was ahead is replaced once, without another change', async () => {
+  const lab = new LeaderLab();
+  const wallMs = (): number => lab.time.nowMs() + lab.clockErrorMs;
+  const annotations = { name: 'web', labels: { 'com.skein.route.0': 'a.test' } };
+  await lab.write((tx) => tx.services.create(Service.create({ id: 'web', spec: { annotations } })));
+  const errors: number[] = [];
+  const local = async (): Promise<IssuedCertificate> => {
+    errors.push(lab.clockErrorMs / HOUR);
+    return IssuedCertificate.create({ notBeforeMs: wallMs(), notAfterMs: wallMs() + 90 * HOUR });
+  };
+  lab.lead(
+    () => [],
+    (term) => [new CertificateController(term, wallMs, { local, acme: () => assert.fail() })],
+  );
+  for (const hours of [0, 70, 0]) {
+    lab.clockErrorMs = hours * HOUR;
+    await lab.pass(180_000);
+  }
+  assert.deepEqual(errors, [0, 70, 0]);
+});
+
+test('[CRT16] waits from a clock that was ahead end, and a clock that is behind orders nothing', () => {
+  const authority = { directory: '', digest: '' };
+  const dueAt = (stored: StoredCertificate, hour: number): number =>
+    issueAtMs(withPlausibleTimes(stored, hour * HOUR), authority) / HOUR;
+  const empty = StoredCertificate.create({ source: 'acme' });
+  const failed = withFailure(
+    empty,
+    { reason: 'no', retryAfterMs: 48 * HOUR },
+    authority,
+    1000 * HOUR,
+  );
+  assert.deepEqual([dueAt(failed, 1000), dueAt(failed, 1)], [1048, 0]);
+  const issued = IssuedCertificate.create({ notBeforeMs: 100 * HOUR, notAfterMs: 190 * HOUR });
+  const late = withIssued(empty, issued, 1000 * HOUR);
+  assert.deepEqual([dueAt(late, 1000), dueAt(late, 101)], [1001, 0]);
+  assert.equal(dueAt(withIssued(empty, issued, HOUR), 1), 160);
 });

@@ -15,6 +15,7 @@ import {
   type Step,
   withFailure,
   withIssued,
+  withPlausibleTimes,
   withRenewalWindow,
 } from './core/schedule.ts';
 import { type AcmeSettings, acmeSettingsIn, LOCAL_AUTHORITY, orderRefusal } from './settings.ts';
@@ -22,6 +23,10 @@ import { managedCertificates } from './stored.ts';
 
 /** No host has this name. */
 const PLAN = '';
+/** Nor this one. The key notices that the host's clock was set, which no timer does. */
+const CLOCK = ' ';
+/** A wrong clock causes steps and is often corrected soon, so checks are frequent after a step and then slow down. */
+const CLOCK_CHECK_MS = { min: 2000, max: 60_000, growth: 1.1 };
 /** A plan reads all routes, so the changes within this time share one. */
 const PLAN_DELAY_MS = 20;
 /** Counted separately, so that a slow authority does not delay local certificates. */
@@ -44,6 +49,9 @@ export class CertificateController implements Job {
   readonly #issuers: Issuers;
   /** The steps in progress, by host. A step that cannot be stored stays here while the loop retries it. */
   readonly #running = new Map<string, Step & { readonly source: string }>();
+  /** The last plan holds while the host's clock is between these times. */
+  #planned = { atMs: 0, untilMs: Infinity };
+  #clockCheckMs = CLOCK_CHECK_MS.min;
 
   /** @param wallMs the host's clock, which certificates use */
   constructor(term: JobTerm, wallMs: () => number, issuers: Issuers) {
@@ -57,14 +65,28 @@ export class CertificateController implements Job {
   }
 
   *reconcile(host: string, enqueue: Enqueue): Reconciliation {
+    if (host === CLOCK) return this.#checkClock(enqueue);
     const step = this.#running.get(host);
     if (step === undefined) return this.#plan(enqueue);
     const { store, env } = this.#term;
     const stored = store.view((view) => storedOrNew(view, host, step.source));
     yield this.#perform(stored, step, store.view(acmeSettingsIn));
     this.#running.delete(host);
+    this.#clockCheckMs = CLOCK_CHECK_MS.min;
     enqueue(PLAN, env.nowMs() + PLAN_DELAY_MS);
     return undefined;
+  }
+
+  #checkClock(enqueue: Enqueue): number | undefined {
+    const { atMs, untilMs } = this.#planned;
+    if (untilMs === Infinity) return undefined;
+    const nowMs = this.#wallMs();
+    if (nowMs < atMs || nowMs >= untilMs) enqueue(PLAN);
+    this.#clockCheckMs = Math.min(
+      Math.ceil(this.#clockCheckMs * CLOCK_CHECK_MS.growth),
+      CLOCK_CHECK_MS.max,
+    );
+    return this.#term.env.nowMs() + this.#clockCheckMs;
   }
 
   #plan(enqueue: Enqueue): number | undefined {
@@ -82,7 +104,11 @@ export class CertificateController implements Job {
     let dueAtMs = Infinity;
     for (const [host, stored] of all) {
       const source = stored.source === 'acme' ? 'acme' : 'local';
-      const step = nextStep(stored, used.has(host), source === 'acme' ? settings : LOCAL_AUTHORITY);
+      const step = nextStep(
+        withPlausibleTimes(stored, nowMs),
+        used.has(host),
+        source === 'acme' ? settings : LOCAL_AUTHORITY,
+      );
       const busy = [...this.#running.values()].filter((each) => each.source === source).length;
       if (step.atMs > nowMs) dueAtMs = Math.min(dueAtMs, step.atMs);
       else if (!this.#running.has(host) && busy < STEPS_AT_ONCE[source]) {
@@ -90,7 +116,9 @@ export class CertificateController implements Job {
         enqueue(host);
       }
     }
+    this.#planned = { atMs: nowMs, untilMs: dueAtMs };
     if (dueAtMs === Infinity) return undefined;
+    enqueue(CLOCK);
     // The leader's clock runs at half speed while it is ahead of the host's (LEAD9).
     return Math.max(dueAtMs, env.nowMs() + Math.ceil((dueAtMs - nowMs) / 2));
   }
@@ -115,6 +143,12 @@ export class CertificateController implements Job {
   async #issue(stored: StoredCertificate, settings: AcmeSettings): Promise<void> {
     const { log, signal } = this.#term;
     const { name: host, source } = stored;
+    if (source === 'local' && (stored.issued?.notBeforeMs ?? 0) > this.#wallMs()) {
+      log.warn(
+        { host },
+        "replacing a certificate that is not valid yet; check the managers' clocks",
+      );
+    }
     let edit: Edit;
     try {
       const issued = await (source === 'acme'

@@ -1,6 +1,8 @@
 /** The CA for local names. It is separate from the cluster's root CA, so that browsers never need to trust that. */
+import { X509Certificate } from 'node:crypto';
 import { LOCAL_DOMAINS } from '../../shared/model/http-routes.ts';
 import type { IssuedCertificate, StoredLocalRoot } from '../../shared/wire/gen/certificates.ts';
+import { lifeOf } from '../ca/expiry.ts';
 import { newKey } from '../x509/certificates.ts';
 import { constrainedRoot, siteCertificate } from '../x509/sites.ts';
 import type { CertificatesContext } from './context.ts';
@@ -19,18 +21,24 @@ const validFor = (days: number, nowMs: number) => ({
 export async function ensureLocalRoot(context: CertificatesContext): Promise<StoredLocalRoot> {
   const { store, env, clusterId } = context;
   const known = store.view((view) => localRoot.get(view));
-  if (known !== undefined) return known;
-  const keyPem = await newKey();
-  const name = `Skein local CA ${clusterId.slice(0, 12)}`;
-  const certificatePem = constrainedRoot(
-    keyPem,
-    name,
-    LOCAL_DOMAINS,
-    validFor(ROOT_DAYS, env.nowMs()),
-  );
+  // A root from a clock that was ahead is signed again. Its key and name stay, so clients keep trusting it.
+  const life = known && lifeOf(Buffer.from(known.certificatePem));
+  if (known !== undefined && (life?.from ?? 0) <= env.nowMs()) return known;
+  const keyPem = known?.keyPem ?? (await newKey());
+  const valid = validFor(ROOT_DAYS, env.nowMs());
+  const name =
+    known === undefined
+      ? `Skein local CA ${clusterId.slice(0, 12)}`
+      : new X509Certificate(known.certificatePem).subject.replace(/^CN=/, '');
+  const certificatePem = constrainedRoot(keyPem, name, LOCAL_DOMAINS, {
+    ...valid,
+    notAfterMs: Math.max(valid.notAfterMs, life?.to ?? 0),
+  });
   // It always writes, so that it resolves only when the root is committed.
   return store.update((tx) => {
-    const root = localRoot.get(tx) ?? { certificatePem, keyPem };
+    const stored = localRoot.get(tx);
+    const root =
+      stored !== undefined && stored.keyPem !== keyPem ? stored : { certificatePem, keyPem };
     localRoot.put(tx, env.newId, root);
     return root;
   });

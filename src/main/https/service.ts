@@ -18,7 +18,7 @@ import { CertificateError } from '../x509/certificates.ts';
 import { choicesIn } from './choices.ts';
 import type { CertificatesContext } from './context.ts';
 import { covers } from './core/choice.ts';
-import { blockedUntilMs } from './core/schedule.ts';
+import { blockedUntilMs, withPlausibleTimes } from './core/schedule.ts';
 import { readKeyPair } from './key-pair.ts';
 import { ensureLocalRoot } from './local-ca.ts';
 import { acmeSettingsIn } from './settings.ts';
@@ -140,7 +140,7 @@ export function renew({ store, env }: CertificatesContext, name: string): Promis
     }
     // Without a record, its first attempt is in progress.
     if (stored === undefined) return host;
-    const untilMs = blockedUntilMs(stored, acmeSettingsIn(tx));
+    const untilMs = blockedUntilMs(withPlausibleTimes(stored, env.nowMs()), acmeSettingsIn(tx));
     if (untilMs > env.nowMs()) {
       throw refusal(
         `the authority accepts no order before ${timeText(untilMs)}; Skein retries then`,

@@ -3,7 +3,7 @@ import { CertificateStatus, StoredCertificate } from '../../shared/wire/gen/cert
 import type { View } from '../store/view.ts';
 import { certificateKey, choicesIn } from './choices.ts';
 import type { Choice } from './core/choice.ts';
-import { type Authority, issueAtMs, nextStep } from './core/schedule.ts';
+import { type Authority, issueAtMs, nextStep, withPlausibleTimes } from './core/schedule.ts';
 import { acmeSettingsIn, LOCAL_AUTHORITY } from './settings.ts';
 import { managedCertificates, userCertificates } from './stored.ts';
 
@@ -32,7 +32,7 @@ function statusOf(
     };
   }
   if (hosts.length === 0) return { ...status, removeAtMs: nextStep(stored, false, authority).atMs };
-  const atMs = issueAtMs(stored, authority);
+  const atMs = issueAtMs(withPlausibleTimes(stored, nowMs), authority);
   return {
     ...status,
     pending: atMs <= nowMs,

@@ -22,6 +22,7 @@ export function certificateState(status: CertificateStatus, nowMs: number): stri
   const { hosts, notAfterMs, error } = status;
   if (notAfterMs === 0) return error === '' && hosts.length > 0 ? 'pending' : 'missing';
   if (notAfterMs <= nowMs) return 'expired';
+  if (status.notBeforeMs > nowMs) return 'not-yet-valid';
   return hosts.length === 0 ? 'unused' : 'valid';
 }
 

@@ -14,6 +14,8 @@ export const KEEP_UNUSED_MS = 30 * DAY;
 /** Four attempts in the first hour: Let's Encrypt allows five failed validations of a host per hour. */
 const BACKOFF_MS = [MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 2 * HOUR, 4 * HOUR, 8 * HOUR, DAY];
 const RETRY_AFTER_MAX_MS = 7 * DAY;
+/** Leaders whose clocks differ by less than this honor each other's waits. */
+const CLOCKS_DIFFER_MS = 3 * HOUR;
 const CHECK_MS = { min: MINUTE, usual: 6 * HOUR, max: DAY };
 
 /** The current ACME settings. Both are empty for the local CA. */
@@ -26,6 +28,31 @@ export type Step = {
 
 export const blockedUntilMs = ({ failure }: StoredCertificate, { directory }: Authority): number =>
   failure?.directory === directory ? failure.blockedUntilMs : 0;
+
+/**
+ * Makes due what was scheduled by a clock that was ahead (CRT16). An ACME certificate has the authority's times, so a
+ * start in the future means that this host is behind, and a new order would not help.
+ */
+export function withPlausibleTimes(stored: StoredCertificate, nowMs: number): StoredCertificate {
+  const { source, issued, failure, renewAtMs, checkAtMs } = stored;
+  const atMost = (atMs: number, waitMs: number): number =>
+    atMs > nowMs + waitMs + CLOCKS_DIFFER_MS ? 0 : atMs;
+  const isEarly = source === 'local' && issued !== undefined && issued.notBeforeMs > nowMs;
+  const isAfterExpiry = issued !== undefined && renewAtMs > issued.notAfterMs;
+  const plausibleMs = isAfterExpiry ? atMost(renewAtMs, HOUR) : renewAtMs;
+  return {
+    ...stored,
+    renewAtMs: isEarly ? 0 : plausibleMs,
+    checkAtMs: atMost(checkAtMs, CHECK_MS.max),
+    failure: failure && {
+      ...failure,
+      retryAtMs:
+        atMost(failure.retryAtMs, BACKOFF_MS[failure.count - 1] ?? DAY) ||
+        atMost(failure.blockedUntilMs, RETRY_AFTER_MAX_MS),
+      blockedUntilMs: atMost(failure.blockedUntilMs, RETRY_AFTER_MAX_MS),
+    },
+  };
+}
 
 export function issueAtMs(stored: StoredCertificate, authority: Authority): number {
   const { issued, failure, order, renewalRequested } = stored;
@@ -84,7 +111,7 @@ export function withFailure(
   const failure: CertificateFailure = {
     count,
     reason,
-    sinceMs: stored.failure?.sinceMs ?? nowMs,
+    sinceMs: Math.min(stored.failure?.sinceMs ?? nowMs, nowMs),
     retryAtMs: Math.max(nowMs + (BACKOFF_MS[count - 1] ?? DAY), blockedMs),
     blockedUntilMs: blockedMs,
     directory,
