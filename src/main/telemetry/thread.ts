@@ -20,6 +20,7 @@ import { workerEntry } from '../threads/entry.ts';
 import type { Outlet } from '../threads/thread-options.ts';
 import { ThreadPool } from '../threads/thread-pool.ts';
 import { Disks } from './disks.ts';
+import { RecentLoss } from './recent-loss.ts';
 
 /** The longest that reading a log to its end delays the removal of a task. */
 const DRAIN_MS = 10_000;
@@ -46,6 +47,7 @@ type Known = {
 
 export class Telemetry {
   readonly disks: Disks;
+  readonly logLoss = new RecentLoss();
   /** A call starts the thread if necessary. */
   readonly calls = new Caller<TelemetryCalls>(
     {
@@ -188,6 +190,7 @@ export class Telemetry {
 
   #handle(message: FromTelemetry): void {
     if (message.t === 'reply') this.calls.receive(message);
+    else if (message.t === 'lost') this.logLoss.note(message);
     else this.#tasks.get(message.taskId)?.drained.resolve();
   }
 

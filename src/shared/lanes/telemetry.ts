@@ -5,11 +5,15 @@
  */
 import type { CallMessage, ReplyMessage } from './calls.ts';
 
+/** The log of Docker's `json-file` driver: its newest file, and how many files the engine keeps. */
+export type JsonLog = { readonly path: string; readonly filesMax: number };
+
 /** A container as it was when it started. It may have exited since. */
 export type RunningContainer = {
   readonly id: string;
   readonly pid: number;
   readonly hasTty: boolean;
+  readonly jsonLog?: JsonLog;
 };
 
 /** Where a task runs. */
@@ -71,4 +75,7 @@ export type ToTelemetry =
 
 export type FromTelemetry =
   /** The task has ended and its log was read to the end. */
-  { readonly t: 'drained'; readonly taskId: string } | ReplyMessage;
+  | { readonly t: 'drained'; readonly taskId: string }
+  /** Lines of a task are missing from the log store, or may be. */
+  | { readonly t: 'lost'; readonly serviceName: string; readonly cause: string }
+  | ReplyMessage;

@@ -67,6 +67,7 @@ export class TelemetryHost {
           assert(docker !== undefined, 'a container needs an engine socket');
           return containerSource(docker, place.container, place.running);
         },
+        onLoss: (serviceName, cause) => send({ t: 'lost', serviceName, cause }),
         onDrained: (taskId) => send({ t: 'drained', taskId }),
         warn,
       });

@@ -4,6 +4,7 @@
  */
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
+import type { JsonLog } from '../../lanes/telemetry.ts';
 import type { Timestamp } from '../../wire/gen/well-known.ts';
 import type { LogOptions, LogRecord } from '../tasks/output.ts';
 import { call } from './calls.ts';
@@ -27,6 +28,16 @@ export async function* containerLogs(
   } finally {
     stream.destroy();
   }
+}
+
+/** Where a started container's log is, if it is in uncompressed JSON files. */
+export function jsonLogOf({ LogPath: path, HostConfig }: Docker.ContainerInspectInfo): {
+  readonly jsonLog?: JsonLog;
+} {
+  if (!path || HostConfig.LogConfig?.Type !== 'json-file') return {};
+  const option = (name: string): unknown => Reflect.get(Object(HostConfig.LogConfig?.Config), name);
+  if (/^[1t]/i.test(String(option('compress')))) return {};
+  return { jsonLog: { path, filesMax: Number(option('max-file') ?? 1) } };
 }
 
 function openLog(

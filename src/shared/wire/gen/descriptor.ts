@@ -2726,7 +2726,24 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['disks', 'disks', 3, 'skein.v1.DiskUsage', 'repeated'],
   ],
   'skein.v1.GetNodeDisksRequest': [],
-  'skein.v1.GetNodeDisksResponse': [['disks', 'disks', 1, 'skein.v1.DiskUsage', 'repeated']],
+  'skein.v1.LowDisk': [
+    ['kind', 'kind', 1, 'string', 'optional'],
+    ['since_ms', 'sinceMs', 2, 'int64', 'optional'],
+    ['full', 'full', 3, 'bool', 'optional'],
+    ['lacks_inodes', 'lacksInodes', 4, 'bool', 'optional'],
+  ],
+  'skein.v1.LogLoss': [
+    ['since_ms', 'sinceMs', 1, 'int64', 'optional'],
+    ['service_name', 'serviceName', 2, 'string', 'optional'],
+    ['cause', 'cause', 3, 'string', 'optional'],
+  ],
+  'skein.v1.GetNodeDisksResponse': [
+    ['disks', 'disks', 1, 'skein.v1.DiskUsage', 'repeated'],
+    ['low_disks', 'lowDisks', 2, 'skein.v1.LowDisk', 'repeated'],
+    ['now_ms', 'nowMs', 3, 'int64', 'optional'],
+    ['clock_step_ms', 'clockStepMs', 4, 'int64', 'optional'],
+    ['log_loss', 'logLoss', 5, 'skein.v1.LogLoss', 'optional'],
+  ],
   'skein.v1.GetNodeHistoryRequest': [
     ['ids', 'ids', 1, 'string', 'repeated'],
     ['start_ms', 'startMs', 2, 'int64', 'optional'],

@@ -1226,22 +1226,181 @@ export const GetNodeDisksRequest: Codec<GetNodeDisksRequest> = {
   },
 };
 
-export type GetNodeDisksResponse = {
-  readonly disks: readonly DiskUsage[];
+export type LowDisk = {
+  readonly kind: string;
+  readonly sinceMs: number;
+  readonly full: boolean;
+  readonly lacksInodes: boolean;
 };
 
-const KNOWN_GetNodeDisksResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_LowDisk: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const LowDisk: Codec<LowDisk> = {
+  name: 'skein.v1.LowDisk',
+  create(init: Init<LowDisk> = {}): LowDisk {
+    return {
+      kind: init.kind ?? '',
+      sinceMs: init.sinceMs ?? 0,
+      full: init.full ?? false,
+      lacksInodes: init.lacksInodes ?? false,
+    };
+  },
+  encode: (message) => encodeWith(LowDisk.write, message),
+  decode: (bytes) => decodeWith('skein.v1.LowDisk', LowDisk.read, bytes),
+  write(w: Writer, m: LowDisk): void {
+    if (m.lacksInodes !== false) {
+      w.bool(m.lacksInodes);
+      w.varint(32);
+    }
+    if (m.full !== false) {
+      w.bool(m.full);
+      w.varint(24);
+    }
+    if (m.sinceMs !== 0) {
+      w.signed(m.sinceMs);
+      w.varint(16);
+    }
+    if (m.kind !== '') {
+      w.string(m.kind);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): LowDisk {
+    let _kind: string = '';
+    let _sinceMs: number = 0;
+    let _full: boolean = false;
+    let _lacksInodes: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _kind = r.string();
+          break;
+        case 16:
+          _sinceMs = r.int64();
+          break;
+        case 24:
+          _full = r.bool();
+          break;
+        case 32:
+          _lacksInodes = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_LowDisk);
+      }
+    }
+    return {
+      kind: _kind,
+      sinceMs: _sinceMs,
+      full: _full,
+      lacksInodes: _lacksInodes,
+    };
+  },
+};
+
+export type LogLoss = {
+  readonly sinceMs: number;
+  readonly serviceName: string;
+  readonly cause: string;
+};
+
+const KNOWN_LogLoss: ReadonlySet<number> = new Set([1, 2, 3]);
+export const LogLoss: Codec<LogLoss> = {
+  name: 'skein.v1.LogLoss',
+  create(init: Init<LogLoss> = {}): LogLoss {
+    return {
+      sinceMs: init.sinceMs ?? 0,
+      serviceName: init.serviceName ?? '',
+      cause: init.cause ?? '',
+    };
+  },
+  encode: (message) => encodeWith(LogLoss.write, message),
+  decode: (bytes) => decodeWith('skein.v1.LogLoss', LogLoss.read, bytes),
+  write(w: Writer, m: LogLoss): void {
+    if (m.cause !== '') {
+      w.string(m.cause);
+      w.varint(26);
+    }
+    if (m.serviceName !== '') {
+      w.string(m.serviceName);
+      w.varint(18);
+    }
+    if (m.sinceMs !== 0) {
+      w.signed(m.sinceMs);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): LogLoss {
+    let _sinceMs: number = 0;
+    let _serviceName: string = '';
+    let _cause: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _sinceMs = r.int64();
+          break;
+        case 18:
+          _serviceName = r.string();
+          break;
+        case 26:
+          _cause = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_LogLoss);
+      }
+    }
+    return {
+      sinceMs: _sinceMs,
+      serviceName: _serviceName,
+      cause: _cause,
+    };
+  },
+};
+
+export type GetNodeDisksResponse = {
+  readonly disks: readonly DiskUsage[];
+  readonly lowDisks: readonly LowDisk[];
+  readonly nowMs: number;
+  readonly clockStepMs: number;
+  readonly logLoss: LogLoss | undefined;
+};
+
+const KNOWN_GetNodeDisksResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
   name: 'skein.v1.GetNodeDisksResponse',
   create(init: Init<GetNodeDisksResponse> = {}): GetNodeDisksResponse {
     return {
       disks: (init.disks ?? []).map((v) => DiskUsage.create(v)),
+      lowDisks: (init.lowDisks ?? []).map((v) => LowDisk.create(v)),
+      nowMs: init.nowMs ?? 0,
+      clockStepMs: init.clockStepMs ?? 0,
+      logLoss: init.logLoss === undefined ? undefined : LogLoss.create(init.logLoss),
     };
   },
   encode: (message) => encodeWith(GetNodeDisksResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.GetNodeDisksResponse', GetNodeDisksResponse.read, bytes),
   write(w: Writer, m: GetNodeDisksResponse): void {
     let mark = 0;
+    if (m.logLoss !== undefined) {
+      mark = w.length;
+      LogLoss.write(w, m.logLoss);
+      w.close(mark);
+      w.varint(42);
+    }
+    if (m.clockStepMs !== 0) {
+      w.signed(m.clockStepMs);
+      w.varint(32);
+    }
+    if (m.nowMs !== 0) {
+      w.signed(m.nowMs);
+      w.varint(24);
+    }
+    for (let i = m.lowDisks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      LowDisk.write(w, m.lowDisks[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
     for (let i = m.disks.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       DiskUsage.write(w, m.disks[i]!);
@@ -1252,11 +1411,29 @@ export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
   read(r: Reader, end: number): GetNodeDisksResponse {
     let inner = 0;
     const _disks: DiskUsage[] = [];
+    const _lowDisks: LowDisk[] = [];
+    let _nowMs: number = 0;
+    let _clockStepMs: number = 0;
+    let _logLoss: LogLoss | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _disks.push(DiskUsage.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _lowDisks.push(LowDisk.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 24:
+          _nowMs = r.int64();
+          break;
+        case 32:
+          _clockStepMs = r.int64();
+          break;
+        case 42:
+          _logLoss = LogLoss.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
         default:
@@ -1265,6 +1442,10 @@ export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
     }
     return {
       disks: _disks,
+      lowDisks: _lowDisks,
+      nowMs: _nowMs,
+      clockStepMs: _clockStepMs,
+      logLoss: _logLoss,
     };
   },
 };

@@ -12,6 +12,8 @@ import { TaskLog } from './task-log.ts';
 const RETRY = { firstMs: 100, maxMs: 5000 } as const;
 
 const HURRIED_LINES = 1000;
+/** A log is reported as unreadable after this many failed reads in quick succession. */
+const FAILURES_MAX = 3;
 
 export type FollowerOptions = Pick<LogFilesOptions, 'nowMs' | 'warn'> & {
   readonly task: LoggedTask;
@@ -19,6 +21,7 @@ export type FollowerOptions = Pick<LogFilesOptions, 'nowMs' | 'warn'> & {
   readonly files: LogFiles;
   readonly keepMs: () => number;
   readonly onLine: (line: LogLine) => void;
+  readonly onLoss: (cause: string) => void;
 };
 
 export class Follower {
@@ -32,6 +35,7 @@ export class Follower {
   #hasEnded: boolean;
   #isGone = false;
   #hasWarned = false;
+  #failure: { readonly count: number; readonly cause: string; readonly atMs: number } | undefined;
   #isHurried = false;
   #reading: AbortController | undefined;
 
@@ -44,6 +48,17 @@ export class Follower {
 
   get pending(): readonly LogLine[] {
     return this.#log?.pending ?? [];
+  }
+
+  /** Why the log cannot be read, while reads keep failing. */
+  get problem(): string | undefined {
+    return this.#recentFailures >= FAILURES_MAX ? this.#failure?.cause : undefined;
+  }
+
+  /** A read that works does not end, so only the time shows that the failures are over. */
+  get #recentFailures(): number {
+    const { count = 0, atMs = 0 } = this.#failure ?? {};
+    return performance.now() - atMs < 3 * RETRY.maxMs ? count : 0;
   }
 
   changed(hasEnded: boolean): void {
@@ -71,11 +86,11 @@ export class Follower {
   };
 
   async #run(): Promise<void> {
-    const { task, files, keepMs, nowMs, onLine } = this.#options;
+    const { task, files, keepMs, nowMs, onLine, onLoss } = this.#options;
     const last = await files.lastBlock(task);
     if (last?.hasEnded === true) return;
     const write = (block: Parameters<LogFiles['append']>[0]) => files.append(block, keepMs());
-    const log = (this.#log = new TaskLog({ task, last, write, onLine }));
+    const log = (this.#log = new TaskLog({ task, last, write, onLine, onLoss }));
     const outcome = await this.#follow(log);
     if (outcome.is === 'complete') log.end((outcome.endedMs || nowMs()) * 1000);
     else if (log.hasLines && (this.#isGone || outcome.is === 'absent')) log.end(nowMs() * 1000);
@@ -104,23 +119,33 @@ export class Follower {
     const { source, nowMs, keepMs } = this.#options;
     this.#reading = new AbortController();
     const signal = AbortSignal.any([this.#abort.signal, this.#reading.signal]);
-    if (this.#isHurried) log.expectGap();
+    const [resumeMs, oldestMs] = [log.rewind(), nowMs() - keepMs()];
+    if (this.#isHurried) log.expectGap('removed');
+    else if (resumeMs > oldestMs) log.expectGap('gone');
     try {
       const outcome = await source({
         tail: this.#isHurried ? HURRIED_LINES : 'all',
-        sinceMs: Math.max(log.rewind(), nowMs() - keepMs()),
+        sinceMs: Math.max(resumeMs, oldestMs),
         hasEnded: () => this.#hasEnded,
         woken: () => this.#woken.promise,
         wake: this.#wake,
         take: (record) => log.take(record),
+        gap: (gap) => log.gap(gap),
         signal,
       });
       return signal.aborted ? { is: 'interrupted' } : outcome;
     } catch (error) {
       // An outage of the engine is reported elsewhere, and once for all tasks.
-      if (!signal.aborted && !isOutage(error)) this.#warn(error);
+      if (!signal.aborted && !isOutage(error)) this.#failed(error);
       return { is: 'interrupted' };
     }
+  }
+
+  #failed(error: unknown): void {
+    this.#warn(error);
+    const cause = `cannot read the log of ${this.task.slotName}: ${whyOf(error)}`;
+    this.#failure = { count: this.#recentFailures + 1, cause, atMs: performance.now() };
+    if (this.problem !== undefined) this.#options.onLoss(cause);
   }
 
   #warn(error: unknown): void {

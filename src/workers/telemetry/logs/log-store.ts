@@ -12,6 +12,7 @@ import { LogFiles, type LogFilesOptions } from './log-files.ts';
 import { Search } from './search.ts';
 import { Searches } from './searches.ts';
 import type { Source } from './sources.ts';
+import { taskFilter } from '../../../shared/model/stored-lines.ts';
 
 /** Also the delay of the first run, in which a node that was away learns the current retention time. */
 export const EXPIRE_EVERY_MS = 600_000;
@@ -20,6 +21,8 @@ export type LogStoreOptions = LogFilesOptions & {
   readonly sourceOf: (place: TaskPlace) => Source;
   /** The task's log was read to its end. */
   readonly onDrained: (taskId: string) => void;
+  /** Lines are missing from the store, or may be. */
+  readonly onLoss?: (serviceName: string, cause: string) => void;
 };
 
 export class LogStore {
@@ -55,6 +58,7 @@ export class LogStore {
         files: this.#files,
         keepMs: () => this.#keepMs,
         onLine: (line) => this.searches.offer(line),
+        onLoss: (cause) => this.#options.onLoss?.(serviceName, cause),
         nowMs,
         warn,
       },
@@ -83,7 +87,12 @@ export class LogStore {
       pending: [...this.#followers.values()].map(({ pending }) => pending),
     };
     const sinceUs = Math.max(request.sinceUs, this.#oldestUs());
-    this.searches.add(id, new Search({ ...request, sinceUs }, snapshot, this.#files.problem));
+    const isSelected = taskFilter(request.selector);
+    const unread = this.#followers
+      .values()
+      .find((each) => each.problem !== undefined && isSelected(each.task));
+    const problem = this.#files.problem ?? unread?.problem;
+    this.searches.add(id, new Search({ ...request, sinceUs }, snapshot, problem));
   }
 
   async endedTasks(selector: StoredLogSelector): Promise<EndedTask[]> {

@@ -20,11 +20,13 @@ export type Line = { readonly timeUs: number; readonly stderr: boolean; readonly
 
 export class RateLimit {
   readonly #emit: (line: Line) => void;
+  readonly #onLoss: (cause: string) => void;
   #credit: number = RATE.burstLines;
   #creditUs = 0;
   #pause: { readonly untilUs: number; kept: Line[]; bytes: number; dropped: number } | undefined;
 
-  constructor(emit: (line: Line) => void) {
+  constructor(emit: (line: Line) => void, onLoss: (cause: string) => void) {
+    this.#onLoss = onLoss;
     this.#emit = emit;
   }
 
@@ -51,7 +53,9 @@ export class RateLimit {
     const { kept = [], dropped = 0 } = this.#pause ?? {};
     this.#pause = undefined;
     if (kept[0] !== undefined && dropped > 0) {
-      const text = `[skein: ${dropped} lines were not stored: the task logs too fast]`;
+      const cause = 'the task logs too fast';
+      this.#onLoss(cause);
+      const text = `[skein: ${dropped} lines were not stored: ${cause}]`;
       this.#emit({ timeUs: kept[0].timeUs, stderr: true, data: Buffer.from(text) });
     }
     for (const line of kept) this.#emit(line);

@@ -1,25 +1,14 @@
 /** Where a task's output is read: the Docker Engine's log of its container, or the journal of its process. */
-import { existsSync, statSync, watch } from 'node:fs';
+import { accessSync, constants, existsSync, type FSWatcher, statSync, watch } from 'node:fs';
+import { basename, dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type Docker from 'dockerode';
-import type { RunningContainer } from '../../../shared/lanes/telemetry.ts';
+import type { JsonLog, RunningContainer } from '../../../shared/lanes/telemetry.ts';
 import { callOptional, EngineError } from '../../../shared/host/docker/calls.ts';
-import { containerLogs } from '../../../shared/host/docker/logs.ts';
-import type { LogRecord } from '../../../shared/host/tasks/output.ts';
+import { containerLogs, jsonLogOf } from '../../../shared/host/docker/logs.ts';
 import { journalPaths, LineReader } from '../../../shared/host/tasks/process-journal.ts';
-
-export type Reading = {
-  readonly sinceMs: number;
-  /** How many lines from the end suffice. A source may deliver more. */
-  readonly tail: number | 'all';
-  /** Whether the task is known to have ended. */
-  readonly hasEnded: () => boolean;
-  /** Resolves at the next `wake`, which also comes when the task changes or the signal aborts. */
-  readonly woken: () => Promise<void>;
-  readonly wake: () => void;
-  readonly take: (record: LogRecord) => void;
-  readonly signal: AbortSignal;
-};
+import { JsonTail } from './json-tail.ts';
+import type { Reading } from './reading.ts';
 
 export type Outcome =
   /** The task has ended, and its log was read to the end. */
@@ -37,7 +26,7 @@ export type Source = (reading: Reading) => Promise<Outcome>;
 const NOT_IMPLEMENTED = 501;
 
 /** `endedMs` is undefined while the container may run. */
-type LogTarget = { readonly id: string; readonly hasTty: boolean; readonly endedMs?: number };
+type LogTarget = Omit<RunningContainer, 'pid'> & { readonly endedMs?: number };
 
 /** Undefined if the container has not started, or is gone. */
 async function logTarget(
@@ -51,8 +40,47 @@ async function logTarget(
   return {
     id,
     hasTty: Config.Tty,
+    ...jsonLogOf(found),
     ...(!State.Running && { endedMs: Date.parse(State.FinishedAt) }),
   };
+}
+
+/** Undefined if this process cannot read or watch the files, as without root. The engine then reads them. */
+function watchFiles({ path }: JsonLog, wake: () => void): FSWatcher | undefined {
+  try {
+    accessSync(path, constants.R_OK);
+    const name = basename(path);
+    return watch(dirname(path), (_, changed) => changed === name && wake()).on('error', wake);
+  } catch {
+    return undefined;
+  }
+}
+
+async function readFiles(
+  log: JsonLog,
+  { hasTty, endedMs }: LogTarget,
+  reading: Reading,
+): Promise<Outcome | undefined> {
+  const watcher = watchFiles(log, reading.wake);
+  if (watcher === undefined) return undefined;
+  using files = new JsonTail(log, hasTty, reading);
+  try {
+    while (!reading.signal.aborted) {
+      const woken = reading.woken();
+      await files.read();
+      if (reading.signal.aborted) break;
+      if (endedMs !== undefined) {
+        files.finish();
+        return { is: 'complete', endedMs };
+      }
+      // The next read asks the engine whether the container has stopped.
+      if (reading.hasEnded()) break;
+      await woken;
+    }
+    return { is: 'interrupted' };
+  } finally {
+    watcher.close();
+  }
 }
 
 /** @param running replaces the inspection before the first read */
@@ -62,15 +90,27 @@ export function containerSource(
   running?: RunningContainer,
 ): Source {
   let first: LogTarget | undefined = running;
-  return async ({ sinceMs, tail, take, signal }) => {
+  return async (reading) => {
+    const { sinceMs, tail, take, signal } = reading;
     const target = first ?? (await logTarget(docker, container, signal));
     first = undefined;
     if (target === undefined) return { is: 'absent' };
-    const { endedMs } = target;
+    const { endedMs, jsonLog } = target;
+    const outcome =
+      jsonLog && tail === 'all' ? await readFiles(jsonLog, target, reading) : undefined;
+    if (outcome !== undefined) return outcome;
     const follow = endedMs === undefined;
     const options = { follow, tail, sinceMs, stdout: true, stderr: true } as const;
     try {
-      for await (const record of containerLogs(docker, target, options, signal)) take(record);
+      for await (const record of containerLogs(docker, target, options, signal)) {
+        // The engine's last message, "Error grabbing logs: CAUSE", has no time.
+        const text = Number.isNaN(record.timestamp.seconds)
+          ? Buffer.from(record.data).toString()
+          : '';
+        if (!text.startsWith('grabbing logs')) take(record);
+        else if (follow) throw new Error(`Docker Engine failed ${text.trim()}`);
+        else reading.gap('damaged');
+      }
     } catch (error) {
       if (!(error instanceof EngineError)) throw error;
       if (error.statusCode === NOT_IMPLEMENTED) return { is: 'unreadable' };
@@ -120,7 +160,7 @@ class JournalTail {
   }
 
   /** Reads all that was written before the call. */
-  async read({ take, signal }: Reading): Promise<void> {
+  async read({ take, gap, signal }: Reading): Promise<void> {
     let count = 0;
     do {
       for (const record of this.#reader?.records() ?? []) {
@@ -132,6 +172,8 @@ class JournalTail {
       const next = this.#next();
       if (next === undefined) return;
       for (const record of this.#reader?.records() ?? []) take(record);
+      if (this.#reader !== undefined && this.#reader.inode !== inodeOf(this.#paths.older))
+        gap('rotated');
       this.close();
       this.#reader = next;
     } while (!signal.aborted);

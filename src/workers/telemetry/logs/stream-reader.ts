@@ -25,6 +25,12 @@ export class StreamReader {
     this.#piecesBytes = 0;
   }
 
+  /** Whether `take` would skip a record of this time. */
+  hasRead(timeUs: number): boolean {
+    if (this.#toSkip === undefined) return false;
+    return timeUs < this.cursor[0] || (timeUs === this.cursor[0] && this.#toSkip > 0);
+  }
+
   /** Returns the line that the record completes, if any. */
   take(record: Piece, goesOn: boolean): Piece | undefined {
     if (this.#skips(record.timeUs)) return undefined;

@@ -4,6 +4,7 @@ import type { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
 import type { LogRecord } from '../../../shared/host/tasks/output.ts';
 import type { Block } from './block.ts';
 import { type Line, RateLimit } from './rate-limit.ts';
+import { type Gap, GAPS } from './reading.ts';
 import { StreamReader } from './stream-reader.ts';
 
 const BLOCK_BYTES = 256 << 10;
@@ -13,6 +14,7 @@ const BLOCK_MS = 30_000;
 const RELEASE_MS = 1000;
 /** The two streams of a log are out of order by less than this. */
 const REREAD_US = 2_000_000;
+const UNWRITTEN = 'the disk was full or failed';
 
 export type TaskLogOptions = {
   readonly task: LoggedTask;
@@ -21,18 +23,23 @@ export type TaskLogOptions = {
   /** Returns false when the block was not stored. */
   readonly write: (block: Block) => boolean;
   readonly onLine: (line: LogLine) => void;
+  readonly onLoss: (cause: string) => void;
 };
 
 export class TaskLog {
   readonly #options: TaskLogOptions;
   readonly #streams: Readonly<Record<LogRecord['stream'], StreamReader>>;
-  readonly #limit = new RateLimit((line) => this.#add(line));
+  readonly #limit = new RateLimit(
+    (line) => this.#add(line),
+    (cause) => this.#options.onLoss(cause),
+  );
   #lines: LogLine[] = [];
   #bytes = 0;
   #nextNumber: number;
   #lastUs: number;
   #unwritten = 0;
-  #expectsGap = false;
+  #expectedGap: Gap | undefined;
+  #gap: Gap | undefined;
   #flushTimer: NodeJS.Timeout | undefined;
   #releaseTimer: NodeJS.Timeout | undefined;
 
@@ -66,20 +73,22 @@ export class TaskLog {
   }
 
   /** The next read may start after the cursor. If it does, a line says so. */
-  expectGap(): void {
-    this.#expectsGap = true;
+  expectGap(gap: Gap): void {
+    this.#expectedGap = gap;
+  }
+
+  /** Lines may be missing before the next record. A line says so, unless that record was read before. */
+  gap(gap: Gap): void {
+    this.#gap = gap;
   }
 
   take({ stream, timestamp: { seconds, nanos }, data, goesOn = false }: LogRecord): void {
     const reader = this.#streams[stream];
     // A record that the log's own writer tore has no time.
     const timeUs = seconds * 1e6 + Math.floor(nanos / 1000) || reader.cursor[0];
-    if (this.#expectsGap && timeUs > this.#lastUs) {
-      this.#release();
-      const text = '[skein: lines may be missing here: the task was removed before they were read]';
-      this.#add({ timeUs: this.#lastUs, stderr: true, data: Buffer.from(text) });
-    }
-    this.#expectsGap = false;
+    const gap = this.#gap ?? (timeUs > this.#lastUs ? this.#expectedGap : undefined);
+    if (gap !== undefined && !reader.hasRead(timeUs)) this.#mark(gap, timeUs);
+    this.#gap = this.#expectedGap = undefined;
     this.#accept(stream, reader.take({ timeUs, data }, goesOn));
     if (this.#limit.isPaused) {
       this.#releaseTimer ??= setTimeout(() => this.#release(), RELEASE_MS);
@@ -93,12 +102,25 @@ export class TaskLog {
 
   /** Writes the task's last block. */
   end(endedUs: number): void {
+    if (this.#gap !== undefined) this.#mark(this.#gap, endedUs);
+    this.#endLines();
+    this.#lastUs = Math.max(this.#lastUs, endedUs);
+    this.#write(true);
+  }
+
+  #endLines(): void {
     for (const stream of ['stdout', 'stderr'] as const) {
       this.#accept(stream, this.#streams[stream].rest());
     }
     this.#release();
-    this.#lastUs = Math.max(this.#lastUs, endedUs);
-    this.#write(true);
+  }
+
+  #mark(gap: Gap, timeUs: number): void {
+    this.#endLines();
+    this.#lastUs = Math.max(this.#lastUs, timeUs);
+    const text = `[skein: lines may be missing here: ${GAPS[gap]}]`;
+    this.#add({ timeUs: this.#lastUs, stderr: true, data: Buffer.from(text) });
+    this.#options.onLoss(GAPS[gap]);
   }
 
   #accept(stream: LogRecord['stream'], line: Omit<Line, 'stderr'> | undefined): void {
@@ -137,13 +159,14 @@ export class TaskLog {
       lastUs: this.#lastUs,
       hasEnded,
     });
+    if (!isWritten && lines.length > 0) this.#options.onLoss(UNWRITTEN);
     this.#unwritten = isWritten ? 0 : this.#unwritten + lines.length;
   }
 
   /** A line that stands in for those that could not be written. It takes the number of the last of them. */
   #gapBefore(lines: readonly LogLine[]): LogLine[] {
     if (this.#unwritten === 0) return [];
-    const text = `[skein: ${this.#unwritten} lines were not stored: the disk was full or failed]`;
+    const text = `[skein: ${this.#unwritten} lines were not stored: ${UNWRITTEN}]`;
     const timeUs = lines[0]?.timeUs ?? this.#lastUs;
     const number = this.#nextNumber - lines.length - 1;
     return [{ task: this.#options.task, timeUs, number, stderr: true, data: Buffer.from(text) }];

@@ -46,7 +46,7 @@ import type { EngineEvents } from './events.ts';
 import { requireCpuset } from './host-settings.ts';
 import { imageReference, type EngineImages } from '../../../../shared/host/docker/images.ts';
 import type { LogLimit } from './log-limit.ts';
-import { containerLogs } from '../../../../shared/host/docker/logs.ts';
+import { containerLogs, jsonLogOf } from '../../../../shared/host/docker/logs.ts';
 import { mountFactsOf } from './mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import type { EngineNetworks } from './networks.ts';
@@ -491,7 +491,12 @@ export class DockerController implements Controller {
       const { Id: id, State, Config } = found;
       if (State.Running && !this.#wasSeenRunning) {
         this.#wasSeenRunning = true;
-        this.#parts.onRunning?.(this.#task.id, { id, pid: State.Pid, hasTty: Config.Tty });
+        this.#parts.onRunning?.(this.#task.id, {
+          id,
+          pid: State.Pid,
+          hasTty: Config.Tty,
+          ...jsonLogOf(found),
+        });
       }
       if (!this.#hasReportedMounts) void this.#reportMounts(found);
       await this.#interruption.check(State);
