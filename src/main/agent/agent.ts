@@ -8,7 +8,12 @@ import type { Env } from '../../shared/kit/env.ts';
 import type { StopReason } from '../../shared/model/node-status.ts';
 import type { SessionMessage } from '../../shared/wire/gen/dispatcher.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
-import { NodeDescription, type NodeTLSInfo, Peer } from '../../shared/wire/gen/types.ts';
+import {
+  NodeDescription,
+  type NodeTLSInfo,
+  Peer,
+  type PluginDescription,
+} from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import type { StatusUpdate, TaskThreads } from './tasks.ts';
 import type { Channel } from '../rpc/client.ts';
@@ -41,6 +46,8 @@ export type AgentOptions = {
   readonly joinAddress: string | undefined;
   /** Overrides the executor's host name, unless it is empty. */
   readonly hostname: string;
+  /** Added to the plugins that the executor lists. */
+  readonly plugins?: () => readonly PluginDescription[];
   readonly tlsInfo: () => NodeTLSInfo;
   /** Connects to a manager; on a manager's own node, to itself. */
   readonly connect: (peer: Peer | undefined) => Channel;
@@ -170,10 +177,12 @@ export class Agent {
   }
 
   async #describe(): Promise<NodeDescription> {
-    const { controllers, hostname, tlsInfo } = this.#options;
+    const { controllers, hostname, plugins, tlsInfo } = this.#options;
     const described = await controllers.describe();
+    const { engine } = described;
     return {
       ...described,
+      engine: engine && { ...engine, plugins: [...engine.plugins, ...(plugins?.() ?? [])] },
       hostname: hostname === '' ? described.hostname : hostname,
       tlsInfo: tlsInfo(),
     };

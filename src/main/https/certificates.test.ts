@@ -29,10 +29,11 @@ const served = (bench: Bench): object =>
     bench.store.view(readEdgeSupply).certificates.map(({ name, hosts }) => [name, hosts]),
   );
 
-const problemsOf = ({ store, context }: Bench): string[] =>
-  new RouteCertificates({ store, wallMs: context.env.nowMs })
-    .read()
-    .found.map(({ name, cause, reason }) => `${name} ${cause}: ${reason}`);
+async function problemsOf({ store, context }: Bench): Promise<string[]> {
+  const wallMs = context.env.nowMs;
+  const { found } = await new RouteCertificates({ store, wallMs }, async () => wallMs()).read();
+  return found.map(({ name, cause, reason }) => `${name} ${cause}: ${reason}`);
+}
 
 /** Resolves when a client that trusts only the local root has accepted the certificate. */
 async function handshake(bench: Bench, host: string): Promise<void> {
@@ -89,7 +90,7 @@ test('[CRT1] each host gets the named, the added or the local certificate', asyn
     'user/old': ['c.example.com'],
     'local/y.a.test': ['y.a.test'],
   });
-  assert.deepEqual(problemsOf(bench), [
+  assert.deepEqual(await problemsOf(bench), [
     '*.other.example missing: a wildcard certificate cannot be ordered over HTTP',
     'none missing: certificate none has not been added',
     'old missing: certificate old is not valid for d.example.com',
@@ -165,13 +166,13 @@ test('[CRT9] an added certificate is a problem in its last 21 days, if a route u
   using bench = new Bench();
   await add(bench.context, { name: 'own', ...(await pairFor(['a.example.com'], 22)) });
   bench.aheadMs = 2 * DAY;
-  assert.deepEqual(problemsOf(bench), []);
+  assert.deepEqual(await problemsOf(bench), []);
   await bench.route('web', 'a.example.com');
-  assert.match(problemsOf(bench).join(), /^own expiring: the certificate expires at/);
+  assert.match((await problemsOf(bench)).join(), /^own expiring: the certificate expires at/);
   bench.aheadMs = 23 * DAY;
-  assert.match(problemsOf(bench).join(), /^own expired: /);
+  assert.match((await problemsOf(bench)).join(), /^own expired: /);
   bench.aheadMs = 0;
-  assert.deepEqual(problemsOf(bench), []);
+  assert.deepEqual(await problemsOf(bench), []);
 });
 
 test('[CRT10] tests have no default directory, and reserved names never reach it', async () => {
@@ -189,7 +190,7 @@ test('[CRT10] tests have no default directory, and reserved names never reach it
   bench.lead();
   await bench.settled('shop.example.com');
   assert.match(
-    problemsOf(bench).join(),
+    (await problemsOf(bench)).join(),
     /^shop\.example\.com not-issued: .*no ACME directory is set/,
   );
 });
@@ -230,4 +231,23 @@ test('[CRT14] entry nodes are selected by their labels, never by what they repor
   assert.deepEqual(entries(), [false, false]);
   await bench.set('trustedProxies', '10.1.2.3/8, ::1');
   assert.deepEqual(bench.store.view(readEdgeSupply).trustedProxies, ['10.0.0.0/8', '::1/128']);
+});
+
+test('[CRT16] a root from the future is signed again with its key and name', async () => {
+  using bench = new Bench();
+  bench.aheadMs = 70 * DAY;
+  const early = new X509Certificate(await root(bench.context));
+  bench.aheadMs = 0;
+  await handshake(bench, 'shop.test');
+  const { publicKey, subject } = new X509Certificate(await root(bench.context));
+  assert.ok(publicKey.equals(early.publicKey));
+  assert.equal(subject, early.subject);
+});
+
+test('[CRT16] a certificate that is not valid yet is listed as such', async () => {
+  using bench = new Bench();
+  await add(bench.context, { name: 'own', ...(await pairFor(['a.example.com'])) });
+  await bench.route('web', 'a.example.com');
+  bench.aheadMs = -101 * DAY;
+  assert.match((await problemsOf(bench)).join(), /^own not-yet-valid: .*a clock is wrong/);
 });

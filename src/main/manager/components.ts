@@ -211,7 +211,7 @@ export class ManagerComponents {
       wallMs: env.nowMs,
       turns: REAL_TURNS,
       mixedImages: () => images.find([]),
-      disks: async () => (await this.usage.disks()).answers,
+      hosts: async () => (await this.usage.hosts(env.nowMs)).answers,
     });
   }
 

@@ -106,6 +106,7 @@ export class WorkerPart implements Component {
   readonly #components = new Components<WorkerComponent>();
   readonly #dependencies = new Dependencies();
   #edge: NodeEdge | undefined;
+  #disks: Disks | undefined;
   #links: ManagerLinks | undefined;
   #transferSocket: string | undefined;
   #imageEndpoint: Promise<WorkerEndpoint> | undefined;
@@ -138,6 +139,7 @@ export class WorkerPart implements Component {
     if (executor && executor.kind !== 'simulated') await this.#startRecords(executor, database);
     if (executor === undefined) await this.#serveDisks();
     const controllers = await this.#startControllers(executor, database);
+    await this.#watchDisks();
     await this.#startLinks();
     await this.#startAgent(database, this.mesh?.guard(controllers) ?? controllers);
     this.reboot?.start();
@@ -249,8 +251,13 @@ export class WorkerPart implements Component {
 
   #serveDisks(): Promise<void> {
     const { stateDir: directory, log } = this.#options;
-    const disks = new Disks({ directory, engineSocket: undefined, log });
+    const disks = (this.#disks = new Disks({ directory, engineSocket: undefined, log }));
     return this.#components.start({ name: 'disks', services: [diskUsageService(disks)] });
+  }
+
+  async #watchDisks(): Promise<void> {
+    const watch = await this.#disks?.watch(() => this.agent?.refresh());
+    await this.#components.start({ name: 'disk watch', stop: () => watch?.[Symbol.dispose]() });
   }
 
   async #startRecords(executor: RecordedExecutor, database: TaskDatabase): Promise<void> {
@@ -284,6 +291,7 @@ export class WorkerPart implements Component {
       onRemoved: (ids) => ids.forEach((id) => telemetry.remove(id)),
     });
     this.telemetry = telemetry;
+    this.#disks = telemetry.disks;
   }
 
   async #startControllers(
@@ -427,6 +435,7 @@ export class WorkerPart implements Component {
       remotes,
       joinAddress,
       hostname,
+      plugins: () => this.#disks?.plugins ?? [],
       tlsInfo: () => security.identity.tlsInfo,
       connect,
       sessions: new ConnectionLog({ log, nowMs: env.nowMs, identity: () => security.identity }),

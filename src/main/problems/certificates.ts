@@ -28,6 +28,10 @@ function ofNode(node: Node, life: Life | undefined, nowMs: number): Found | unde
     return { ...common, cause: 'not-issued', sinceMs: changedMs, reason: issueErrorText(err) };
   }
   if (life === undefined) return undefined;
+  if (life.from > nowMs) {
+    const reason = `its certificate is not valid before ${timeText(life.from)}: a clock is wrong, or was when it was issued`;
+    return { ...common, cause: 'not-yet-valid', reason };
+  }
   const isDown = node.status.state === NodeStatusState.DOWN;
   const lateMs = warnFromMs(life, true);
   const sinceMs = isDown ? Math.min(lateMs, Math.max(changedMs, warnFromMs(life, false))) : lateMs;
@@ -35,7 +39,11 @@ function ofNode(node: Node, life: Life | undefined, nowMs: number): Found | unde
   const isShortLived = warnFromMs(life, false) < (life.from + life.to) / 2;
   if (nowMs < (isShortLived ? lateMs : sinceMs)) return undefined;
   const pending = isDown ? 'start the node, which then renews it' : 'the node has not renewed it';
-  const advice = life.to > nowMs ? pending : expiredAdvice(node);
+  // A connected node renews in time, unless all clocks have jumped.
+  const doubt = isDown
+    ? ''
+    : `, unless the clock is wrong: its date is ${timeText(nowMs).slice(0, 10)}`;
+  const advice = life.to > nowMs ? pending : expiredAdvice(node) + doubt;
   const reason = `its certificate ${expiryText(life, nowMs)}: ${advice}`;
   return { ...common, cause: life.to > nowMs ? 'expiring' : 'expired', sinceMs, reason };
 }
@@ -60,12 +68,15 @@ type Parsed = { readonly pem: Uint8Array; readonly life: Life | undefined };
 export class Certificates implements ProblemSource {
   readonly subject = 'the certificates';
   readonly #context: Context;
+  readonly #agreedMs: () => Promise<number>;
   /** By the ID of the node or cluster. */
   #parsed = new Map<string, Parsed>();
   #checkedAtMs = -Infinity;
   #report: SourceReport = { found: [] };
 
-  constructor(context: Context) {
+  /** @param agreedMs the cluster's time, by which any finding is checked again */
+  constructor(context: Context, agreedMs: () => Promise<number>) {
+    this.#agreedMs = agreedMs;
     this.#context = context;
   }
 
@@ -76,9 +87,17 @@ export class Certificates implements ProblemSource {
   }
 
   async read(): Promise<SourceReport> {
-    const { store, turns, wallMs } = this.#context;
-    if (turns.nowMs() - this.#checkedAtMs < RECHECK_MS) return this.#report;
-    this.#checkedAtMs = turns.nowMs();
+    const nowMs = this.#context.wallMs();
+    if (Math.abs(nowMs - this.#checkedAtMs) < RECHECK_MS) return this.#report;
+    this.#checkedAtMs = nowMs;
+    const found = await this.#foundAt(nowMs);
+    return (this.#report = {
+      found: found.length === 0 ? found : await this.#foundAt(await this.#agreedMs()),
+    });
+  }
+
+  async #foundAt(nowMs: number): Promise<Found[]> {
+    const { store } = this.#context;
     const parsed = new Map<string, Parsed>();
     const life = (id: string, pem: Uint8Array): Life | undefined => {
       const old = this.#parsed.get(id);
@@ -87,7 +106,6 @@ export class Certificates implements ProblemSource {
       parsed.set(id, entry);
       return entry.life;
     };
-    const nowMs = wallMs();
     const found = store
       .view((view) => [...view.clusters.all()])
       .map((cluster) => ofRoot(cluster, life(cluster.id, cluster.rootCa.caCert), nowMs));
@@ -96,6 +114,6 @@ export class Certificates implements ProblemSource {
       found.push(ofNode(node, life(node.id, node.certificate.certificate), nowMs));
     });
     this.#parsed = parsed;
-    return (this.#report = { found: found.filter((each) => each !== undefined) });
+    return found.filter((each) => each !== undefined);
   }
 }

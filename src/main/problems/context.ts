@@ -1,10 +1,10 @@
 /** What sources of problems may use of their manager. */
 import type { MixedImage } from '../../shared/wire/gen/registries.ts';
-import type { DiskUsage } from '../../shared/wire/gen/usage.ts';
 import type { Turns } from '../kit/turns.ts';
 import type { Log } from '../log.ts';
 import type { LocalCall } from '../rpc/local-calls.ts';
 import type { Store } from '../store/transaction.ts';
+import type { HostReport } from '../telemetry/usage/core/answers.ts';
 
 export type ProblemsContext = {
   readonly store: Pick<Store, 'view' | 'watch'>;
@@ -24,8 +24,8 @@ export type ProblemsContext = {
   readonly call: (call: LocalCall) => Promise<void>;
   /** Asks the nodes which tags mean different images to the tasks of a service. */
   readonly mixedImages: () => Promise<readonly MixedImage[]>;
-  /** The disks of the nodes that answer, by node ID. */
-  readonly disks: () => Promise<ReadonlyMap<string, readonly DiskUsage[]>>;
+  /** The reports of the nodes that answer, by node ID. */
+  readonly hosts: () => Promise<ReadonlyMap<string, HostReport>>;
 };
 
 export type StoreContext = Pick<ProblemsContext, 'store' | 'nowMs' | 'turns'>;

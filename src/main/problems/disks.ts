@@ -1,63 +1,55 @@
-/** Nodes whose state directory or Docker data root is on a disk that is almost full. */
-import { nodeName, nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
-import type { Node } from '../../shared/wire/gen/objects.ts';
-import { NodeStatusState } from '../../shared/wire/gen/types.ts';
-import type { DiskUsage } from '../../shared/wire/gen/usage.ts';
-import type { ProblemsContext } from './context.ts';
-import type { Found, ProblemSource, SourceReport } from './source.ts';
+/** A node whose state directory or Docker data root is on a disk that is almost full. */
+import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { sizeText } from '../../shared/kit/size-text.ts';
+import { isLow } from '../../shared/model/disk-space.ts';
+import type { DiskUsage, LowDisk } from '../../shared/wire/gen/usage.ts';
+import type { HostReport } from '../telemetry/usage/core/answers.ts';
+import type { Finding } from './source.ts';
 
-/** Free shares of a disk. The gap keeps a disk near the limit from opening one problem after another. */
-const FREE = { low: 0.1, recovered: 0.12 } as const;
+type Disk = DiskUsage & Partial<LowDisk>;
 
 const freeShare = ({ freeBytes, totalBytes }: DiskUsage): number => freeBytes / totalBytes;
 
-function problemOf(node: Node, disks: readonly DiskUsage[], wasLow: boolean): Found | undefined {
-  const [disk] = disks
-    .filter((each) => freeShare(each) < (wasLow ? FREE.recovered : FREE.low))
-    .toSorted((a, b) => freeShare(a) - freeShare(b));
-  if (disk === undefined) return undefined;
-  const what = disk.kind === 'docker' ? "Docker's data root" : 'the state directory';
-  const free = `${Math.floor(100 * freeShare(disk))}% free (${sizeText(disk.freeBytes, 'fixed')} of ${sizeText(disk.totalBytes, 'fixed')})`;
-  return {
-    code: 'disk-low',
-    kind: 'node',
-    objectId: node.id,
-    name: nodeName(node),
-    reason: `the disk of ${what} ${disk.path} has ${free}; free space on that host, for example with "docker image prune"`,
-    command: skeinCommand('top', '--nodes'),
-  };
+const size = (bytes: number): string => sizeText(bytes, bytes < 1024 ? 'spaced' : 'fixed');
+
+const nameOf = ({ kind, path }: Disk): string =>
+  `${kind === 'docker' ? "Docker's data root" : 'the state directory'} ${path}`;
+
+const spaceOf = (disk: Disk): string =>
+  disk.lacksInodes === true
+    ? 'almost no free inodes'
+    : `${Math.floor(100 * freeShare(disk))}% free (${size(disk.freeBytes)} of ${size(disk.totalBytes)})`;
+
+/** @param disks directories with the same figures, which are described as one disk */
+function describe([space, disks]: [string, Disk[]]): string {
+  const docker = disks.find(({ kind }) => kind === 'docker');
+  const effect = docker?.full === true ? ', so the node takes no new tasks' : '';
+  const advice =
+    docker === undefined
+      ? 'delete other files on that disk, enlarge it, or lower --log-store'
+      : 'free space on that host, for example with "docker image prune"';
+  return `the disk of ${disks.map(nameOf).join(' and ')} has ${space}${effect}; ${advice}`;
 }
 
-export function lowDisks({
-  store,
-  disks,
-}: Pick<ProblemsContext, 'store' | 'disks'>): ProblemSource {
-  let low = new Map<string, Found>();
-  let isComplete = true;
-  const read = async (): Promise<SourceReport> => {
-    const answers = await disks();
-    const nodes = store.view((view) => [...view.nodes.all()]);
-    low = new Map(
-      nodes.flatMap((node) => {
-        const [own, old] = [answers.get(node.id), low.get(node.id)];
-        const found = own === undefined ? old : problemOf(node, own, old !== undefined);
-        return found === undefined ? [] : [[node.id, found]];
-      }),
-    );
-    const unknown = nodes.filter(
-      ({ id, status }) => status.state === NodeStatusState.READY && !answers.has(id),
-    );
-    isComplete = unknown.length === 0;
-    const warning = `cannot check the disks of ${nodeNames(unknown)}; "skein top --nodes" shows why`;
-    return { found: [...low.values()], warnings: isComplete ? [] : [warning] };
-  };
+export function diskFinding(
+  { disks, lowDisks, aheadMs }: HostReport,
+  wasLow: boolean,
+): Finding | undefined {
+  const low = disks.flatMap((disk): Disk | [] => {
+    // An older node sends only the figures.
+    if (aheadMs === undefined) return isLow(freeShare(disk), wasLow) ? disk : [];
+    const state = lowDisks.find(({ kind }) => kind === disk.kind);
+    return state === undefined ? [] : { ...disk, ...state };
+  });
+  if (low.length === 0) return undefined;
+  const bySpace = Map.groupBy(
+    low.toSorted((a, b) => freeShare(a) - freeShare(b)),
+    spaceOf,
+  );
   return {
-    subject: 'the disks',
-    // A node that has just started links within seconds.
-    get pollMs() {
-      return isComplete ? 30_000 : 5000;
-    },
-    read,
+    code: 'disk-low',
+    sinceMs: Math.min(...low.map(({ sinceMs = Infinity }) => sinceMs)),
+    reason: Array.from(bySpace, describe).join('; '),
+    command: skeinCommand('top', '--nodes'),
   };
 }

@@ -8,6 +8,7 @@ import type { Change } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
+import { CLOCK_TOLERANCE_MS } from './clocks.ts';
 
 const RECHECK_MS = 60_000;
 const WARNING_MS = 21 * 86_400_000;
@@ -24,6 +25,10 @@ function findingOf(status: CertificateStatus, nowMs: number): Finding | undefine
     return error === ''
       ? undefined
       : { ...since, cause: 'not-issued', reason: `cannot obtain a certificate: ${error}` };
+  }
+  if (notBeforeMs > nowMs + CLOCK_TOLERANCE_MS) {
+    const reason = `the certificate is not valid before ${timeText(notBeforeMs)}: a clock is wrong, or was when it was issued`;
+    return { cause: 'not-yet-valid', reason };
   }
   // Renewal begins in the last third of the lifetime, so a warning needs a later start.
   const warnFromMs = notAfterMs - Math.min(WARNING_MS, (notAfterMs - notBeforeMs) / 4);
@@ -67,10 +72,13 @@ export class RouteCertificates implements ProblemSource {
   readonly subject = 'the certificates of routes';
   readonly hasStacks = true;
   readonly #context: Context;
+  readonly #agreedMs: () => Promise<number>;
   #checkedAtMs = -Infinity;
   #report: SourceReport = { found: [] };
 
-  constructor(context: Context) {
+  /** @param agreedMs the cluster's time, by which any finding is checked again */
+  constructor(context: Context, agreedMs: () => Promise<number>) {
+    this.#agreedMs = agreedMs;
     this.#context = context;
   }
 
@@ -78,11 +86,13 @@ export class RouteCertificates implements ProblemSource {
     if (changes.some(affectsCertificates)) this.#checkedAtMs = -Infinity;
   }
 
-  read(): SourceReport {
+  async read(): Promise<SourceReport> {
     const { store, wallMs } = this.#context;
     const nowMs = wallMs();
     if (Math.abs(nowMs - this.#checkedAtMs) < RECHECK_MS) return this.#report;
     this.#checkedAtMs = nowMs;
-    return (this.#report = { found: store.view((view) => foundIn(view, nowMs)) });
+    const foundAt = (atMs: number): Found[] => store.view((view) => foundIn(view, atMs));
+    const found = foundAt(nowMs);
+    return (this.#report = { found: found.length === 0 ? found : foundAt(await this.#agreedMs()) });
   }
 }

@@ -18,6 +18,9 @@ export type Found = {
   readonly downNodeIds?: readonly string[];
 };
 
+/** A problem without its object. */
+export type Finding = Omit<Found, 'kind' | 'objectId' | 'name'>;
+
 export type SourceReport = {
   readonly found: readonly Found[];
   /** What the source could not check. It keeps the problems that it last found there. */

@@ -13,6 +13,7 @@ import { LeaderLab } from '../leader/testing/lab.ts';
 import { newKey, selfSigned } from '../x509/certificates.ts';
 import { startTracker } from './sources.ts';
 import { labContext } from './testing/context.ts';
+import type { HostReport } from '../telemetry/usage/core/answers.ts';
 
 const DAY_MS = 86_400_000;
 const diskWith = (percent: number): DiskUsage[] => [
@@ -24,13 +25,28 @@ class Lab extends LeaderLab {
   /** What node a reports of port 8080; undefined for nothing. */
   port: string | Error | undefined;
   readonly disks = new Map([['a', diskWith(50)]]);
+  /** What nodes report besides their disks; nothing for an older version. */
+  reports: Record<string, Partial<HostReport>> = {};
   wallAheadMs = 0;
   list: ProblemList | undefined;
 
   readonly tracker = startTracker({
     ...labContext(this),
     wallMs: () => this.env.nowMs() + this.wallAheadMs,
-    disks: () => Promise.resolve(this.disks),
+    hosts: async () =>
+      new Map(
+        Array.from(this.disks, ([id, disks]) => [
+          id,
+          {
+            disks,
+            lowDisks: [],
+            aheadMs: undefined,
+            clockStepMs: 0,
+            logLoss: undefined,
+            ...this.reports[id],
+          },
+        ]),
+      ),
     confirmRead: (signal) =>
       new Promise((resolve, reject) => {
         if (this.hasLeader) resolve();
@@ -151,4 +167,53 @@ test('[PRB10] certificates are problems before they expire, and until they are r
   });
   assert.equal(await onDay(334), '');
   assert.match(await onDay(336), /^certificate\/cluster\/cluster: the root CA certificate expires/);
+});
+
+test("[PRB11] a disk that a node announces is listed soon, with its own advice and the node's start time", async () => {
+  const lab = await new Lab().withNode();
+  assert.equal(await lab.after(1000), '');
+  const sinceMs = lab.env.nowMs();
+  const state = { kind: 'state', path: '/state', totalBytes: 300 << 20, freeBytes: 0 };
+  lab.disks.set('a', [state, ...diskWith(50)]);
+  lab.reports = {
+    a: { aheadMs: 0, lowDisks: [{ kind: 'state', sinceMs, full: true, lacksInodes: false }] },
+  };
+  const description = { engine: { plugins: [{ type: 'Disk', name: 'state full' }] } };
+  await lab.write((tx) => tx.nodes.update(Node.create({ ...tx.nodes.get('a'), description })));
+  assert.match(
+    await lab.after(6000),
+    /state directory \/state has 0% free \(0 B of 300.0 MiB\); delete other files[^;]*$/,
+  );
+  assert.equal(millisOf(lab.list?.problems[0]?.since), sinceMs);
+});
+
+test('[PRB30] a manager whose clock jumps is named, and no certificate is called expired', async () => {
+  const lab = new Lab();
+  const life = { notBeforeMs: lab.env.nowMs(), notAfterMs: lab.env.nowMs() + 90 * DAY_MS };
+  const certificate = Buffer.from(selfSigned(await newKey(), 'x', life));
+  lab.disks.set('manager', []);
+  await lab.withNode({ id: 'manager', certificate: { certificate } });
+  const withError = (ms: number): Promise<string> => {
+    lab.wallAheadMs = ms;
+    lab.reports = { manager: { aheadMs: 0, clockStepMs: Math.abs(ms) }, a: { aheadMs: -ms } };
+    return lab.after(2000);
+  };
+  assert.equal(await withError(0), '');
+  assert.match(
+    await withError(100 * DAY_MS),
+    /^clock\/node\/manager: its clock is 100 days ahead.*$/,
+  );
+  assert.match(
+    await withError(-7_200_000),
+    /^clock\/node\/manager: its clock is 2 hours behind.*$/,
+  );
+  assert.equal(await withError(5000), '');
+});
+
+test('[PRB31] lost log lines are a problem while the node reports them', async () => {
+  const lab = await new Lab().withNode();
+  lab.reports = { a: { logLoss: { sinceMs: 1, serviceName: 'web', cause: 'a cause' } } };
+  assert.match(await lab.after(31_000), /^log-store\/node\/a: lines of service web .*: a cause$/);
+  lab.disks.clear();
+  assert.doesNotMatch(await lab.after(31_000), /log-store/);
 });

@@ -3,7 +3,7 @@ import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { Certificates } from './certificates.ts';
 import type { ProblemsContext } from './context.ts';
-import { lowDisks } from './disks.ts';
+import { Hosts } from './hosts.ts';
 import { failingLogins, mixedImages } from './images.ts';
 import { closedListeners, unreachableRoutes } from './entry-nodes.ts';
 import { storedImages } from './stored-images.ts';
@@ -17,14 +17,14 @@ import type { ProblemSource } from './source.ts';
 import { ProblemTracker } from './tracker.ts';
 import { VolumeProblems } from './volumes.ts';
 
-const sourcesOf = (context: ProblemsContext): readonly ProblemSource[] => [
+const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSource[] => [
   new ServiceProblems(context),
   mixedImages(context),
   failingLogins(context),
   new DownNodes(context),
-  new Certificates(context),
-  new RouteCertificates(context),
-  lowDisks(context),
+  new Certificates(context, hosts.agreedMs),
+  new RouteCertificates(context, hosts.agreedMs),
+  hosts,
   failingNftables(context),
   unusablePrograms(context),
   new VolumeProblems(context),
@@ -38,4 +38,4 @@ const sourcesOf = (context: ProblemsContext): readonly ProblemSource[] => [
 ];
 
 export const startTracker = (context: ProblemsContext): ProblemTracker =>
-  new ProblemTracker(context, sourcesOf(context));
+  new ProblemTracker(context, sourcesOf(context, new Hosts(context)));

@@ -1,7 +1,11 @@
-/** The free space for a node's state and for Docker's data. It is read on request, and needs no thread. */
+/** The free space for a node's state and for Docker's data. It needs no thread. */
+import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { within } from '../../shared/kit/async-streams.ts';
-import type { DiskUsage } from '../../shared/wire/gen/usage.ts';
+import { deepEqual } from '../../shared/kit/deep-equal.ts';
+import { diskPlugin, isFull, isLow } from '../../shared/model/disk-space.ts';
+import type { Plugin } from '../../shared/model/plugins.ts';
+import type { DiskUsage, LowDisk } from '../../shared/wire/gen/usage.ts';
 import { engineDataRoot } from '../kit/engine-info.ts';
 import type { Log } from '../log.ts';
 
@@ -9,21 +13,54 @@ import type { Log } from '../log.ts';
 const WAIT_MS = 1000;
 /** The data root changes only when the engine is reconfigured. */
 const DATA_ROOT_MS = 10 * 60_000;
+/** Each change makes the node register again, which it may do every eight seconds (HBT5). */
+const WATCH_MS = 10_000;
+/** A new container needs a few dozen. */
+const INODES_MIN = 100;
+
+type Space = Pick<StatsFs, 'bsize' | 'blocks' | 'bfree' | 'bavail' | 'files' | 'ffree'>;
 
 export type DisksOptions = {
   readonly directory: string;
   readonly engineSocket: string | undefined;
   readonly log: Log;
+  /** Replaced in tests. */
+  readonly spaceOf?: (path: string) => Promise<Space>;
 };
 
 export class Disks {
   readonly #options: DisksOptions;
   /** By kind. One that hangs is not repeated, because each would block a thread of Node's pool. */
   readonly #pending = new Map<string, Promise<DiskUsage | undefined>>();
+  readonly #low = new Map<string, LowDisk>();
   #dataRoot: { readonly path: string | undefined; readonly atMs: number } | undefined;
 
   constructor(options: DisksOptions) {
     this.#options = options;
+  }
+
+  /** The disks that were low at their last reading. */
+  get low(): LowDisk[] {
+    return ['state', 'docker'].flatMap((kind) => this.#low.get(kind) ?? []);
+  }
+
+  /** The same, for the node's description. */
+  get plugins(): Plugin[] {
+    return this.low.map(diskPlugin);
+  }
+
+  /** Reads the disks periodically, and calls `onChange` when `plugins` has changed. */
+  async watch(onChange: () => void): Promise<Disposable> {
+    await this.read();
+    let known = this.plugins;
+    const check = async (): Promise<void> => {
+      await this.read();
+      if (deepEqual(known, this.plugins)) return;
+      known = this.plugins;
+      onChange();
+    };
+    const timer = setInterval(() => void check(), WATCH_MS);
+    return { [Symbol.dispose]: () => clearInterval(timer) };
   }
 
   /** Leaves out a disk that cannot be read, and the data root of an engine whose files are not visible. */
@@ -39,10 +76,12 @@ export class Disks {
     const measure = async (): Promise<DiskUsage | undefined> => {
       const path = await find();
       if (path === undefined) return undefined;
-      const { blocks, bavail, bsize } = await statfs(path);
+      const space: Space = await (this.#options.spaceOf?.(path) ?? statfs(path));
+      const { blocks, bavail, bsize } = space;
       // Some network file systems report no size, or one of exabytes.
       const totalBytes = Math.min(blocks * bsize, Number.MAX_SAFE_INTEGER);
       if (totalBytes === 0) return undefined;
+      this.#classify(kind, space);
       return { kind, path, totalBytes, freeBytes: Math.min(bavail * bsize, totalBytes) };
     };
     const pending = this.#pending.getOrInsertComputed(kind, () =>
@@ -52,6 +91,17 @@ export class Disks {
       this.#options.log.debug({ error, kind }, 'cannot read the free disk space');
       return undefined;
     });
+  }
+
+  #classify(kind: string, { bsize, blocks, bfree, bavail, files, ffree }: Space): void {
+    const old = this.#low.get(kind);
+    // File systems without a fixed number of inodes report none.
+    const lacksInodes = files > 0 && ffree < INODES_MIN * (old?.lacksInodes === true ? 2 : 1);
+    // Docker can also use the blocks that are reserved for root.
+    const full = lacksInodes || isFull(bfree * bsize, blocks * bsize, old?.full === true);
+    if (full || isLow(bavail / blocks, old !== undefined)) {
+      this.#low.set(kind, { kind, sinceMs: old?.sinceMs ?? Date.now(), full, lacksInodes });
+    } else this.#low.delete(kind);
   }
 
   /** While the engine is down, as it may be on a full disk, the last known path is used. */

@@ -2,10 +2,26 @@
 import { isValidWindow } from '../../shared/model/usage.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Encoded } from '../../shared/rpc/service.ts';
-import { GetNodeHistoryRequest, GetNodeUsageResponse } from '../../shared/wire/gen/usage.ts';
+import {
+  type GetNodeDisksResponse,
+  GetNodeHistoryRequest,
+  GetNodeUsageResponse,
+  type LogLoss,
+} from '../../shared/wire/gen/usage.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Disks } from './disks.ts';
 import type { Telemetry } from './thread.ts';
+
+const hostReport = async (
+  disks: Disks,
+  logLoss: LogLoss | undefined,
+): Promise<GetNodeDisksResponse> => ({
+  disks: await disks.read(),
+  lowDisks: disks.low,
+  nowMs: Date.now(),
+  clockStepMs: Math.round(Math.abs(Date.now() - performance.timeOrigin - performance.now())),
+  logLoss,
+});
 
 export const nodeUsageService = (telemetry: Telemetry): Implementation =>
   implement('NodeUsage', {
@@ -24,7 +40,7 @@ export const nodeUsageService = (telemetry: Telemetry): Implementation =>
       const message = GetNodeHistoryRequest.encode(request);
       return new Encoded(await telemetry.calls.call('usageHistory', message));
     },
-    GetNodeDisks: async () => ({ disks: await telemetry.disks.read() }),
+    GetNodeDisks: () => hostReport(telemetry.disks, telemetry.logLoss.current),
   });
 
 /** For a node without an executor. It samples nothing, but a manager stops when its disk is full. */
@@ -32,5 +48,5 @@ export const diskUsageService = (disks: Disks): Implementation =>
   implement('NodeUsage', {
     GetNodeUsage: async () => GetNodeUsageResponse.create({ disks: await disks.read() }),
     GetNodeHistory: () => ({ series: [] }),
-    GetNodeDisks: async () => ({ disks: await disks.read() }),
+    GetNodeDisks: () => hostReport(disks, undefined),
   });

@@ -39,6 +39,8 @@ export const PROBLEM_CODES = [
   'data-left-behind',
   'node-down',
   'disk-low',
+  'clock',
+  'log-store',
   'nftables',
   'program',
   'quorum',

@@ -20,6 +20,7 @@ export const CAUSE_WORDS = {
   resources: 'insufficient resources',
   hostPort: 'port already in use',
   maxReplicas: 'max replicas per node',
+  nonZeroExit: 'task: non-zero exit',
   outOfMemory: 'out of memory',
   unhealthyContainer: 'dockerexec: unhealthy',
   unhealthyProcess: 'process: unhealthy',
@@ -62,6 +63,10 @@ export const taskCause = ({ err }: { readonly err: string }): TaskCause | undefi
 /** Whether a task ended with its host or its Docker Engine. That says nothing about the task, so it is no crash. */
 export const wasInterrupted = ({ err }: { readonly err: string }): boolean =>
   err.startsWith(W.hostRestart) || err.startsWith(W.engineRestart);
+
+/** Whether the task's own process exited with an error. */
+export const hasExitError = ({ err }: { readonly err: string }): boolean =>
+  err.startsWith(W.nonZeroExit);
 
 /** The volume for whose absence a task was rejected. */
 export const missingVolumeOf = (err: string): string | undefined => MISSING.exec(err)?.[1];

@@ -1,5 +1,5 @@
 /** Finds the nodes that could not start a slot's task (PL18). It reads the task history, so every leader agrees. */
-import { taskCause } from '../../../shared/model/task-cause.ts';
+import { hasExitError, taskCause } from '../../../shared/model/task-cause.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { endedByItself, hasEnded, neverRan, newestFirst } from '../services/core/tasks.ts';
 
@@ -8,10 +8,7 @@ const ATTEMPTS_MAX = 5;
 
 /** A task that exits or fails its health check while it is starting was started by its node. */
 const couldNotStart = (row: TaskRow): boolean =>
-  neverRan(row) &&
-  endedByItself(row) &&
-  taskCause(row) !== 'unhealthy' &&
-  !row.err.startsWith('task: non-zero exit');
+  neverRan(row) && endedByItself(row) && taskCause(row) !== 'unhealthy' && !hasExitError(row);
 
 /** The nodes of the consecutive failed starts before this task, the latest first. */
 export function nodesThatFailed(view: View, taskId: string): readonly string[] {

@@ -13,5 +13,5 @@ export const labContext = (lab: LeaderLab): ProblemsContext => ({
   confirmRead: () => Promise.resolve(),
   call: () => Promise.reject(new Error('the lab has no API')),
   mixedImages: () => Promise.resolve([]),
-  disks: () => Promise.resolve(new Map()),
+  hosts: () => Promise.resolve(new Map()),
 });

@@ -112,7 +112,13 @@ test('[USG3] [USG5] only the nodes of the selected tasks are asked, once', async
       tasks: [sample(`web-${id}`, asked.push(id))],
       disks: [],
     }),
-    GetNodeDisks: () => ({ disks: [disk] }),
+    GetNodeDisks: () => ({
+      disks: [disk],
+      lowDisks: [],
+      nowMs: 0,
+      clockStepMs: 0,
+      logLoss: undefined,
+    }),
   });
   const nodes = { a: node('a'), b: node('b', { ...DISK, freeBytes: 11 }) };
   await using bench = await cluster({ web: ['a'], db: ['b'] }, nodes);
@@ -123,8 +129,11 @@ test('[USG3] [USG5] only the nodes of the selected tasks are asked, once', async
   assert.deepEqual([shop.services.length, shop.tasks.length, shop.nodes.length], [1, 1, 0]);
   assert.equal(shop.tasks[0]?.used?.cpus, 1);
   await assert.rejects(usage.current({ stack: 'shop', withNodes: true }), /belong to no stack/);
-  const { answers, silent } = await usage.disks();
-  assert.deepEqual([[...answers], [...silent.keys()]], [[['a', [DISK]]], ['b']]);
+  const { answers, silent } = await usage.hosts(Date.now);
+  assert.deepEqual(
+    [Array.from(answers, ([id, { disks }]) => [id, disks]), [...silent.keys()]],
+    [[['a', [DISK]]], ['b']],
+  );
 });
 
 test('[USG3] a shared answer expires 5 seconds after it has arrived', async (t) => {

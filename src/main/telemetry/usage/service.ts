@@ -4,7 +4,6 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { CallOptions, ServiceClient } from '../../../shared/rpc/service.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import {
-  type DiskUsage,
   GetUsageHistoryRequest,
   type GetUsageHistoryResponse,
   GetUsageRequest,
@@ -18,7 +17,13 @@ import type { Answers, NodeLinks } from '../../link/node-links.ts';
 import type { Caller } from '../../rpc/authorise.ts';
 import { implement, type Implementation } from '../../rpc/service.ts';
 import type { Store } from '../../store/transaction.ts';
-import { checkedDisks, checkedReport, checkedSeries, type NodeReport } from './core/answers.ts';
+import {
+  checkedHost,
+  checkedReport,
+  checkedSeries,
+  type HostReport,
+  type NodeReport,
+} from './core/answers.ts';
 import { type HistoryPlan, planHistory } from './core/history-plan.ts';
 import { selectNodes, selectServices } from './core/selection.ts';
 import { measuredTask, SeriesTotals, serviceTotal } from './core/totals.ts';
@@ -50,7 +55,6 @@ export class ClusterUsage implements Component {
   readonly services: readonly Implementation[];
   readonly #options: ClusterUsageOptions;
   readonly #reports = new SharedAnswers<Answers<NodeReport>>(USAGE.sharedMs);
-  readonly #disks = new SharedAnswers<Answers<readonly DiskUsage[]>>(USAGE.sharedMs);
   readonly #histories = new SharedAnswers<GetUsageHistoryResponse>(USAGE.sharedMs);
   #historyRequests = 0;
 
@@ -107,11 +111,12 @@ export class ClusterUsage implements Component {
     };
   }
 
-  /** The disks of these nodes; by default, of all linked nodes that report usage. Starts no thread on a node. */
-  disks(nodeIds: readonly string[] = this.#linked()): Promise<Answers<readonly DiskUsage[]>> {
-    return this.#shared(this.#disks, nodeIds, async (client, call) =>
-      checkedDisks((await client.GetNodeDisks({}, call)).disks),
-    );
+  /** Asks all linked nodes that report usage about their hosts. Starts no thread on a node. */
+  hosts(wallMs: () => number): Promise<Answers<HostReport>> {
+    return this.#ask(this.#linked(), async (client, call) => {
+      const askedMs = wallMs();
+      return checkedHost(await client.GetNodeDisks({}, call), askedMs, wallMs());
+    });
   }
 
   async history(init: Init<GetUsageHistoryRequest>): Promise<GetUsageHistoryResponse> {

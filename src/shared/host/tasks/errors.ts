@@ -22,7 +22,7 @@ export class ExitError extends Error {
 
   /** @param reason details besides the exit code, such as an out-of-memory kill */
   constructor(exitCode: number, reason = '') {
-    super(`task: non-zero exit (${exitCode})${reason === '' ? '' : `: ${reason}`}`);
+    super(`${CAUSE_WORDS.nonZeroExit} (${exitCode})${reason === '' ? '' : `: ${reason}`}`);
     this.exitCode = exitCode;
   }
 }

@@ -3,6 +3,7 @@ import { STEP_BYTES } from '../../../../shared/model/usage.ts';
 import type {
   CpuAndMemory,
   DiskUsage,
+  GetNodeDisksResponse,
   GetNodeHistoryResponse,
   GetNodeUsageResponse,
   TaskSample,
@@ -14,6 +15,12 @@ export type NodeReport = {
   readonly disks: readonly DiskUsage[];
 };
 
+export type HostReport = Omit<GetNodeDisksResponse, 'nowMs'> & {
+  /** How far the host's clock is at least ahead of this manager's; negative if behind. Undefined for an older node. */
+  readonly aheadMs: number | undefined;
+};
+
+const TIME_MAX_MS = Date.UTC(9999, 0);
 const CPUS_MAX = 65_536;
 const MEMORY_BYTES_MAX = 2 ** 50;
 const DISKS_MAX = 8;
@@ -33,7 +40,7 @@ function check(isValid: boolean, what: string): void {
 const isDisk = ({ kind, path, freeBytes, totalBytes }: DiskUsage): boolean =>
   DISK_KIND.test(kind) && DISK_PATH.test(path) && isWithin(freeBytes, totalBytes);
 
-export function checkedDisks(disks: readonly DiskUsage[]): readonly DiskUsage[] {
+function checkedDisks(disks: readonly DiskUsage[]): readonly DiskUsage[] {
   const kinds = new Set(disks.map(({ kind }) => kind));
   check(disks.length <= DISKS_MAX && kinds.size === disks.length, 'disk figures');
   check(disks.every(isDisk), 'disk figures');
@@ -80,4 +87,21 @@ export function checkedSeries(
     checked.set(id, pairs);
   }
   return checked;
+}
+
+/** The node read its clock between the two times of this manager. */
+export function checkedHost(
+  { nowMs, ...report }: GetNodeDisksResponse,
+  askedMs: number,
+  answeredMs: number,
+): HostReport {
+  const { disks, lowDisks, logLoss } = report;
+  check(lowDisks.length <= DISKS_MAX, 'disk figures');
+  const times = [nowMs, logLoss?.sinceMs ?? 0, ...lowDisks.map(({ sinceMs }) => sinceMs)];
+  check(
+    times.every((ms) => isWithin(ms, TIME_MAX_MS)),
+    'times',
+  );
+  const aheadMs = nowMs === 0 ? undefined : nowMs - Math.min(Math.max(nowMs, askedMs), answeredMs);
+  return { ...report, disks: checkedDisks(disks), aheadMs };
 }

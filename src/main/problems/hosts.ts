@@ -1,0 +1,129 @@
+/** Polls the nodes for the problems of their hosts: disks, clocks and log stores. */
+import { nodeName, nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
+import { DISK_PLUGIN } from '../../shared/model/disk-space.ts';
+import type { ProblemCode } from '../../shared/model/problems.ts';
+import { printable } from '../../shared/restic/output.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import type { LogLoss } from '../../shared/wire/gen/usage.ts';
+import type { Change } from '../store/transaction.ts';
+import type { HostReport } from '../telemetry/usage/core/answers.ts';
+import { CLOCK_TOLERANCE_MS, clockFinding, clusterAheadMs } from './clocks.ts';
+import type { ProblemsContext } from './context.ts';
+import { diskFinding } from './disks.ts';
+import type { Finding, Found, ProblemSource, SourceReport } from './source.ts';
+
+const POLL_MS = { usual: 30_000, soon: 5000 } as const;
+
+type Context = Pick<ProblemsContext, 'store' | 'hosts' | 'security' | 'turns' | 'wallMs'>;
+
+type Poll = {
+  readonly atMs: number;
+  readonly wallMs: number;
+  readonly reports: Promise<ReadonlyMap<string, HostReport>>;
+};
+
+const diskLevels = ({ description }: Node): string =>
+  (description?.engine?.plugins ?? [])
+    .flatMap(({ type, name }) => (type === DISK_PLUGIN ? name : []))
+    .join();
+
+const changesDisks = (change: Change): boolean =>
+  change.kind === 'node' &&
+  change.action === 'update' &&
+  diskLevels(change.old) !== diskLevels(change.object);
+
+const logFinding = ({ sinceMs, serviceName, cause }: LogLoss): Finding => ({
+  code: 'log-store',
+  sinceMs,
+  reason: printable(`lines of service ${serviceName} may be missing from its log store: ${cause}`),
+  command: skeinCommand('service', 'logs', printable(serviceName)),
+});
+
+function problemsOf(
+  node: Node,
+  report: HostReport | undefined,
+  old: readonly Found[],
+  clusterMs: number,
+): Found[] {
+  // A full disk or a wrong clock may be why the node is silent.
+  if (report === undefined) return old.filter(({ code }) => code !== 'log-store');
+  const had = (code: ProblemCode): boolean => old.some((each) => each.code === code);
+  return [
+    diskFinding(report, had('disk-low')),
+    clockFinding((report.aheadMs ?? clusterMs) - clusterMs, had('clock')),
+    report.logLoss && logFinding(report.logLoss),
+  ].flatMap((finding): Found | [] =>
+    finding === undefined
+      ? []
+      : { ...finding, kind: 'node', objectId: node.id, name: nodeName(node) },
+  );
+}
+
+export class Hosts implements ProblemSource {
+  readonly subject = 'the disks';
+  readonly #context: Context;
+  #found: readonly Found[] = [];
+  /** A disk has changed, or a node has not answered. A node that has just started links within seconds. */
+  #isOutdated = false;
+  /** The poll of the last `read`, and the last poll of all. */
+  #read: Poll | undefined;
+  #latest: Poll | undefined;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  get pollMs(): number {
+    if (this.#read !== undefined && this.#wasClockSetSince(this.#read)) return 0;
+    return this.#isOutdated ? POLL_MS.soon : POLL_MS.usual;
+  }
+
+  onChanges(changes: readonly Change[]): void {
+    this.#isOutdated ||= changes.some(changesDisks);
+  }
+
+  async read(): Promise<SourceReport> {
+    const { store, security } = this.#context;
+    this.#isOutdated = false;
+    const reports = await (this.#read = this.#poll()).reports;
+    const clusterMs = clusterAheadMs(reports, security.identity.nodeId);
+    const nodes = store.view((view) => [...view.nodes.all()]);
+    const old = Map.groupBy(this.#found, ({ objectId }) => objectId);
+    const found = (this.#found = nodes.flatMap((node) =>
+      problemsOf(node, reports.get(node.id), old.get(node.id) ?? [], clusterMs),
+    ));
+    const unknown = nodes.filter(
+      ({ id, status }) => status.state === NodeStatusState.READY && !reports.has(id),
+    );
+    if (unknown.length === 0) return { found };
+    this.#isOutdated = true;
+    const warning = `cannot check the disks of ${nodeNames(unknown)}; "skein top --nodes" shows why`;
+    return { found, warnings: [warning] };
+  }
+
+  /** This manager's clock, or the cluster's time if they differ. It may have to ask the nodes. */
+  readonly agreedMs = async (): Promise<number> => {
+    const { turns, wallMs, security } = this.#context;
+    const last = this.#latest;
+    const isRecent =
+      last !== undefined &&
+      turns.nowMs() - last.atMs < 2 * POLL_MS.usual &&
+      !this.#wasClockSetSince(last);
+    const aheadMs = clusterAheadMs(
+      await (isRecent ? last : this.#poll()).reports,
+      security.identity.nodeId,
+    );
+    return wallMs() + (Math.abs(aheadMs) > CLOCK_TOLERANCE_MS ? aheadMs : 0);
+  };
+
+  #poll(): Poll {
+    const { turns, wallMs, hosts } = this.#context;
+    return (this.#latest = { atMs: turns.nowMs(), wallMs: wallMs(), reports: hosts() });
+  }
+
+  #wasClockSetSince(poll: Poll): boolean {
+    const { turns, wallMs } = this.#context;
+    return Math.abs(wallMs() - poll.wallMs - (turns.nowMs() - poll.atMs)) > CLOCK_TOLERANCE_MS;
+  }
+}

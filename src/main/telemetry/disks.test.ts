@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { silentLog } from '../log.ts';
+import { Disks } from './disks.ts';
+
+test('[PRB11] [PL82] a node announces each change of level once, and keeps the start time', async (t) => {
+  t.mock.timers.enable({ apis: ['setInterval', 'Date'] });
+  const space = { bsize: 1 << 20, blocks: 1e6, bfree: 5e5, bavail: 5e5, files: 1e6, ffree: 1e5 };
+  const spaceOf = () => Promise.resolve(space);
+  const disks = new Disks({ directory: '/', engineSocket: undefined, log: silentLog, spaceOf });
+  const announced: string[] = [];
+  using _ = await disks.watch(() => announced.push(disks.plugins[0]?.name ?? 'fine'));
+  const after = async (change: Partial<typeof space>): Promise<string[]> => {
+    Object.assign(space, change);
+    t.mock.timers.tick(10_000);
+    await nextTurn();
+    return announced.splice(0);
+  };
+  assert.deepEqual(await after({ bavail: 0, bfree: 5000 }), ['state low'], 'root has 5 GB left');
+  assert.deepEqual(await after({ bfree: 60 }), ['state full']);
+  assert.deepEqual(await after({ bfree: 100 }), []);
+  assert.deepEqual(await after({ bavail: 11e4, bfree: 11e4 }), ['state low']);
+  assert.equal(disks.low[0]?.sinceMs, 10_000);
+  assert.deepEqual(await after({ bavail: 13e4, bfree: 13e4 }), ['fine']);
+  assert.deepEqual(await after({ ffree: 0 }), ['state full']);
+  assert.deepEqual(await after({ files: 0 }), ['fine']);
+});
