@@ -364,6 +364,7 @@ export class SimulatedManager {
       settings: {
         ...settings,
         trace: (event) => {
+          assert(event.kind !== 'entries-lost', 'a member has lost entries that it acknowledged');
           if (event.kind === 'voted' && event.granted) onVoted(this);
           if (event.kind !== 'role' || event.role !== 'leader') return;
           world.note(`${this.name} leads term ${event.term}`);

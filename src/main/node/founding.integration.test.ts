@@ -17,6 +17,7 @@ import { Channel } from '../rpc/client.ts';
 import { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { dataKeysOf } from './data-key.ts';
 import { Node } from './node.ts';
+import { writePeers } from './peers-file.ts';
 
 type Facts = { readonly nodeId: string; readonly clusterId: string; readonly services: string[] };
 
@@ -165,6 +166,18 @@ describe('founding', () => {
     await rm(join(stateDir, 'raft'), { recursive: true, force: true });
     await rename(away, join(stateDir, 'raft'));
     assert.deepEqual(await run(stateDir), facts);
+  });
+
+  test('[NODE6] one of several managers is advised to join again, not to restore a copy', async () => {
+    const stateDir = await copy();
+    await writePeers(
+      stateDir,
+      [1, 2].map((n) => ({ nodeId: `m${n}`, addr: `127.0.0.1:${n}` })),
+    );
+    await truncate(join(stateDir, 'raft', 'log.mdb'), 100);
+    await assert.rejects(run(stateDir), /is damaged (?!.*restore).*join again/);
+    await rm(join(stateDir, 'raft'), { recursive: true });
+    await assert.rejects(run(stateDir), /is missing (?!.*restore).*join again/);
   });
 
   test('[NODE8] a manager in use rotates its data key on request, again and again', async () => {

@@ -18,7 +18,8 @@ import { blobsDirectory } from '../images/files.ts';
 import { DamagedFileError } from '../kit/damaged-file.ts';
 import type { Log } from '../log.ts';
 import { DecryptError } from '../raft/log/cipher.ts';
-import { type LmdbLog, REMEDY } from '../raft/log/lmdb-log.ts';
+import type { LmdbLog } from '../raft/log/lmdb-log.ts';
+import { JOIN_AGAIN, REMEDY } from '../raft/log/remedy.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Lock, type LockOptions } from './lock.ts';
 import {
@@ -37,17 +38,18 @@ import {
   wipingHeaders,
   withoutDataKey,
 } from './data-key.ts';
+import { readPeers } from './peers-file.ts';
 import { loadTaskKey } from './task-key.ts';
 
 /** A manager's raft log is missing, and with it this manager's copy of the cluster state. */
 export class LogLostError extends Error {
   override readonly name = 'LogLostError';
 
-  constructor(directory: string) {
-    super(
-      `the raft log of this manager is missing from ${directory}; restore it from a ` +
-        'copy, or start with a new --state-dir to initialize a new cluster',
-    );
+  constructor(
+    directory: string,
+    remedy = 'restore it from a copy, or start with a new --state-dir to initialize a new cluster',
+  ) {
+    super(`the raft log of this manager is missing from ${directory}; ${remedy}`);
   }
 }
 
@@ -77,6 +79,18 @@ export class ManagerFiles {
    */
   async open(): Promise<OpenLog | undefined> {
     const stored = await this.#keys.load();
+    try {
+      return await this.#open(stored);
+    } catch (error) {
+      const isUnusable = error instanceof DamagedFileError || error instanceof LogLostError;
+      if (!isUnusable || (await readPeers(this.#stateDir)).length < 2) throw error;
+      const remedy = `${JOIN_AGAIN}. If the other managers have no quorum, see "Disaster recovery" in the manual`;
+      if (error instanceof LogLostError) throw new LogLostError(this.#directory, remedy);
+      throw new DamagedFileError(error.path, error.what, remedy, { cause: error.cause });
+    }
+  }
+
+  async #open(stored: { readonly headers: Headers } | undefined): Promise<OpenLog | undefined> {
     const dataKeys = this.#dataKeys(stored?.headers ?? {});
     if (dataKeys === undefined) {
       if (stored === undefined) return undefined;

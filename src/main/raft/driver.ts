@@ -64,6 +64,9 @@ export type DriverOptions = {
   readonly onFatal: (error: unknown) => void;
 };
 
+const OLDER_COPY_TEXT =
+  'the raft log lacks entries that this manager has acknowledged, as after a restore from a copy; fetching them from the leader';
+
 const LOST_TEXT = 'raft: failed to process the request: node lost leader status';
 
 export class RaftDriver implements Log {
@@ -137,6 +140,9 @@ export class RaftDriver implements Log {
       randBelow,
       maxCommittedSizePerReady: RAFT.applyBytesMax,
       maxSizePerMsg: 65_535,
+      trace: (event) => {
+        if (event.kind === 'entries-lost') this.#options.logger.warn(event, OLDER_COPY_TEXT);
+      },
       ...settings,
     }));
     this.#loop = this.#loopOn(node);
@@ -177,6 +183,10 @@ export class RaftDriver implements Log {
     return this.#leadership.isLeader;
   }
 
+  get isSoleVoter(): boolean {
+    return this.#node?.isSoleVoter === true;
+  }
+
   get appliedIndex(): number {
     return this.#applied.index;
   }
@@ -208,8 +218,7 @@ export class RaftDriver implements Log {
    */
   readIndex(signal: AbortSignal): Promise<void> {
     // No other member can commit, and this one applies a write before it acknowledges it.
-    const alone = this.#node?.isSoleVoter === true;
-    if (alone && this.leading && !this.#stopped) return Promise.resolve();
+    if (this.isSoleVoter && this.leading && !this.#stopped) return Promise.resolve();
     const answered = this.#reads.wait(signal);
     this.#wake();
     return answered;

@@ -6,17 +6,36 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
+import { MessageType } from '../../shared/wire/gen/raftpb.ts';
 import { testCluster } from '../ca/testing/identities.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { listenTcp } from '../rpc/listener.ts';
 import { implement } from '../rpc/service.ts';
+import { bootstrapLog } from './bootstrap-log.ts';
 import { RaftGroup } from './group.ts';
 import { LmdbLog } from './log/lmdb-log.ts';
 
 const KEY = new Uint8Array(32).fill(3);
 const OWN = 7n;
+
+const COMMON = {
+  machine: {
+    committed: () => undefined,
+    abort: () => undefined,
+    snapshot: () => assert.fail('there is nothing to take'),
+    restore: () => undefined,
+  },
+  randBelow: realEnv.randBelow,
+  logger: silentLog,
+  tickMs: 20,
+  address: () => '127.0.0.1:1',
+  snapshotEvery: () => ({ interval: 0, keep: 0 }),
+  mayJoin: () => true,
+  allowsEngines: () => false,
+  nameOf: (id: string) => id,
+};
 
 test('[NODE15] a member whose log is empty hears from the others that it was removed', async (t) => {
   const cluster = await testCluster();
@@ -49,22 +68,9 @@ test('[NODE15] a member whose log is empty hears from the others that it was rem
   let isRemoved = false;
   const group = new RaftGroup({
     log,
-    machine: {
-      committed: () => undefined,
-      abort: () => undefined,
-      snapshot: () => assert.fail('there is nothing to take'),
-      restore: () => undefined,
-    },
-    randBelow: realEnv.randBelow,
-    logger: silentLog,
-    tickMs: 20,
+    ...COMMON,
     credentials: () => credentials,
-    address: () => '127.0.0.1:1',
-    snapshotEvery: () => ({ interval: 0, keep: 0 }),
     onLeadership: () => assert.fail('it knows of nobody who would vote for it'),
-    mayJoin: () => true,
-    allowsEngines: () => false,
-    nameOf: (id) => id,
     onRemoved: () => {
       isRemoved = true;
       removed.resolve();
@@ -80,4 +86,40 @@ test('[NODE15] a member whose log is empty hears from the others that it was rem
   removedMembers = [5n, OWN];
   await removed.promise;
   await group.stop();
+});
+
+test('[RAFT54] a copy from before the other managers joined stops with advice', async (t) => {
+  const cluster = await testCluster();
+  const credentials = await cluster.member('n7', Role.MANAGER);
+  const directory = await mkdtemp(join(tmpdir(), 'skein-group-'));
+  t.after(() => rm(directory, { recursive: true }));
+  await using log = new LmdbLog(directory, KEY);
+  await bootstrapLog(
+    log,
+    RaftMember.create({ raftId: OWN, nodeId: 'n7', addr: COMMON.address() }),
+    [],
+  );
+  const failures: unknown[] = [];
+  const group = new RaftGroup({
+    ...COMMON,
+    log,
+    credentials: () => credentials,
+    onLeadership: () => undefined,
+    onRemoved: () => assert.fail(),
+    onFatal: (error) => failures.push(error),
+  });
+  await using listener = await listenTcp({
+    host: '127.0.0.1',
+    port: 0,
+    credentials,
+    services: group.services,
+    log: silentLog,
+    policy: { organization: cluster.organization, isRemoved: () => false },
+  });
+  await group.start();
+  using channel = group.connect(listener.address);
+  const message = { type: MessageType.MsgHeartbeat, from: 1n, to: OWN, term: 9, commit: 50 };
+  await channel.service('Raft').ProcessRaftMessage({ message });
+  await group.stop();
+  assert.match(String(failures[0]), /a copy from before the other managers joined; .*join again/);
 });

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import { type JoinResponse, RaftMember } from '../../shared/wire/gen/raft.ts';
+import { type Message, MessageType } from '../../shared/wire/gen/raftpb.ts';
 import { Channel } from '../rpc/client.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Credentials } from '../rpc/listener.ts';
@@ -14,6 +15,7 @@ import { type DriverOptions, RAFT, RaftDriver } from './driver.ts';
 import { type Candidate, handOver } from './handover.ts';
 import type { StoredSnapshot } from './log/durable-log.ts';
 import { knownMembers, type Met, stillMet } from './known-members.ts';
+import { JOIN_AGAIN } from './log/remedy.ts';
 import { Membership, reachableAddress, type RemovalVerdict } from './membership.ts';
 import { newRaftId } from './raft-id.ts';
 import { UnknownPeers } from './unknown-peers.ts';
@@ -83,6 +85,8 @@ export class RaftGroup {
   /** Members that announced an address which the log does not have. */
   #met: ReadonlyMap<bigint, Met> = new Map();
   readonly #stopping = new AbortController();
+  #isReplayed = false;
+  #isOutdated = false;
 
   constructor(options: GroupOptions) {
     this.#options = options;
@@ -138,7 +142,7 @@ export class RaftGroup {
       seek: (raftId: bigint, nodeId: string) => void this.#unknownPeers.seek(raftId, nodeId),
       isRemoved: (raftId: bigint) => driver.isRemoved(raftId),
       isHealthy: (raftId: bigint) => this.#transport.isHealthy(raftId),
-      receive: driver.receive.bind(driver),
+      receive: (message: Message) => this.#receive(message),
     };
     const { logger } = this.#options;
     return [
@@ -146,6 +150,19 @@ export class RaftGroup {
       replicationService(receiver, logger),
       this.#membership.service,
     ];
+  }
+
+  /**
+   * A copy from when this member was alone elects itself and commits entries of its own, so it cannot catch up. A log
+   * that is being replayed may yet add the sender.
+   */
+  #receive(message: Message): void {
+    const { driver } = this;
+    if (!driver.isSoleVoter) return driver.receive(message);
+    if (!this.#isReplayed || this.#isOutdated || message.type !== MessageType.MsgHeartbeat) return;
+    this.#isOutdated = true;
+    const cause = 'its state directory is a copy from before the other managers joined';
+    this.#options.onFatal(new Error(`cannot run this manager: ${cause}; ${JOIN_AGAIN}`));
   }
 
   /** This member's view of the log and group; zeros for what has not started yet. */
@@ -186,8 +203,7 @@ export class RaftGroup {
 
   /** Whether this member is the only voter. */
   get isAlone(): boolean {
-    const voters = this.driver.status()?.voters ?? [];
-    return voters.length === 1 && voters[0] === this.#raftId;
+    return this.driver.isSoleVoter;
   }
 
   /** The leader, as far as this member knows. */
@@ -307,6 +323,7 @@ export class RaftGroup {
   async start(): Promise<void> {
     this.#setPeers();
     await this.driver.start();
+    this.#isReplayed = true;
     void this.#announceAddress();
   }
 

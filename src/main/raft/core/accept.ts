@@ -2,6 +2,7 @@
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message, Snapshot } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE } from './configuration.ts';
+import { canCommit, withdraw } from './lost-entries.ts';
 import { restoreConfState } from './membership.ts';
 import type { RaftState } from './raft-state.ts';
 import { becomeFollower } from './roles.ts';
@@ -16,6 +17,7 @@ export function acceptAppend(raft: RaftState, message: Message): void {
   }
   const agreed = log.tryAppend({ index, term: logTerm }, entries, commit);
   if (agreed !== null) {
+    raft.matchedTerm = raft.term;
     raft.send(MessageType.MsgAppResp, from, { index: agreed });
     return;
   }
@@ -29,7 +31,8 @@ export function acceptAppend(raft: RaftState, message: Message): void {
 }
 
 export function acceptHeartbeat(raft: RaftState, message: Message): void {
-  raft.log.commitTo(message.commit);
+  if (canCommit(raft, message)) raft.log.commitTo(message.commit);
+  else withdraw(raft, message);
   raft.send(MessageType.MsgHeartbeatResp, message.from, { context: message.context });
 }
 

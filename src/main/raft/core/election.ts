@@ -5,6 +5,7 @@
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 import { NONE } from './configuration.ts';
+import { mayLackLostEntries } from './lost-entries.ts';
 import type { RaftState } from './raft-state.ts';
 import { becomeCandidate, becomePreCandidate } from './roles.ts';
 
@@ -60,7 +61,8 @@ export function answerVoteRequest(raft: RaftState, message: Message): void {
   const early = message.type === MessageType.MsgPreVote && message.term > raft.term;
   const free = raft.vote === NONE && raft.leader === NONE;
   const mayVote = raft.vote === message.from || free || early;
-  const granted = mayVote && raft.log.isUpToDate({ term: message.logTerm, index: message.index });
+  const last = { term: message.logTerm, index: message.index };
+  const granted = mayVote && raft.log.isUpToDate(last) && !mayLackLostEntries(raft, last);
   raft.settings.trace?.({ kind: 'voted', message, granted });
   // A granted pre-vote carries the requested term; a rejection carries ours, to inform the sender.
   const term = granted ? message.term : raft.term;
@@ -73,6 +75,7 @@ export function answerVoteRequest(raft: RaftState, message: Message): void {
 function unfitness(raft: RaftState): string | null {
   if (raft.role === 'leader') return 'already leading';
   if (!raft.promotable) return 'not a voter, or a snapshot is not stored yet';
+  if (mayLackLostEntries(raft, raft.log.lastId)) return 'the log has lost committed entries';
   // An election among a configuration that is about to change could have two winners.
   if (raft.log.hasUnappliedConfChange()) return 'a configuration change is not applied yet';
   return null;

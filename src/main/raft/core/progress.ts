@@ -80,6 +80,14 @@ export class Progress {
     this.#sentCommit = Math.min(this.#sentCommit, this.#next - 1);
   }
 
+  /** Discards the follower's acknowledgements, and probes from `index` backwards. */
+  forgetMatch(index: number): void {
+    this.#enter('probe');
+    this.#match = 0;
+    this.#next = index + 1;
+    this.#sentCommit = 0;
+  }
+
   becomeReplicate(): void {
     this.#enter('replicate');
     this.#next = this.#match + 1;

@@ -50,6 +50,11 @@ export class RaftState {
   /** Ticks until an early campaign, after the leader was reported gone. */
   ticksToStand = Infinity;
 
+  /** The last term in which this process has accepted an append. */
+  matchedTerm = 0;
+  /** The commit index of a heartbeat that this log could not confirm, and the ticks since the first in that term. */
+  withdrawn: { readonly term: number; readonly index: number; ticks: number } | undefined;
+
   /** The target of a leadership transfer, or NONE. */
   transferee = NONE;
   /** A leader proposes no configuration change before it has applied this index. */

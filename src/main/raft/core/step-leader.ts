@@ -2,6 +2,7 @@
 import { MessageType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Message } from '../../../shared/wire/gen/raftpb.ts';
 import type { Handlers } from './handlers.ts';
+import { isWithdrawal } from './lost-entries.ts';
 import type { Progress } from './progress.ts';
 import type { RaftState } from './raft-state.ts';
 import { acknowledgeRead, releaseEarlyReads } from './read-index.ts';
@@ -31,8 +32,20 @@ function acceptAppendAnswer(raft: RaftState, message: Message): void {
   if (!raft.tracker.has(message.from)) return;
   const progress = raft.tracker.get(message.from);
   progress.recentActive = true;
-  if (message.reject) retreat(raft, progress, message);
+  if (isWithdrawal(message)) startOver(raft, progress, message);
+  else if (message.reject) retreat(raft, progress, message);
   else progressed(raft, progress, message);
+}
+
+/** Stops counting a follower's lost entries, and probes its log. */
+function startOver(
+  raft: RaftState,
+  progress: Progress,
+  { from, index, rejectHint }: Message,
+): void {
+  if (index > progress.match) return; // a repetition
+  progress.forgetMatch(Math.min(index, rejectHint));
+  sendAppend(raft, from);
 }
 
 /** Handles a rejection: moves `next` back using the follower's hint, and retries. */

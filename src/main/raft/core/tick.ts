@@ -13,6 +13,7 @@ export function tick(raft: RaftState): void {
 function tickOthers(raft: RaftState): void {
   raft.electionElapsed += 1;
   raft.ticksToStand -= 1;
+  if (raft.withdrawn !== undefined) raft.withdrawn.ticks += 1;
   const isTime = raft.electionElapsed >= raft.electionTimeout || raft.ticksToStand <= 0;
   if (!raft.promotable || !isTime) return;
   raft.electionElapsed = 0;

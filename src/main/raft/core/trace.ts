@@ -14,6 +14,7 @@ export type TraceEvent =
   | { readonly kind: 'voted'; readonly message: Message; readonly granted: boolean }
   | { readonly kind: 'campaign-refused'; readonly why: string }
   | { readonly kind: 'conf-change-ignored'; readonly why: string }
+  | { readonly kind: 'entries-lost'; readonly lastIndex: number; readonly commit: number }
   | { readonly kind: 'configuration'; readonly voters: readonly bigint[] }
   | { readonly kind: 'snapshot-restored'; readonly index: number; readonly term: number };
 

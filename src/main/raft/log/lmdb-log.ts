@@ -38,6 +38,7 @@ import {
   type Saved,
 } from './records.ts';
 import { EncryptedDatabase, type EncryptedTable } from './encrypted-database.ts';
+import { REMEDY } from './remedy.ts';
 import { SnapshotPieces } from './snapshot-pieces.ts';
 import { TermRuns } from './term-runs.ts';
 import { UnflushedRecords } from './unflushed.ts';
@@ -52,11 +53,6 @@ const KEY = {
 } as const;
 
 const KEYS: ReadonlySet<string> = new Set(Object.values(KEY));
-
-/** The advice in the error for a corrupt log. */
-export const REMEDY =
-  'restore the state directory from a copy, restore a backup into a new directory ' +
-  '(skein cluster restore), or, if other managers are running, join them with a new state directory';
 
 /** Approximate journal bytes that trigger a flush to the database. */
 const FLUSH_BYTES = 1024 * 1024;

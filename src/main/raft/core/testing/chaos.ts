@@ -346,6 +346,7 @@ export class Chaos {
       applied: storage.snapshot()?.metadata.index ?? 0,
       randBelow: (limit) => this.#random.below(limit),
       trace: (event) => {
+        assert(event.kind !== 'entries-lost', 'a member has lost entries that it acknowledged');
         if (event.kind !== 'role' || event.role !== 'leader') return;
         this.counts.elections += 1;
         this.#invariants.leads(id, event.term, storage);

@@ -110,7 +110,7 @@ export class Member {
 }
 
 export class Group {
-  readonly members: ReadonlyMap<bigint, Member>;
+  readonly members: Map<bigint, Member>;
   /** What the network does with a message: `true` lets it through. */
   passes: (message: Message) => boolean = () => true;
   #network: Message[] = [];
