@@ -16,14 +16,20 @@ import {
 } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import type { StatusUpdate, TaskThreads } from './tasks.ts';
-import type { Channel } from '../rpc/client.ts';
+import { type Channel, isHostSilent } from '../rpc/client.ts';
 import { Assignments, type Controllers } from './assignments.ts';
 import type { Dependencies } from './dependencies.ts';
 import { Backoff } from './core/backoff.ts';
 import { REMOTES, type Remotes } from './core/remotes.ts';
 import { LogPublisher } from './log-publisher.ts';
 import { Reporter } from './reporter.ts';
-import { type Farewell, Session, SESSION, type SessionParts } from './session.ts';
+import {
+  type Farewell,
+  InitiationTimeout,
+  Session,
+  SESSION,
+  type SessionParts,
+} from './session.ts';
 import type { TaskStorage } from './task-database.ts';
 
 /** How often the node checks whether its description has changed. */
@@ -79,6 +85,8 @@ export class Agent {
   #session: Session | undefined;
   /** Managers tried since the last registration, by address. */
   readonly #tried = new Set<string>();
+  /** Attempts since the last registration. */
+  #attempts = 0;
   #isReady = false;
   #sessionId = '';
   #description: Uint8Array = new Uint8Array();
@@ -201,7 +209,9 @@ export class Agent {
     // The executor may be slow, and stopping the agent must not wait for it.
     const description = await abortable(this.#describe(), this.#stop.signal);
     this.#description = NodeDescription.encode(description);
-    const channel = connect(peer);
+    const { first, later } = SESSION.connectMs;
+    const connectMs = (this.#attempts += 1) < remotes.size ? first : later;
+    const channel = connect(peer).withTimeouts({ silence: SESSION.silence, connectMs });
     const session = new Session(channel, this.#sessionId, {
       assignments: this.#assignments,
       logs: this.#logs,
@@ -224,6 +234,9 @@ export class Agent {
     } catch (error) {
       if (!this.#stop.signal.aborted)
         this.#options.sessions?.failed(channel.address, asError(error));
+      // These attempts have waited already, and backing off would relieve no manager.
+      const awaitsOwnManager = channel.isLocal && error instanceof InitiationTimeout;
+      if (awaitsOwnManager || isHostSilent(error)) this.#backoff.skip();
       throw error;
     } finally {
       // A manager may end the session before it responds to the farewell.
@@ -257,6 +270,7 @@ export class Agent {
     const { database, onReady } = this.#options;
     this.#sessionId = sessionId;
     this.#backoff.reset();
+    this.#attempts = 0;
     this.#tried.clear();
     for (const id of database.ids()) {
       const status = database.status(id);

@@ -18,6 +18,10 @@ import type { LogPublisher } from './log-publisher.ts';
 export const SESSION = {
   initiationMs: 5000,
   heartbeatTimeoutMs: 5000,
+  /** Heartbeats are the only probes, so that thousands of nodes put no further load on a manager. */
+  silence: { checkMs: 1000, probeMs: Infinity, hostMs: 2000, processMs: Infinity },
+  /** How long a manager's host may be silent in the first attempts after a session, and in later ones. */
+  connectMs: { first: 1000, later: 4000 },
   /** The minimum period, in case the manager sends none or a tiny one. */
   heartbeatPeriodMinMs: 100,
   /** A manager that is silent this long may have no leader, and is asked for the other managers. */
@@ -25,6 +29,9 @@ export const SESSION = {
   /** The maximum period; a timer overflows at 24.8 days. */
   heartbeatPeriodMaxMs: 86_400_000,
 } as const;
+
+/** A manager has neither opened nor refused a session. */
+export class InitiationTimeout extends Error {}
 
 /** Converts a task list to a complete assignment. */
 const completeSet = (tasks: readonly Task[]): AssignmentsMessage =>
@@ -120,7 +127,7 @@ export class Session {
     const answered = new AbortController();
     void this.#findManagers(AbortSignal.any([signal, answered.signal]));
     const timer = setTimeout(
-      () => this.close(new Error('session initiation timed out')),
+      () => this.close(new InitiationTimeout('session initiation timed out')),
       SESSION.initiationMs,
     );
     try {

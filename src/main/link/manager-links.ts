@@ -7,7 +7,7 @@ import { backoffMs } from '../../shared/kit/backoff.ts';
 import { LinkHello } from '../../shared/wire/gen/link.ts';
 import type { Log } from '../log.ts';
 import { type Caller, type Identity, Role } from '../rpc/authorise.ts';
-import { dial, LINK, SERVER_NAMES } from '../rpc/connection.ts';
+import { dial, isHostSilent, LINK, SERVER_NAMES } from '../rpc/connection.ts';
 import { frame } from '../rpc/frames.ts';
 import type { Credentials } from '../rpc/listener.ts';
 import type { Implementation } from '../rpc/service.ts';
@@ -86,6 +86,7 @@ export class ManagerLinks {
         await this.#hold(socket, address, signal);
         if (performance.now() - openedMs > REDIAL.lastedMs) retries = 0;
       } catch (error) {
+        if (isHostSilent(error)) retries = 0;
         // The agent already reports managers that it cannot reach.
         if (!signal.aborted) log.debug({ error, manager: address }, 'cannot open a link');
       }

@@ -6,7 +6,7 @@
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { WireError } from '../../shared/wire/runtime.ts';
 import type { ChannelCall } from './channel-call.ts';
-import { type ChannelTarget, Connection, placeOf } from './connection.ts';
+import { type ChannelTarget, Connection, placeOf, type Timeouts } from './connection.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import {
   Encoded,
@@ -18,7 +18,7 @@ import {
   type ServiceName,
 } from '../../shared/rpc/service.ts';
 
-export { type ChannelTarget, dialFailure, SERVER_NAMES } from './connection.ts';
+export { type ChannelTarget, dialFailure, isHostSilent, SERVER_NAMES } from './connection.ts';
 
 /** The codec of a method whose types are known only at its caller. */
 type AnyCodec = { create(init: unknown): unknown; encode(message: unknown): Uint8Array };
@@ -218,13 +218,22 @@ function callable(connection: Connection, method: Method): unknown {
 export class Channel {
   /** `host:port`, or the path of a control socket. */
   readonly address: string;
+  /** Whether it leads to a control socket on this host. */
+  readonly isLocal: boolean;
   readonly #connection: Connection;
   readonly #services = new Map<ServiceName, unknown>();
 
   /** Connects on the first call. `onLost` is called when a connection ends, except by `close`. */
   constructor(target: ChannelTarget, onLost?: () => void) {
     this.address = placeOf(target);
+    this.isLocal = target.to === 'socket';
     this.#connection = new Connection(target, onLost);
+  }
+
+  /** Replaces the default timeouts. Call it before the first call. */
+  withTimeouts(timeouts: Timeouts): this {
+    this.#connection.timeouts = timeouts;
+    return this;
   }
 
   service<S extends ServiceName>(name: S): ServiceClient<S>;

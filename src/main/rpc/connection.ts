@@ -14,6 +14,12 @@ import {
 } from 'node:http2';
 import type { Socket } from 'node:net';
 import tls from 'node:tls';
+import {
+  SILENCE,
+  type SilenceLimits,
+  type SilenceWatch,
+  watchSession,
+} from '../../shared/host/silence-watch.ts';
 import { parseCertificates } from '../x509/chains.ts';
 import { ChannelCall } from './channel-call.ts';
 import { Code, RpcError, DialError } from '../../shared/rpc/errors.ts';
@@ -61,6 +67,8 @@ export type ChannelTarget =
 const CONNECTION_LIMITS = {
   /** Time for TCP and TLS together. */
   dialTimeoutMs: 10_000,
+  /** The kernel repeats a SYN after a second, and then ever more rarely. A new socket starts over. */
+  redialMs: 2000,
   /** Flow-control windows, per stream and per connection. */
   streamWindowBytes: 1 << 20,
   sessionWindowBytes: 4 << 20,
@@ -73,10 +81,20 @@ export const LINK = {
   /** For ALPN. */
   protocol: 'skein-link',
   keepaliveMs: 20_000,
+  /** Checked rarely, because a manager may follow the logs of thousands of nodes. */
+  silence: { checkMs: 5000, probeMs: 10_000, hostMs: 15_000, processMs: 35_000 },
   messageBytesMax: 4 << 20,
   /** Small, so that bulk data takes little of each turn of the manager's event loop. */
   streamWindowBytes: 256 << 10,
 } as const;
+
+/** When a connection to another host is given up. */
+export type Timeouts = {
+  /** Without probes, only calls that have a deadline are watched. */
+  readonly silence?: SilenceLimits;
+  /** For the TCP handshake alone, which even an overloaded host completes at once. */
+  readonly connectMs?: number | undefined;
+};
 
 type DialTarget = Exclude<ChannelTarget, { to: 'node' | 'dialer' }>;
 
@@ -94,6 +112,17 @@ export function dialFailure(error: unknown): 'refused' | 'reset' | undefined {
   if (code === 'ECONNREFUSED') return 'refused';
   return code === 'ECONNRESET' ? 'reset' : undefined;
 }
+
+/** Whether a dial has waited in vain for the host. Repeating such a dial puts no load on a manager. */
+export function isHostSilent(error: unknown): boolean {
+  return error instanceof RpcError && error.cause instanceof SilentHostError;
+}
+
+class SilentHostError extends Error {
+  readonly code = 'ETIMEDOUT';
+}
+
+const noAnswer = (ms: number): string => `no answer within ${ms / 1000} s`;
 
 /** `host:port`, with the brackets of an IPv6 host taken off. */
 function parseAddress(address: string): { readonly host: string; readonly port: number } {
@@ -202,45 +231,75 @@ function openSocket(target: DialTarget, onSecure: () => void): tls.TLSSocket {
   }
 }
 
-/** Resolves with the socket after its handshake. */
-export function dial(target: DialTarget, signal: AbortSignal): Promise<tls.TLSSocket> {
-  return new Promise((resolve, reject) => {
-    const socket = openSocket(target, () => {
-      settle();
-      socket.setNoDelay(true);
-      resolve(socket);
+/**
+ * Resolves with the socket after its handshake. While the host is silent, a second socket tries beside the first,
+ * which a slow link may still complete.
+ */
+export async function dial(
+  target: DialTarget,
+  signal: AbortSignal,
+  connectMs?: number,
+): Promise<tls.TLSSocket> {
+  const { dialTimeoutMs, redialMs } = CONNECTION_LIMITS;
+  const { promise, resolve, reject } = Promise.withResolvers<tls.TLSSocket>();
+  let sockets: readonly tls.TLSSocket[] = [];
+  /** From the first SYN until a response. Resolving the name comes before that. */
+  let awaitsHost = false;
+  const keep = (kept: readonly tls.TLSSocket[]): void => {
+    for (const socket of sockets) if (!kept.includes(socket)) socket.destroy();
+    sockets = kept;
+  };
+  const fail = (cause: Error): void => {
+    keep([]);
+    reject(new DialError([{ place: placeOf(target), reason: cause.message }], cause));
+  };
+  const attempt = (): void => {
+    const socket = openSocket(target, () => resolve(socket.setNoDelay(true)));
+    keep([...sockets.slice(0, 1), socket]);
+    const onError = (error: Error): void => void (sockets.includes(socket) && fail(error));
+    socket.once('connectionAttempt', () => (awaitsHost = true));
+    socket.once('connect', () => {
+      awaitsHost = false;
+      keep([socket]);
     });
-    const fail = (cause: Error): void => {
-      socket.destroy();
-      reject(new DialError([{ place: placeOf(target), reason: cause.message }], cause));
-    };
-    const onAbort = (): void => fail(errorWithCode('ECONNRESET', 'the connection was closed'));
-    const settle = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', onAbort);
-    };
-    const timer = setTimeout(() => {
-      fail(
-        errorWithCode('ETIMEDOUT', `no answer within ${CONNECTION_LIMITS.dialTimeoutMs / 1000} s`),
-      );
-    }, CONNECTION_LIMITS.dialTimeoutMs);
-    signal.addEventListener('abort', onAbort, { once: true });
     // Never removed, because a late socket error without a listener would end the process.
-    socket.on('error', fail);
-    socket.once('close', () => {
-      settle();
-      fail(errorWithCode('ECONNRESET', 'the other side closed the connection'));
-    });
-  });
+    socket.on('error', onError);
+    socket.once('close', () =>
+      onError(errorWithCode('ECONNRESET', 'the other side closed the connection')),
+    );
+  };
+  const expire = (ms: number): void =>
+    fail(awaitsHost ? new SilentHostError(noAnswer(ms)) : errorWithCode('ETIMEDOUT', noAnswer(ms)));
+  const onAbort = (): void => fail(errorWithCode('ECONNRESET', 'the connection was closed'));
+  attempt();
+  // After a stall of this thread, timers run before the event of a socket that has connected.
+  const ifSilent = (act: () => void) => () =>
+    void setImmediate(() => awaitsHost && sockets.length > 0 && act());
+  using timers = new DisposableStack();
+  timers.use(setTimeout(expire, dialTimeoutMs, dialTimeoutMs));
+  timers.use(setInterval(ifSilent(attempt), redialMs));
+  if (connectMs !== undefined) {
+    const giveUp = ifSilent(() => expire(connectMs));
+    timers.use(setTimeout(giveUp, connectMs));
+  }
+  signal.addEventListener('abort', onAbort, { once: true });
+  try {
+    return await promise;
+  } finally {
+    signal.removeEventListener('abort', onAbort);
+  }
 }
 
 export class Connection {
+  timeouts: Timeouts = {};
   readonly #target: ChannelTarget;
   readonly #onLost: (() => void) | undefined;
   readonly #authority: string;
   readonly #closing = new AbortController();
   readonly #calls = new Set<ChannelCall>();
   #session: ClientHttp2Session | undefined;
+  /** Of the newest session. A control socket has none: there is no other path to its manager. */
+  #watch: SilenceWatch | undefined;
   #dialling: Promise<ClientHttp2Session> | undefined;
   #isLinkTaken = false;
 
@@ -262,7 +321,13 @@ export class Connection {
     const bytesMax = this.#target.to === 'node' ? LINK.messageBytesMax : undefined;
     const call = new ChannelCall(this.#request(session, path, headers), bytesMax);
     this.#calls.add(call);
-    void call.ended.then(() => this.#calls.delete(call));
+    const isWatched = this.timeouts.silence?.probeMs !== Infinity || 'grpc-timeout' in headers;
+    const watch = isWatched ? this.#watch : undefined;
+    watch?.begin();
+    void call.ended.finally(() => {
+      this.#calls.delete(call);
+      watch?.end();
+    });
     return call;
   }
 
@@ -310,14 +375,22 @@ export class Connection {
     const { signal } = this.#closing;
     const socket = isLink
       ? this.#takeLink(target.take)
-      : await (target.to === 'dialer' ? target.dial(signal) : dial(target, signal));
+      : await (target.to === 'dialer'
+          ? target.dial(signal)
+          : dial(target, signal, this.timeouts.connectMs));
     const { streamWindowBytes } = isLink ? LINK : CONNECTION_LIMITS;
     const session = connectHttp2(`https://${this.#authority}`, {
       createConnection: () => socket,
       maxSessionMemory: CONNECTION_LIMITS.sessionMemoryMb,
       settings: { enablePush: false, initialWindowSize: streamWindowBytes },
     });
-    if (isLink) this.#pingDuringCalls(session);
+    if (target.to !== 'socket' && target.to !== 'dialer') {
+      const { silence = isLink ? LINK.silence : SILENCE } = this.timeouts;
+      const peer = isLink ? 'the node' : `the manager at ${target.address}`;
+      this.#watch = watchSession(session, socket, silence, () =>
+        errorWithCode('ETIMEDOUT', `${peer} does not answer`),
+      );
+    }
     session.once('connect', () => {
       if (!session.destroyed) session.setLocalWindowSize(CONNECTION_LIMITS.sessionWindowBytes);
     });
@@ -343,18 +416,6 @@ export class Connection {
     this.#isLinkTaken = true;
     if (socket.destroyed) throw unavailable('the connection to the node was lost');
     return socket;
-  }
-
-  /** Ends the session if a ping gets no answer before the next one is due. */
-  #pingDuringCalls(session: ClientHttp2Session): void {
-    let isWaiting = false;
-    const timer = setInterval(() => {
-      if (isWaiting) session.destroy(new Error('the node does not answer'));
-      if (session.destroyed || this.#calls.size === 0) return;
-      isWaiting = true;
-      session.ping(() => (isWaiting = false));
-    }, LINK.keepaliveMs).unref();
-    session.once('close', () => clearInterval(timer));
   }
 
   #forget(session: ClientHttp2Session): void {

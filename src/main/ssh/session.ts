@@ -61,7 +61,7 @@ function sshArguments(address: SshAddress, options: SessionOptions): readonly st
   const settings = [
     ...sharing(address),
     `ConnectTimeout=${isBatch ? SSH_LIMITS.batchConnectSeconds : SSH_LIMITS.connectSeconds}`,
-    'ServerAliveInterval=15',
+    'ServerAliveInterval=5',
     // Settings for interactive logins to the same host.
     'RemoteCommand=none',
     'ClearAllForwardings=yes',

@@ -3,25 +3,15 @@
  * each thread closes its own descriptor, so the C library makes a duplicate.
  */
 import { Socket } from 'node:net';
+import { loadFfi } from './ffi.ts';
 
 const F_DUPFD_CLOEXEC = 1030;
 /** libuv never closes the three standard descriptors. */
 const LOWEST_FD = 3;
 
-function openLibc() {
-  // The module's ExperimentalWarning would be a line of plain text in the node's JSON log.
-  const { emitWarning } = Object.getOwnPropertyDescriptors(process);
-  process.emitWarning = () => undefined;
-  try {
-    return process.getBuiltinModule('node:ffi').dlopen(null, {
-      fcntl: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
-    });
-  } finally {
-    Object.defineProperty(process, 'emitWarning', emitWarning);
-  }
-}
-
-const libc = openLibc();
+const libc = loadFfi().dlopen(null, {
+  fcntl: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
+});
 
 /** Undefined if the process has no descriptor left. */
 export function adopt(fd: number): Socket | undefined {

@@ -2,47 +2,53 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import type { Duplex } from 'node:stream';
+import tls from 'node:tls';
 import * as v from 'valibot';
 import { whyOf } from '../../shared/kit/why.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';
 import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
 import { nodeOf, type Peer } from '../../shared/host/peers/peers.ts';
 import { VOLUMES_PATH } from '../../shared/host/peers/volume-relay.ts';
+import { SILENCE, watchSession } from '../../shared/host/silence-watch.ts';
 import { lineOf, readLine, type TransferRequest, TransferResponse } from './transfer-protocol.ts';
 
-/** For connecting, and between a ping and its answer. */
-const SILENCE_MS = 20_000;
+const CONNECT_MS = 10_000;
 /** A response may wait for the receiver's disk. */
 const RESPONSE_MS = 30 * 60_000;
 
 export class PeerConnection implements Disposable {
   readonly #session: ClientHttp2Session;
-  readonly #pings: NodeJS.Timeout;
+  readonly #socket: tls.TLSSocket;
+  readonly #connecting: NodeJS.Timeout;
   #failure: Error | undefined;
 
   constructor({ nodeId, address }: Peer, { clusterId, ...secrets }: ShownIdentity) {
-    const session = (this.#session = connect(`https://${address}`, {
+    const url = new URL(`https://${address}`);
+    const socket = (this.#socket = tls.connect({
       ...secrets,
+      host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+      port: url.port === '' ? 443 : Number(url.port),
+      ALPNProtocols: ['h2'],
       minVersion: 'TLSv1.3',
       servername: nodeId,
       checkServerIdentity: (_name, certificate) =>
         nodeOf(certificate, clusterId) === nodeId
           ? undefined
           : new Error('a different node responded at that address'),
+    }));
+    const session = (this.#session = connect(url, {
+      createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: PEER.streamWindow },
     }));
     session.on('error', (error: Error) => (this.#failure ??= error));
-    let isWaiting = true;
-    const onAnswer = (): void => void (isWaiting = false);
+    const silent = (): Error => (this.#failure ??= new Error('the node does not respond'));
+    this.#connecting = setTimeout(() => socket.destroy(silent()), CONNECT_MS);
     session.once('connect', () => {
-      if (!session.destroyed) session.setLocalWindowSize(PEER.sessionWindow);
-      onAnswer();
+      clearTimeout(this.#connecting);
+      if (session.destroyed) return;
+      session.setLocalWindowSize(PEER.sessionWindow);
+      watchSession(session, socket, SILENCE, silent).begin();
     });
-    this.#pings = setInterval(() => {
-      if (isWaiting) return session.destroy(new Error('the node does not respond'));
-      isWaiting = true;
-      if (!session.destroyed) session.ping(onAnswer);
-    }, SILENCE_MS);
   }
 
   /** Why the connection has broken, if it has. */
@@ -52,8 +58,9 @@ export class PeerConnection implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#pings);
+    clearTimeout(this.#connecting);
     this.#session.destroy();
+    if (this.#socket.connecting) this.#socket.destroy();
   }
 
   async ask(request: TransferRequest, signal: AbortSignal): Promise<TransferResponse> {

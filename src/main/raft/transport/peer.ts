@@ -28,8 +28,12 @@ export const PEER_LIMITS = {
   queueMax: 4096,
   /** Maximum concurrent calls. */
   callsMax: 16,
-  /** Timeout for each message or chunk. */
+  /** Timeout for each message. */
   sendTimeoutMs: 2000,
+  /** Timeout for each chunk of a snapshot, which may cross a slow link. Silence ends it sooner. */
+  chunkTimeoutMs: 120_000,
+  /** Replacing a connection loses little, because its messages have timed out by then. */
+  silence: { checkMs: 1000, probeMs: 1000, hostMs: 2000, processMs: 10_000 },
   /** Redials of a lost connection, as long as each new one is reset too. */
   redialsMax: 3,
   redialPauseMs: 20,
@@ -147,7 +151,8 @@ export class Peer {
   }
 
   #connect(): Channel {
-    return this.#options.connect(this.address, () => void this.#onLost());
+    const channel = this.#options.connect(this.address, () => void this.#onLost());
+    return channel.withTimeouts({ silence: PEER_LIMITS.silence });
   }
 
   /** Reports the peer as gone, unless it is only slow or listens again. Never rejects. */
@@ -264,7 +269,9 @@ export class Peer {
 
   async #stream(message: Message): Promise<void> {
     const late = new AbortController();
-    const timer = setTimeout(() => late.abort(), PEER_LIMITS.sendTimeoutMs);
+    const { chunkTimeoutMs, sendTimeoutMs } = PEER_LIMITS;
+    const timeoutMs = message.type === MessageType.MsgSnap ? chunkTimeoutMs : sendTimeoutMs;
+    const timer = setTimeout(() => late.abort(), timeoutMs);
     try {
       const call = this.#channel.service('Raft').StreamRaftMessage(this.#callOptions(late.signal));
       for await (const piece of this.#pieces(message)) {

@@ -1,0 +1,15 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+const skip =
+  spawnSync('unshare', ['--net', 'nft', 'list', 'tables']).status !== 0 && 'needs root and nft';
+
+test(
+  '[CON1] [CON2] [CON3] [AGT17] raft, streams, dials and agents recover from dropped packets',
+  { skip },
+  () => {
+    const program = join(import.meta.dirname, 'testing/dropped-packets.ts');
+    execFileSync('unshare', ['--net', process.execPath, program], { timeout: 55_000 });
+  },
+);
