@@ -7,7 +7,12 @@ import { test } from 'node:test';
 import { CAUSE_WORDS } from '../../shared/model/task-cause.ts';
 import { Config, Task } from '../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../shared/wire/gen/specs.ts';
-import { MountType, RestartPolicyRestartCondition, TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
+import {
+  MountType,
+  RestartPolicyRestartCondition,
+  TaskState,
+  TaskStatus,
+} from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { silentLog } from '../log.ts';
 import { Reboot } from './reboot.ts';
@@ -17,7 +22,11 @@ import { MemoryTasks } from './testing/memory-tasks.ts';
 const { ON_FAILURE, NONE } = RestartPolicyRestartCondition;
 const CONFIG = Config.create({ id: 'c1', spec: { data: Buffer.from('listen 80') } });
 
-const taskOf = (id: string, value: Init<ContainerSpec> = {}, condition: RestartPolicyRestartCondition = ON_FAILURE): Task =>
+const taskOf = (
+  id: string,
+  value: Init<ContainerSpec> = {},
+  condition: RestartPolicyRestartCondition = ON_FAILURE,
+): Task =>
   Task.create({
     id,
     slot: 1,
@@ -48,8 +57,13 @@ async function rebooted(tasks: readonly Task[]) {
 }
 
 test('[AGT40] without a leader a task starts again, with its saved configs', async () => {
-  const mounts = [{ type: MountType.BIND, source: '/srv', readonly: true }, { type: MountType.TMPFS }];
-  const { reboot, timeOut } = await rebooted([taskOf('web', { mounts, configs: [{ configId: 'c1' }] })]);
+  const mounts = [
+    { type: MountType.BIND, source: '/srv', readonly: true },
+    { type: MountType.TMPFS },
+  ];
+  const { reboot, timeOut } = await rebooted([
+    taskOf('web', { mounts, configs: [{ configId: 'c1' }] }),
+  ]);
   const decision = reboot.decide('web');
   assert.deepEqual(reboot.stoppedTasks(), ['web.1 (about to start again after a reboot)']);
   timeOut();

@@ -22,6 +22,7 @@ const diskWith = (percent: number): DiskUsage[] => [
 
 class Lab extends LeaderLab {
   hasLeader = true;
+  stoppedTasks: string[] = [];
   /** What node a reports of port 8080; undefined for nothing. */
   port: string | Error | undefined;
   readonly disks = new Map([['a', diskWith(50)]]);
@@ -32,6 +33,7 @@ class Lab extends LeaderLab {
 
   readonly tracker = startTracker({
     ...labContext(this),
+    stoppedTasks: () => this.stoppedTasks,
     wallMs: () => this.env.nowMs() + this.wallAheadMs,
     hosts: async () =>
       new Map(
@@ -96,6 +98,16 @@ test('[PRB8] without a leader the list is stale, and has a quorum problem', asyn
   lab.hasLeader = true;
   assert.equal(await lab.after(4000), '');
   assert.equal(lab.list?.stale, false);
+});
+
+test('[AGT40] the quorum problem names the tasks that do not run on its host', async () => {
+  const lab = await new Lab().withNode();
+  lab.hasLeader = false;
+  assert.match(await lab.after(7000), /running tasks continue/);
+  lab.stoppedTasks = Array.from({ length: 22 }, (_, at) => `db.${at + 1} (cause)`);
+  const text = await lab.after(1000);
+  assert.match(text, /Not running on this host: db\.1 \(cause\), .*db\.20 \(cause\), and 2 more/);
+  assert.doesNotMatch(text, /running tasks continue/);
 });
 
 test('[PRB9] [PRB11] a disk is low until it has clearly recovered, also while its node is silent', async () => {

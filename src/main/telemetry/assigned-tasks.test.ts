@@ -48,3 +48,13 @@ test('where nothing announces containers, a starting task is recorded at once', 
   report(TaskState.STARTING);
   assert.partialDeepStrictEqual(passed, [{ hasEnded: false }]);
 });
+
+test('[TSK30] a container that a reboot has stopped is not read until it runs again', (t) => {
+  const { tasks, passed, report } = open(t, true);
+  const status = TaskStatus.create({ state: TaskState.RUNNING });
+  tasks.restore(Task.encode({ ...Task.decode(TASK), status }), true);
+  report(TaskState.RUNNING);
+  assert.equal(passed.length, 0);
+  tasks.running('t1', { id: 'c1', pid: 7, hasTty: false });
+  assert.partialDeepStrictEqual(passed, [{ hasEnded: false }]);
+});

@@ -92,7 +92,16 @@ function engineWith(parts: Parts = {}) {
     warn: (_: unknown, text: string) => void warnings.push(text),
   };
   const { index = 0, threads = 1, askToResume = assert.fail } = parts;
-  const engine = new TaskHost({ nodeId: 'n1', executor, clock, log, lane, index, threads, askToResume });
+  const engine = new TaskHost({
+    nodeId: 'n1',
+    executor,
+    clock,
+    log,
+    lane,
+    index,
+    threads,
+    askToResume,
+  });
   return {
     engine,
     executor,
@@ -447,7 +456,10 @@ async function rebooted(failure?: Error) {
     await turn();
     await parts.advance(1000);
     const all = parts.lane.take('statuses').flatMap(({ statuses }) => statuses);
-    return all.map((bytes) => TaskStatus.decode(bytes)).filter(({ state }) => state !== S.RUNNING).map(({ state, err }) => [state, err]);
+    return all
+      .map((bytes) => TaskStatus.decode(bytes))
+      .filter(({ state }) => state !== S.RUNNING)
+      .map(({ state, err }) => [state, err]);
   };
   return { ...parts, calls, decide };
 }
@@ -459,7 +471,9 @@ test('[TSK30] a task that starts again after a reboot stays RUNNING, and any oth
   const refused = await rebooted();
   assert.deepEqual(await refused.decide(false), [[S.FAILED, CAUSE_WORDS.hostRestart]]);
   const broken = await rebooted(new FatalError('no device'));
-  assert.deepEqual(await broken.decide(true), [[S.FAILED, `${CAUSE_WORDS.hostRestart}; cannot start it again: no device`]]);
+  assert.deepEqual(await broken.decide(true), [
+    [S.FAILED, `${CAUSE_WORDS.hostRestart}; cannot start it again: no device`],
+  ]);
 });
 
 test('[TSK30] a task that is shut down before the decision does not start again', async () => {

@@ -59,3 +59,12 @@ test('[TSK10] the digest sees every change but that of status and version', () =
     assert.notEqual(taskDigest(Task.create({ ...task, ...change })), taskDigest(task));
   }
 });
+
+test("[TSK30] a saved config is available until the manager's set replaces it", () => {
+  const store = new DependencyStore();
+  store.setPending(true);
+  store.putSavedConfig(Config.create({ id: 'c1' }));
+  assert.equal(store.viewFor(task).config('c1').id, 'c1');
+  store.clear();
+  assert.throws(() => store.viewFor(task).config('c1'), /waiting for a manager/);
+});

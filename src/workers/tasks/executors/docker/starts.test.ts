@@ -34,7 +34,7 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     container: undefined as Container | undefined,
     hasImage: true,
     canPull: true,
- engineStartedAt: '2019-01-01T00:00:00Z',
+    engineStartedAt: '2019-01-01T00:00:00Z',
     events: undefined as ServerResponse | undefined,
   };
   const calls: string[] = [];
