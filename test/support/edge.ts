@@ -6,7 +6,7 @@ import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
 import { Role } from '../../src/main/rpc/authorise.ts';
 import { Caller, threadStopped } from '../../src/shared/lanes/calls.ts';
 import type { LogMessage } from '../../src/shared/lanes/common.ts';
-import type { FromEdge, GatewayCalls, ToGateway } from '../../src/shared/lanes/edge.ts';
+import type { FromEdge, GatewayCalls, ToEdge, ToGateway } from '../../src/shared/lanes/edge.ts';
 import { type EdgeRoute, EdgeUpdate } from '../../src/shared/wire/gen/edge.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { Edge } from '../../src/workers/edge/edge.ts';
@@ -67,6 +67,10 @@ export class TestEdge implements AsyncDisposable {
       TIMEOUT_MS,
       () => this.listeners.find((each) => each.scheme === scheme && each.error === '')?.port,
     );
+  }
+
+  handle(message: ToEdge): void {
+    this.#edge.handle([message]);
   }
 
   update(update: Init<EdgeUpdate>): void {

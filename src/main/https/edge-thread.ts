@@ -5,6 +5,7 @@ import type { EdgeThreadData, FromEdge, GatewayCalls, ToEdge } from '../../share
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
 import {
   type EdgeListener,
+  type EdgeNode,
   type EdgeOutage,
   EdgeUpdate,
   type RequestCounts,
@@ -17,7 +18,16 @@ import { GatewayLink } from './gateway-link.ts';
 
 const STOP_MS = STOP_GRACE_MS + 4000;
 
+/** The node's view of its peers, which the mesh thread keeps. */
+export type PeerHealth = {
+  readonly silentNodeIds: readonly string[];
+  watch(listener: () => void): void;
+  setRoutedNodes(nodes: readonly EdgeNode[]): void;
+  suspect(nodeId: string): void;
+};
+
 export type EdgeThreadOptions = {
+  readonly peers: PeerHealth;
   readonly listen: EdgeThreadData;
   readonly identity: () => NodeIdentity;
   /** With all three parts. */
@@ -47,6 +57,7 @@ export class EdgeThread {
       onStart: (lane) => {
         options.onOutages([]);
         this.renew();
+        this.peersChanged();
         for (const message of this.gateway.restart()) lane.send(message);
         lane.send({ t: 'update', message: EdgeUpdate.encode(options.state()) });
       },
@@ -69,6 +80,10 @@ export class EdgeThread {
     this.#send(identityMessage(this.#options.identity()));
   }
 
+  peersChanged(): void {
+    this.#send({ t: 'silentPeers', nodeIds: this.#options.peers.silentNodeIds });
+  }
+
   update(update: EdgeUpdate): void {
     this.#send({ t: 'update', message: EdgeUpdate.encode(update) });
   }
@@ -79,6 +94,7 @@ export class EdgeThread {
 
   #handle(message: FromEdge): void {
     if (message.t === 'reply') this.#calls.receive(message);
+    else if (message.t === 'suspect') this.#options.peers.suspect(message.nodeId);
     else if (message.t === 'counts') this.counts = message.services;
     else if (message.t === 'listeners') this.#options.onListeners(message.listeners);
     else this.#options.onOutages(message.outages);

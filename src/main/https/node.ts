@@ -12,7 +12,7 @@ import type { SecurityContext } from '../ca/security-context.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
-import { EdgeThread } from './edge-thread.ts';
+import { EdgeThread, type PeerHealth } from './edge-thread.ts';
 import type { GatewayLink } from './gateway-link.ts';
 import { RoutedTasks } from './routed-tasks.ts';
 
@@ -22,6 +22,7 @@ export type NodeEdgeOptions = {
   readonly listen: EdgeThreadData;
   /** To the mesh thread, which receives the requests of other entry nodes. */
   readonly mesh: GatewayLink;
+  readonly peers: PeerHealth;
   readonly security: Pick<SecurityContext, 'identity' | 'watch'>;
   /** Opens the file that keeps the routes and the certificates. */
   readonly openFile: (encode: () => Uint8Array) => SavedRoutes;
@@ -54,6 +55,7 @@ export class NodeEdge {
 
   constructor(options: NodeEdgeOptions) {
     this.#options = options;
+    options.peers.watch(() => this.#thread?.peersChanged());
     this.#file = options.openFile(() => EdgeUpdate.encode(this.#state));
   }
 
@@ -135,15 +137,17 @@ export class NodeEdge {
     };
     if (this.#thread !== undefined) this.#thread.update(update);
     else if ((this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
+    this.#options.peers.setRoutedNodes(this.#state.backends?.nodes ?? []);
     this.#tasks.setServices(this.#state.backends?.services ?? []);
     this.#sendTargets();
   }
 
   #startThread(): void {
-    const { listen, security, log } = this.#options;
+    const { listen, peers, security, log } = this.#options;
     if (this.#stopped.signal.aborted) return;
     this.#thread = new EdgeThread({
       listen,
+      peers,
       identity: () => security.identity,
       state: () => this.#state,
       onListeners: (listeners) => this.#setListeners(listeners),

@@ -144,6 +144,7 @@ export class ManagerComponents {
   readonly #images: ImagesComponent;
   readonly #backups: Backups;
   #companions: Companions | undefined;
+  readonly #mesh: MeshService;
   readonly #volumeJobs: JobBoard;
   #threads: LeaderThreads | undefined;
 
@@ -152,6 +153,7 @@ export class ManagerComponents {
     const { served: store, clusterEnv: env, log, security, managers, listeners } = context;
     this.#secretDrivers = secretDrivers(context.pluginDirectories ?? PLUGIN_DIRECTORIES);
     this.#nodeVolumes = new NodeVolumes(store, env, log);
+    this.#mesh = new MeshService(store);
     this.#volumeJobs = new JobBoard({ store, env, withLogin: withLoginOfImage, restoreOrder });
     this.dispatcher = new Dispatcher({
       store,
@@ -268,7 +270,7 @@ export class ManagerComponents {
     const clusterId = security.identity.organization;
     const authority = new CertificateAuthority({ store, clusterId, env, log });
     const broker = new LogBroker(store, clusterEnv);
-    const routes = new MeshService(store);
+    const routes = this.#mesh;
     const edge = new EdgeService(store, readEdgeSupply);
     const companions = (this.#companions = new Companions({
       store,
@@ -433,6 +435,8 @@ export class ManagerComponents {
         reachability: {
           nodeId: security.identity.nodeId,
           callersWait: () => listeners().some(({ isBehind }) => isBehind),
+          silentHosts: () => this.#mesh.silentHosts(),
+          lostLeader: () => managers.lostLeader(),
           turns: REAL_TURNS,
         },
       },

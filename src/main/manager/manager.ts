@@ -225,6 +225,7 @@ export class Manager {
         this.#leadership.change(leads);
       },
       onLeader: () => {
+        this.#managers.leaderChanged();
         this.#relay.leaderChanged();
         this.#components.alerts.wake();
       },

@@ -5,6 +5,7 @@ import {
   RaftMemberStatusReachability,
   type WeightedPeer,
 } from '../../shared/wire/gen/types.ts';
+import type { RaftMember } from '../../shared/wire/gen/raft.ts';
 import type { Members } from '../control/context.ts';
 import { MANAGER_WEIGHT } from '../dispatcher/session-message.ts';
 import type { RoleGroup } from '../leader/roles/roles.ts';
@@ -28,6 +29,8 @@ export type ManagersOptions = {
 
 export class Managers {
   readonly #options: ManagersOptions;
+  /** The last leader other than this manager. */
+  #otherLeader: RaftMember | undefined;
 
   constructor(options: ManagersOptions) {
     this.#options = options;
@@ -51,6 +54,18 @@ export class Managers {
 
   hasLeader(): boolean {
     return this.#group.leader() !== undefined;
+  }
+
+  leaderChanged(): void {
+    const leader = this.#group.leader();
+    if (leader !== undefined && leader.nodeId !== this.#options.nodeId) this.#otherLeader = leader;
+  }
+
+  /** The node of the previous leader, while it is a member that raft cannot reach. */
+  lostLeader(): string | undefined {
+    const raftId = this.#otherLeader?.raftId;
+    if (raftId === undefined || this.#group.isReachable(raftId)) return undefined;
+    return this.#group.driver.members().find((member) => member.raftId === raftId)?.nodeId;
   }
 
   /** What users call a node. */

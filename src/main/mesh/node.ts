@@ -80,11 +80,10 @@ export class NodeMesh {
   readonly #ending = new Map<string, Promise<void>>();
   /** Resolves when this node first has a container on a network. Until then it needs no remote tasks. */
   readonly #isBridged = Promise.withResolvers<void>();
-  /** Undefined until the node first serves a port. */
-  #ports: readonly MeshPort[] | undefined;
+  #ports: readonly MeshPort[] = [];
   /** The error of nft's self-test, which can fail even if the mesh has seen no error. */
   #nftTrial = '';
-  #onPortsChanged: (() => void) | undefined;
+  #onReportChanged: (() => void) | undefined;
 
   constructor(options: NodeMeshOptions) {
     const { settings, security, file, log } = options;
@@ -97,10 +96,11 @@ export class NodeMesh {
       log,
       tables: file.tables,
       onPorts: (ports) => {
-        if (ports.length > 0 || this.#ports !== undefined) this.#ports = ports;
-        this.#onPortsChanged?.();
+        this.#ports = ports;
+        this.#onReportChanged?.();
       },
     });
+    this.#thread.peers.watch(() => this.#onReportChanged?.());
     this.#networks = new NetworkStream(this.#thread, log);
     this.#unwatch = security.watch(() => this.#thread.renew());
   }
@@ -276,9 +276,9 @@ export class NodeMesh {
       }),
     ];
     const outcome = await follow(scope, 'receive routes', async (stream) => {
-      report(stream, 'published ports', {
-        watch: (changed) => (this.#onPortsChanged = changed),
-        read: () => this.#ports && { ports: this.#ports },
+      report(stream, 'published ports and silent paths', {
+        watch: (changed) => (this.#onReportChanged = changed),
+        read: () => ({ ports: this.#ports, silentPaths: this.#thread.peers.silentPaths }),
         send: routes.Report,
         pauseMs: REPORT_PERIOD_MS,
       });

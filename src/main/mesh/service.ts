@@ -1,9 +1,13 @@
 /**
  * The leader's `Routes` service: sends Skein's nodes the backends of published ports and the tasks on their networks,
- * and keeps their reports of the ports that they serve.
+ * and keeps their reports of the ports that they serve and the peers that they cannot reach.
  */
 import { isUnresponsive } from '../../shared/model/node-status.ts';
-import { NetworkChanges, type PortState } from '../../shared/wire/gen/routes.ts';
+import {
+  NetworkChanges,
+  type PortState,
+  type ReportPortsRequest,
+} from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { Feed, notLeader } from '../link/feed.ts';
 import type { Caller } from '../rpc/authorise.ts';
@@ -12,6 +16,7 @@ import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
+import { PathReports } from './core/path-reports.ts';
 import { PortIndex } from './core/port-index.ts';
 import { type Known, MachineIndex } from './core/machines.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
@@ -34,6 +39,7 @@ export class MeshService {
   readonly implementation: Implementation;
   readonly #store: Store;
   readonly #reported = new Map<string, readonly PortState[]>();
+  readonly #paths = new PathReports();
   readonly #routes = new Feed<RouteChanges>(gatherMs);
   readonly #neighbours = new Feed<Neighbours>(() => GATHER_MS);
   readonly #networks = new Feed<NetworkChanges>(gatherMs);
@@ -56,8 +62,14 @@ export class MeshService {
         this.#sync.confirm(nodeId, token);
         return {};
       },
-      Report: ({ ports }, caller) => this.#report(caller, ports),
-      ListPorts: () => this.#list(),
+      Report: (request, caller) => this.#report(caller, request),
+      ListPorts: ({ onlyPaths }) =>
+        onlyPaths
+          ? {
+              nodes: [],
+              brokenPaths: store.view((view) => this.#paths.list(view, performance.now())),
+            }
+          : { ...this.#list(), brokenPaths: [] },
     });
   }
 
@@ -86,6 +98,12 @@ export class MeshService {
     for (const feed of [this.#routes, this.#neighbours, this.#networks]) feed.stop();
     this.#indexes = undefined;
     this.#reported.clear();
+    this.#paths.clear();
+  }
+
+  /** The nodes whose hosts have stopped answering several others. */
+  silentHosts(): ReadonlySet<string> {
+    return this.#store.view((view) => this.#paths.silentHosts(view));
   }
 
   /** The port is 0 for a node without a companion. */
@@ -169,8 +187,9 @@ export class MeshService {
     return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
   }
 
-  #report({ nodeId }: Caller, ports: readonly PortState[]): Record<string, never> {
+  #report({ nodeId }: Caller, { ports, silentPaths }: ReportPortsRequest): Record<string, never> {
     this.#routes.requireLeader();
+    this.#paths.set(nodeId, silentPaths, performance.now());
     if (ports.length === 0) this.#reported.delete(nodeId);
     else this.#reported.set(nodeId, ports);
     return {};

@@ -23,6 +23,7 @@ import type { Outlet } from '../threads/thread-options.ts';
 import { workerEntry } from '../threads/entry.ts';
 import { GatewayLink } from '../https/gateway-link.ts';
 import { MeshTables } from './mesh-tables.ts';
+import { PeerView } from './peer-view.ts';
 import { wireGuardKeys } from './wireguard-keys.ts';
 
 /** How long a task's stop waits for the thread to confirm a drain. */
@@ -55,6 +56,7 @@ export class MeshThread {
     threadStopped('mesh'),
   );
   readonly gateway = new GatewayLink((message) => this.#send(message), this.#calls);
+  readonly peers: PeerView;
   readonly #options: MeshThreadOptions;
   readonly #pool: ThreadPool<ToMesh, FromMesh>;
   readonly #tables: MeshTables;
@@ -70,6 +72,7 @@ export class MeshThread {
     const { holdsOnRestart = false, runsContainers = false } = options;
     const { publish, listen, transferSocket, log } = options;
     this.#options = options;
+    this.peers = new PeerView((message) => this.#send(message), log);
     this.#tables = options.tables ?? new MeshTables();
     const data: MeshThreadData = {
       holdsOnRestart,
@@ -214,6 +217,7 @@ export class MeshThread {
     if (routes.isLoaded) lane.send({ t: 'routes', message: routes.complete() });
     lane.send({ t: 'open', tasks: [...this.#open.values()] });
     for (const message of this.gateway.restart()) lane.send(message);
+    lane.send(this.peers.restart());
     lane.send({ t: 'names', tasks: [...this.#named.values()] });
     lane.send({ t: 'neighbours', tasks: neighbours.map(neighbour) });
     lane.send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
@@ -232,6 +236,9 @@ export class MeshThread {
         break;
       case 'ports':
         this.#options.onPorts(message.ports);
+        break;
+      case 'silentPaths':
+        this.peers.receive(message.paths);
         break;
       case 'reply':
         this.#calls.receive(message);

@@ -229,6 +229,7 @@ export class WorkerPart implements Component {
         holdsOnRestart: settings.holdsOnRestart === true,
       },
       mesh: mesh.thread.gateway,
+      peers: mesh.thread.peers,
       security,
       openFile: (encode) =>
         new CacheFile({ directory: this.#directory, name: 'edge.bin', key, encode, log }),

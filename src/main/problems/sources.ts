@@ -8,6 +8,7 @@ import { failingLogins, mixedImages } from './images.ts';
 import { closedListeners, unreachableRoutes } from './entry-nodes.ts';
 import { storedImages } from './stored-images.ts';
 import { DownNodes } from './nodes.ts';
+import { brokenPaths } from './paths.ts';
 import { Ports } from './ports.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
@@ -22,6 +23,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   mixedImages(context),
   failingLogins(context),
   new DownNodes(context),
+  brokenPaths(context),
   new Certificates(context, hosts.agreedMs),
   new RouteCertificates(context, hosts.agreedMs),
   hosts,

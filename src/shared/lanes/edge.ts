@@ -42,10 +42,15 @@ export type GatewayCalls = {
   finish(taskId: string): void;
 };
 
+/** A request has had no response from this node. The main thread passes this on to the mesh thread. */
+export type SuspectMessage = { readonly t: 'suspect'; readonly nodeId: string };
+
 export type ToEdge =
   | ToGateway
   | CallMessage
   | IdentityMessage
+  /** The nodes whose mesh ports the mesh thread has found silent. */
+  | { readonly t: 'silentPeers'; readonly nodeIds: readonly string[] }
   /** The node stops, and will not be back soon. */
   | { readonly t: 'final' }
   /** A `skein.v1.EdgeUpdate`. */
@@ -53,6 +58,7 @@ export type ToEdge =
 
 export type FromEdge =
   | ReplyMessage
+  | SuspectMessage
   /** All listeners, whenever one has changed. */
   | { readonly t: 'listeners'; readonly listeners: readonly EdgeListener[] }
   | { readonly t: 'outages'; readonly outages: readonly EdgeOutage[] }

@@ -6,10 +6,12 @@
  */
 import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { IdentityMessage } from './common.ts';
-import type { GatewayCalls, TaskAddress, ToGateway } from './edge.ts';
+import type { GatewayCalls, SuspectMessage, TaskAddress, ToGateway } from './edge.ts';
 import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
+import type { EdgeNode } from '../wire/gen/edge.ts';
+import type { SilentPath } from '../wire/gen/routes.ts';
 
 /** In base64, as `wg` reads them. */
 export type WireGuardKeys = { readonly privateKey: string; readonly publicKey: string };
@@ -85,6 +87,9 @@ export type MeshCalls = GatewayCalls & {
 export type ToMesh =
   | ToGateway
   | CallMessage
+  | SuspectMessage
+  /** The nodes to which the edge thread sends requests. */
+  | { readonly t: 'routedNodes'; readonly nodes: readonly EdgeNode[] }
   /** Tasks of this node on bridges of its engine: new ones, and those that became healthy. */
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
   /** All tasks of other nodes that have the same engine. */
@@ -110,6 +115,8 @@ export type ToMesh =
 
 export type FromMesh =
   | ReplyMessage
+  /** All silent paths to other nodes, when they have changed. */
+  | { readonly t: 'silentPaths'; readonly paths: readonly SilentPath[] }
   /** The port for other nodes' connections; 0 if there is none. */
   | { readonly t: 'listening'; readonly port: number }
   /** All ports of this node, when something about them changed. */
@@ -118,3 +125,7 @@ export type FromMesh =
   | { readonly t: 'virtualIps'; readonly canServe: boolean }
   /** Why some nftables rules cannot be written; empty when all can again. */
   | { readonly t: 'nftables'; readonly problem: string };
+
+/** The nodes whose mesh ports are silent. */
+export const silentNodeIds = (paths: readonly SilentPath[]): readonly string[] =>
+  paths.filter(({ isTunnel }) => !isTunnel).map(({ peerId }) => peerId);

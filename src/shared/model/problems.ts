@@ -38,6 +38,7 @@ export const PROBLEM_CODES = [
   'volume-diverged',
   'data-left-behind',
   'node-down',
+  'node-unreachable',
   'disk-low',
   'clock',
   'log-store',

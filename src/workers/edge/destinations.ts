@@ -2,19 +2,23 @@
 import type { EdgeBackends, EdgeNode, EdgePort } from '../../shared/wire/gen/edge.ts';
 import { Suspects } from '../../shared/host/peers/core/choose.ts';
 import { Hold } from '../../shared/host/peers/hold.ts';
-import type { Backend } from '../../shared/host/peers/http/attempt.ts';
+import type { Backend, TaskRequest } from '../../shared/host/peers/http/attempt.ts';
 import { Endpoint } from '../../shared/host/peers/http/endpoint.ts';
 import type { Gateway } from '../../shared/host/peers/http/gateway.ts';
 import { Rotation } from '../../shared/host/peers/http/rotation.ts';
 import type { Peers } from '../../shared/host/peers/peers.ts';
 import { PeerBackend } from './peer-backend.ts';
 
-type Service = {
-  readonly name: string;
-  readonly rotations: ReadonlyMap<number, Rotation>;
-  /** The published ports of Docker Engines whose companions are in the rotation. */
-  readonly fallbacks: ReadonlyMap<number, Rotation>;
+/** The backends of one port, in the order of preference. */
+type Tiers = {
+  readonly best: Rotation;
+  /** The published ports of Docker Engines whose companions are in `best`. */
+  readonly fallback: Rotation;
+  /** Nodes that do not respond. */
+  readonly silent: Rotation;
 };
+
+type Service = { readonly name: string; readonly ports: ReadonlyMap<number, Tiers> };
 
 export class Destinations {
   readonly #gateway: Gateway;
@@ -29,29 +33,31 @@ export class Destinations {
     this.#peers = peers;
   }
 
-  /** Call when the leader's backends or the gateway's targets have changed. */
+  /** Call when the leader's backends, the gateway's targets or the silent peers have changed. */
   update({ services, nodes }: EdgeBackends, ownId: string): void {
     const others = new Map(nodes.filter(({ id }) => id !== ownId).map((node) => [node.id, node]));
     const before = this.#engines;
     this.#engines = new Map();
     this.#services = new Map();
     for (const { id, name, ports, tasks } of services) {
-      const [rotations, fallbacks] = [new Map<number, Rotation>(), new Map<number, Rotation>()];
-      for (const port of ports) {
-        const own = this.#gateway.rotation(id, port.target)?.backends ?? [];
-        const ways = tasks.map(({ nodeId, count }) => {
-          const [best, ...rest] = this.#waysTo(others.get(nodeId), id, port, before);
-          return {
-            best: best === undefined ? [] : Array.from({ length: count }, () => best),
-            rest,
-          };
-        });
-        const first = [...own, ...ways.flatMap(({ best }) => best)];
-        const last = ways.flatMap(({ rest }) => rest);
-        rotations.set(port.target, new Rotation(first, this.#suspects));
-        fallbacks.set(port.target, new Rotation(last, this.#suspects));
-      }
-      this.#services.set(id, { name, rotations, fallbacks });
+      const tiersOf = (port: EdgePort): Tiers => {
+        const best = [...(this.#gateway.rotation(id, port.target)?.backends ?? [])];
+        const [fallback, silent]: [Backend[], Backend[]] = [[], []];
+        for (const { nodeId, count } of tasks) {
+          const [first, ...rest] = this.#waysTo(others.get(nodeId), id, port, before);
+          if (first === undefined) continue;
+          const tier = this.#peers.silent.has(nodeId) ? silent : best;
+          for (let left = count; left > 0; left -= 1) tier.push(first);
+          fallback.push(...rest);
+        }
+        return {
+          best: new Rotation(best, this.#suspects),
+          fallback: new Rotation(fallback, this.#suspects),
+          silent: new Rotation(silent, this.#suspects),
+        };
+      };
+      const byPort = new Map(ports.map((port) => [port.target, tiersOf(port)]));
+      this.#services.set(id, { name, ports: byPort });
     }
     for (const [key, endpoint] of before) if (!this.#engines.has(key)) endpoint.retire();
     for (const hold of this.#holds.values()) hold.release();
@@ -62,15 +68,15 @@ export class Destinations {
   }
 
   hasBackend(serviceId: string, port: number): boolean {
-    return (this.#services.get(serviceId)?.rotations.get(port)?.backends.length ?? 0) > 0;
+    return (this.#tiers(serviceId, port)?.best.backends.length ?? 0) > 0;
   }
 
   next(serviceId: string, port: number, tried: ReadonlySet<string> | undefined) {
-    const service = this.#services.get(serviceId);
-    const backend = service?.rotations.get(port)?.next(tried);
+    const tiers = this.#tiers(serviceId, port);
+    const backend = tiers?.best.next(tried);
     if (backend !== undefined && !this.#suspects.has(backend.key, performance.now()))
       return backend;
-    return service?.fallbacks.get(port)?.next(tried) ?? backend;
+    return tiers?.fallback.next(tried) ?? backend ?? tiers?.silent.next(tried);
   }
 
   failed({ key }: Backend): void {
@@ -92,6 +98,17 @@ export class Destinations {
     return mayTry;
   }
 
+  #tiers(serviceId: string, port: number): Tiers | undefined {
+    return this.#services.get(serviceId)?.ports.get(port);
+  }
+
+  readonly #hasOther = ({ serviceId, port }: TaskRequest, except: string): boolean => {
+    const tiers = this.#tiers(serviceId, port);
+    const isOther = ({ key }: Backend): boolean =>
+      key !== except && !this.#suspects.has(key, performance.now());
+    return [tiers?.best, tiers?.fallback].some((tier) => tier?.backends.some(isOther) === true);
+  };
+
   #waysTo(
     node: EdgeNode | undefined,
     serviceId: string,
@@ -100,8 +117,8 @@ export class Destinations {
   ): Backend[] {
     if (node === undefined) return [];
     const { id: nodeId, peer: address, engine: host } = node;
-    const ways: Backend[] =
-      address === '' ? [] : [new PeerBackend({ nodeId, address }, serviceId, this.#peers)];
+    const way = { peer: { nodeId, address }, peers: this.#peers, hasOther: this.#hasOther };
+    const ways: Backend[] = address === '' ? [] : [new PeerBackend(serviceId, way)];
     if (host === '' || published === 0) return ways;
     const key = `${host} ${published}`;
     const open = (): Endpoint => known.get(key) ?? new Endpoint(key, { host, port: published });

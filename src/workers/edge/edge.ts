@@ -31,7 +31,10 @@ export class Edge {
   readonly #send: (message: FromEdge | LogMessage) => boolean;
   readonly #gateway = new Gateway();
   readonly #calls: Responder<GatewayCalls>;
-  readonly #peers = new Peers(() => this.#identity);
+  readonly #peers = new Peers(
+    () => this.#identity,
+    (nodeId) => this.#send({ t: 'suspect', nodeId }),
+  );
   readonly #certificates = new Certificates((certificate, reason) =>
     this.#warn(certificate, 'cannot load a certificate', { certificate, reason }),
   );
@@ -90,6 +93,7 @@ export class Edge {
         this.#startHold();
       } else if (message.t === 'final') this.#isBackSoon = false;
       else if (message.t === 'update') this.#update(EdgeUpdate.decode(message.message));
+      else if (message.t === 'silentPeers') this.#peers.silent = new Set(message.nodeIds);
       else if (message.t === 'call') this.#calls.receive(message);
       else this.#gateway.setTargets(message.targets);
     }

@@ -18,47 +18,44 @@ import {
   type ResponseHeaders,
   StreamAttempt,
 } from '../../shared/host/peers/http/stream-attempt.ts';
-import { whenConnected } from '../../shared/host/peers/http/streams.ts';
 import { PEER, REQUEST_PATH } from '../../shared/host/peers/peer-limits.ts';
 import type { PeerSession } from '../../shared/host/peers/peer-session.ts';
 import type { Peer, Peers } from '../../shared/host/peers/peers.ts';
 
-const CONNECT_MS = 3000;
-
-/** Sessions whose last ping went unanswered. They get no requests, which could not be repeated elsewhere. */
-const silent = new WeakSet<PeerSession>();
-
-async function probe(session: PeerSession): Promise<boolean> {
-  const isThere = await session.answers(PEER.silenceMs);
-  if (isThere) silent.delete(session);
-  else silent.add(session);
-  return isThere;
-}
+type Way = {
+  readonly peer: Peer;
+  readonly peers: Peers;
+  /** Whether a backend other than this one is likely to take the request. */
+  readonly hasOther: (request: TaskRequest, key: string) => boolean;
+};
 
 export class PeerBackend implements Backend {
   readonly key: string;
-  readonly #peer: Peer;
-  readonly #peers: Peers;
+  readonly way: Way;
 
   /** A node that has failed for one service may still serve the others. */
-  constructor(peer: Peer, serviceId: string, peers: Peers) {
-    this.key = `${peer.nodeId} ${serviceId}`;
-    this.#peer = peer;
-    this.#peers = peers;
+  constructor(serviceId: string, way: Way) {
+    this.key = `${way.peer.nodeId} ${serviceId}`;
+    this.way = way;
   }
 
   send(request: TaskRequest, receiver: Receiver): Attempt {
-    return new PeerAttempt(this.#peers.session(this.#peer), request, receiver);
+    return new PeerAttempt(this, request, receiver);
   }
 }
 
 class PeerAttempt extends StreamAttempt {
+  readonly #backend: PeerBackend;
+  readonly #request: TaskRequest;
   #hasResponse = false;
 
-  constructor(session: PeerSession | undefined, request: TaskRequest, receiver: Receiver) {
+  constructor(backend: PeerBackend, request: TaskRequest, receiver: Receiver) {
     super(receiver);
+    this.#backend = backend;
+    this.#request = request;
+    const session = backend.way.peers.session(backend.way.peer);
     if (session === undefined) this.fail('unsent', 'this node has no certificate yet');
-    else void this.#send(session, request);
+    else void this.#send(session);
   }
 
   protected onResponse(stream: ClientHttp2Stream, headers: ResponseHeaders): void {
@@ -77,10 +74,14 @@ class PeerAttempt extends StreamAttempt {
     }
   }
 
-  async #send(session: PeerSession, request: TaskRequest): Promise<void> {
-    const problem = await whenConnected(session.http, CONNECT_MS);
+  async #send(session: PeerSession): Promise<void> {
+    const request = this.#request;
+    // A quiet connection is tested first, because a request that was sent may not be repeatable elsewhere.
+    while (!session.isResponding && session.isOpen && !this.isOver) {
+      if (await this.#shouldLeave(session)) return this.fail('unsent', SILENT);
+    }
+    const problem = await session.connected;
     if (problem !== '') return this.fail('unsent', `cannot connect to the task's node: ${problem}`);
-    if (silent.has(session) && !(await probe(session))) return this.fail('unsent', SILENT);
     if (this.isOver) return;
     if (!session.isOpen) return this.fail('unsent', "the task's node has closed the connection");
     const field = encodeField(request);
@@ -91,13 +92,23 @@ class PeerAttempt extends StreamAttempt {
     if (request.hasBody) {
       stream.once('continue', () => void (this.isOver || this.receiver.sendBody(stream)));
     }
-    this.timer = setTimeout(() => void this.#checkNode(session, request), PEER.silenceMs);
+    if (!isRepeatable(request)) return;
+    this.timer = setTimeout(() => void this.#checkNode(session), PEER.silenceMs);
   }
 
-  /** A host without power closes no connection. Other requests wait until the session gives up. */
-  async #checkNode(session: PeerSession, request: TaskRequest): Promise<void> {
-    const isThere = await probe(session);
-    if (!isThere && !this.#hasResponse && isRepeatable(request)) this.fail('unsent', SILENT);
+  /** A host without power closes no connection. Requests that cannot be repeated wait until the session gives up. */
+  async #checkNode(session: PeerSession): Promise<void> {
+    const shouldLeave = !session.isResponding && (await this.#shouldLeave(session));
+    if (this.#hasResponse || this.isOver) return;
+    if (shouldLeave) this.fail('unsent', SILENT);
+    else this.timer?.refresh();
+  }
+
+  /** A silent node may only be overloaded, so the request stays unless it has somewhere else to go (PEER4). */
+  async #shouldLeave(session: PeerSession): Promise<boolean> {
+    const { key, way } = this.#backend;
+    if (!session.isOpen || (await way.peers.responds(way.peer, session))) return false;
+    return way.hasOther(this.#request, key);
   }
 }
 

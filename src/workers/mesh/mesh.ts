@@ -10,10 +10,12 @@ import {
   type MeshCalls,
   type MeshStop,
   type MeshThreadData,
+  silentNodeIds,
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
+import type { EdgeNode } from '../../shared/wire/gen/edge.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { kernel } from './bridge-device.ts';
 import { NameTable } from './core/name-table.ts';
@@ -26,6 +28,8 @@ import { PeerRequests } from '../../shared/host/peers/peer-requests.ts';
 import { PeerServer, type ShownIdentity } from '../../shared/host/peers/peer-server.ts';
 import { type PeerIdentity, Peers } from '../../shared/host/peers/peers.ts';
 import { type HostLimits, hostLimits } from '../../shared/host/peers/port-limits.ts';
+import { meshPaths, type PeerPath } from './core/peer-paths.ts';
+import { PeerHealth } from './peer-health.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { Tunnels } from './tunnels.ts';
 import { VirtualIps } from './virtual-ips.ts';
@@ -38,7 +42,20 @@ export class Mesh {
   readonly #lane: Sender<FromMesh | LogMessage>;
   readonly #calls: Responder<MeshCalls>;
   readonly #backends = new Backends(() => this.#nodeId);
-  readonly #peers = new Peers(() => this.#identity);
+  readonly #peers: Peers = new Peers(
+    () => this.#identity,
+    (nodeId) => this.#health.suspect(nodeId),
+  );
+  readonly #health = new PeerHealth({
+    peers: this.#peers,
+    paths: () => this.#paths(),
+    onChange: (paths) => {
+      this.#peers.silent = new Set(silentNodeIds(paths));
+      this.#virtualIps.setSilent(paths);
+      this.#lane.send({ t: 'silentPaths', paths });
+    },
+  });
+  #routedNodes: readonly EdgeNode[] = [];
   readonly #dialler = new Dialler(this.#backends, this.#peers);
   readonly #requests = new PeerRequests();
   readonly #nftables = new Nftables(runNft, (problem) =>
@@ -106,9 +123,11 @@ export class Mesh {
 
   handle(messages: readonly ToMesh[]): void {
     for (const message of messages) this.#take(message);
+    this.#health.update();
   }
 
   async close(): Promise<void> {
+    this.#health.close();
     if (this.#stopReason !== undefined) await this.#finishRequests();
     await this.#rules.close(this.#stopReason);
     this.#ports.close();
@@ -178,6 +197,12 @@ export class Mesh {
       case 'targets':
         this.#requests.setTargets(message.targets);
         break;
+      case 'routedNodes':
+        this.#routedNodes = message.nodes;
+        break;
+      case 'suspect':
+        this.#health.suspect(message.nodeId);
+        break;
       case 'stopping':
         this.#stopReason = message.reason;
         break;
@@ -208,8 +233,21 @@ export class Mesh {
     const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
     await this.#rules.bridge(bridge.networkId, problem === '' ? bridge.gateway : '');
     await this.#virtualIps.join(bridge);
+    this.#health.update();
     this.#nameServer.changed();
     return problem;
+  }
+
+  /** Docker Engines are left out: their companions' ports are often closed, and need not be open. */
+  #paths(): readonly PeerPath[] {
+    const { routes, source } = this.#backends;
+    const published =
+      this.#data.publish.length > 0 && source !== 'tasks' ? routes.nodes.values() : [];
+    const nodes = [...published, ...this.#routedNodes].filter(
+      ({ id, peer, engine }) => id !== this.#nodeId && peer !== '' && engine === '',
+    );
+    const addresses = new Map(nodes.map(({ id, peer }) => [id, peer]));
+    return [...meshPaths(addresses), ...this.#virtualIps.paths()];
   }
 
   /** DNS also returns the tasks of other nodes that share this engine or are reachable through a tunnel. */

@@ -5,6 +5,8 @@ import { createSecureContext } from 'node:tls';
 import { TestMesh } from '../../../test/support/mesh.ts';
 import { testCluster } from '../../main/ca/testing/identities.ts';
 import { Role } from '../../main/rpc/authorise.ts';
+import { PEER } from '../../shared/host/peers/peer-limits.ts';
+import { PeerSession } from '../../shared/host/peers/peer-session.ts';
 import { Peers } from '../../shared/host/peers/peers.ts';
 
 test('a session that is given up as it connects does not crash the thread', async () => {
@@ -18,4 +20,17 @@ test('a session that is given up as it connects does not crash the thread', asyn
     peers.session({ nodeId: 'peer', address: await peer.address() }) ?? assert.fail();
   http.prependOnceListener('connect', () => http.destroy());
   await assert.doesNotReject(once(http, 'close'));
+});
+
+test('[PEER5] new streams avoid a congested connection, up to the limit of connections', async (t) => {
+  const cluster = await testCluster();
+  await using mesh = new TestMesh([]);
+  await mesh.identify(cluster, 'peer');
+  const peer = { nodeId: 'peer', address: await mesh.address() };
+  const peers = new Peers(() => ({ clusterId: '', context: createSecureContext() }));
+  const used = (): number => new Set(Array.from({ length: 10 }, () => peers.session(peer))).size;
+  assert.equal(used(), 1);
+  t.mock.getter(PeerSession.prototype, 'isCongested', () => true);
+  assert.equal(used(), PEER.connections - 1);
+  peers.end();
 });

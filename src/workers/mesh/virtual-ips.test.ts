@@ -142,6 +142,26 @@ test('[VIP1] a task whose Docker Engine is down is used only if no other task is
   assert.deepEqual(kernel.web, [20]);
 });
 
+test('[PEER1] [PEER4] tasks behind a silent tunnel are a last resort, and waiting connections leave them', async (t) => {
+  const { kernel, virtualIps } = await serving(t);
+  const [path] = virtualIps.paths();
+  assert.deepEqual(path?.containers, [{ host: '10.0.0.20', localAddress: '10.0.0.101' }]);
+  const syn: Flow = { ...flow('10.0.0.20'), protocol: 'tcp' };
+  const after = async (change: () => void) => {
+    kernel.flows = [syn];
+    change();
+    await virtualIps.applied();
+    return [kernel.web, kernel.flows];
+  };
+  assert.deepEqual(await after(() => virtualIps.setSilent([{ ...path, isHostSilent: true }])), [
+    [10],
+    [],
+  ]);
+  assert.deepEqual(await after(() => virtualIps.drain(['t10'])), [[20], [syn]]);
+  assert.deepEqual(await after(() => virtualIps.setTasks([own(task(11))])), [[11], []]);
+  assert.deepEqual(await after(() => virtualIps.setSilent([])), [[11, 20], [syn]]);
+});
+
 test('[VIP2] a local task leaves without the leader, and its flows are deleted', async (t) => {
   const { kernel, virtualIps, receive } = await serving(t);
   const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '172.17.0.2' };

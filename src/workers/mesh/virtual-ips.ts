@@ -5,6 +5,8 @@
 import { whyOf } from '../../shared/kit/why.ts';
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import type { MachineTable } from '../../shared/model/machine-table.ts';
+import type { SilentPath } from '../../shared/wire/gen/routes.ts';
+import { isBehind, type TunnelPath, tunnelPaths } from './core/peer-paths.ts';
 import { isIpv4, type Member, planVirtualIps } from './core/virtual-ip-plan.ts';
 import { tableContent } from './core/virtual-ip-rules.ts';
 import {
@@ -46,6 +48,7 @@ export class VirtualIps {
   readonly #waiting = new Set<() => void>();
   readonly #sweeping = setInterval(() => void this.#sweep(), SWEEP_PERIOD_MS).unref();
   #neighbours: readonly NamedTask[] = [];
+  #silent: readonly SilentPath[] = [];
   #isRestored = false;
   #hasRoutes = true;
   #canServe = false;
@@ -126,6 +129,23 @@ export class VirtualIps {
     this.#changed();
   }
 
+  /** The tunnels that virtual IPs send connections through. */
+  paths(): readonly TunnelPath[] {
+    const tunnelled = [...this.#networks].filter(([, { hasTunnel }]) => hasTunnel);
+    return this.#hasRoutes
+      ? tunnelPaths(
+          this.#table,
+          tunnelled.map(([id]) => id),
+        )
+      : [];
+  }
+
+  /** The tasks behind these paths are used only by virtual IPs that have no other. */
+  setSilent(paths: readonly SilentPath[]): void {
+    this.#silent = paths;
+    this.#changed();
+  }
+
   setTasks(tasks: readonly NamedTask[]): void {
     for (const task of tasks) this.#own.set(task.taskId, task);
     this.#changed();
@@ -199,17 +219,21 @@ export class VirtualIps {
   #plan(networkId: string, hasTunnel: boolean): Target | undefined {
     const { virtualIps } = this.#table;
     const { isCurrent } = virtualIps;
+    const machines = hasTunnel ? this.#table.machines(networkId) : [];
+    const silent = new Set(
+      machines.filter((one) => isBehind(this.#silent, one)).map(({ tasks }) => tasks),
+    );
     const fromLeader = {
       services: virtualIps.services(networkId),
       local: virtualIps.local(networkId),
-      remote: hasTunnel ? this.#table.machines(networkId).map(({ tasks }) => tasks) : [],
+      remote: machines.map(({ tasks }) => tasks),
       neighbours: membersOn(networkId, this.#neighbours),
       isCurrent,
     };
     const own = membersOn(networkId, this.#own.values());
-    const plan = planVirtualIps({ ...fromLeader, own, stopped: this.#stopped });
+    const plan = planVirtualIps({ ...fromLeader, own, silent, stopped: this.#stopped });
     const restored = this.#isRestored
-      ? planVirtualIps({ ...fromLeader, own: [], stopped: new Set() })
+      ? planVirtualIps({ ...fromLeader, own: [], silent: new Set(), stopped: new Set() })
       : undefined;
     return plan && { plan, restored };
   }

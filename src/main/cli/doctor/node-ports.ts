@@ -2,8 +2,14 @@
  * Checks the ports between this node and others. VXLAN and WireGuard answer no probe, so their UDP ports are
  * checked by connecting to remote containers through this host's tunnels: a refusal proves both directions.
  */
-import { connect, type TcpNetConnectOpts } from 'node:net';
 import { runSync } from '../../../shared/host/run.ts';
+import {
+  DISCARD_PORT,
+  isAnswer,
+  type ProbeResult,
+  type ProbeTarget,
+  probeTcp,
+} from '../../../shared/host/tcp-probe.ts';
 import { COMPANION } from '../../../shared/model/companion.ts';
 import {
   addressOfMac,
@@ -18,16 +24,13 @@ const PROBE_TIMEOUT_MS = 4000;
 const PROBES_AT_ONCE = 100;
 /** Containers that are tried on each host; some of them may not have started yet. */
 const CONTAINERS_MAX = 8;
-/** Nothing listens on the discard port. */
-const CONTAINER_PORT = 9;
 
 export type Endpoint = { readonly host: string; readonly port: number };
-type Target = Pick<TcpNetConnectOpts, 'localAddress'> & Endpoint;
 
 export type Probes = {
   /** The output of a command; empty if it fails. */
   readonly output: (command: string, ...args: readonly string[]) => string;
-  readonly dial: (target: Target) => Promise<'open' | 'refused' | 'silent'>;
+  readonly dial: (target: ProbeTarget) => Promise<ProbeResult>;
 };
 
 export const realProbes: Probes = {
@@ -35,23 +38,11 @@ export const realProbes: Probes = {
     const output = runSync(command, args, { timeoutMs: 30_000 });
     return typeof output === 'string' ? output : '';
   },
-  dial: (target) =>
-    new Promise((resolve) => {
-      const socket = connect({ ...target, timeout: PROBE_TIMEOUT_MS });
-      const finish = (outcome: 'open' | 'refused' | 'silent'): void => {
-        socket.destroy();
-        resolve(outcome);
-      };
-      socket.on('connect', () => finish('open'));
-      socket.on('timeout', () => finish('silent'));
-      socket.on('error', ({ code }: NodeJS.ErrnoException) =>
-        finish(code === 'ECONNREFUSED' ? 'refused' : 'silent'),
-      );
-    }),
+  dial: (target) => probeTcp(target, PROBE_TIMEOUT_MS),
 };
 
 /** A UDP port of another host, and containers behind it. */
-type Path = Endpoint & { readonly containers: Target[] };
+type Path = Endpoint & { readonly containers: ProbeTarget[] };
 
 function tunnelPaths({ output }: Probes): readonly Path[] {
   const links = output('ip', '-o', 'link').split('\n');
@@ -69,7 +60,7 @@ function tunnelPaths({ output }: Probes): readonly Path[] {
     for (const [, remoteMac = '', host = ''] of entries.matchAll(/^(\S+) dst (\S+) /gm)) {
       const { containers } = paths.getOrInsert(`${host}:${port}`, { host, port, containers: [] });
       if (!canProbe || containers.length === CONTAINERS_MAX) continue;
-      containers.push({ host: addressOfMac(remoteMac), port: CONTAINER_PORT, localAddress });
+      containers.push({ host: addressOfMac(remoteMac), port: DISCARD_PORT, localAddress });
     }
   }
   return [...paths.values()];
@@ -101,7 +92,7 @@ export async function nodePorts(
         name: `UDP ${port}`,
         host,
         isOpen: () =>
-          answers(containers.map(async (target) => (await probes.dial(target)) !== 'silent')),
+          answers(containers.map(async (target) => isAnswer(await probes.dial(target)))),
       })),
   ];
   const closed: typeof checks = [];

@@ -33,7 +33,7 @@ import { hasEnded, isWanted } from '../services/core/tasks.ts';
 import { isDownForEngine } from './core/engine-status.ts';
 import { ResponsiveTime } from './core/responsive-time.ts';
 import { Holds } from './core/holds.ts';
-import { NODES, Registry } from './core/registry.ts';
+import { type Evidence, NODES, Registry } from './core/registry.ts';
 import { Registrations } from './registrations.ts';
 import { Returns } from './returns.ts';
 
@@ -47,12 +47,16 @@ const AT_ONCE = 100;
 
 const { UNKNOWN, DOWN, DISCONNECTED } = NodeStatusState;
 
-/** Inputs that show whether this manager can receive heartbeats. */
+/** Inputs that show whether this manager can receive heartbeats, and whether a node can send them. */
 export type Reachability = {
   /** This manager's own node. */
   readonly nodeId: string;
   /** Whether any caller is queued, or was recently. */
   readonly callersWait: () => boolean;
+  /** The nodes whose hosts have stopped answering their peers. */
+  readonly silentHosts?: () => ReadonlySet<string>;
+  /** The node of the previous leader, while raft cannot reach it. */
+  readonly lostLeader?: () => string | undefined;
   /** Also the monotonic clock; `Env`'s jumps when the host resumes or its time is set. */
   readonly turns: Turns;
 };
@@ -114,6 +118,7 @@ export class Nodes implements Controller {
     this.#responsive.tick(tickMs - this.#tickedMs, callersWait());
     this.#tickedMs = tickMs;
     const nowMs = this.#responsiveMs();
+    this.#registry.corroborate(this.#evidence(), nowMs);
     const census = this.#registry.census(ownId, nowMs);
     this.#responsiveNodes = census.responsive;
     this.#holds.observe(census, nowMs);
@@ -121,6 +126,17 @@ export class Nodes implements Controller {
     if (this.#hasUsableNode()) for (const nodeId of this.#holds.due(nowMs)) enqueue(nodeId);
     if (this.#returns.isDue(nowMs)) enqueue(RETURNS);
     return this.#leading.env.nowMs() + TICK_MS;
+  }
+
+  #evidence(): Evidence {
+    const { silentHosts, lostLeader } = this.#reachability;
+    const id = lostLeader?.();
+    const node = id === undefined ? id : this.#leading.store.view((view) => view.nodes.get(id));
+    return {
+      silentHosts: silentHosts?.() ?? new Set(),
+      // A Docker Engine needs longer to restart and to find a new leader.
+      lostLeader: node === undefined || isEngineNode(node) ? undefined : id,
+    };
   }
 
   /** The current time on the clock for heartbeat deadlines. */

@@ -123,7 +123,8 @@ export class Dialler {
     this.#turn += 1;
     for (;;) {
       const question = { backends: currentBackends(), tried, suspects: this.#suspects, localFirst };
-      const backend = choose({ ...question, turn: this.#turn, nowMs: performance.now() });
+      const { silent } = this.#peers;
+      const backend = choose({ ...question, silent, turn: this.#turn, nowMs: performance.now() });
       if (backend === undefined) return undefined;
       tried.add(backend.key);
       const found = await this.#go(backend, destination);

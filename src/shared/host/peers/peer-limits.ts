@@ -4,8 +4,10 @@ export const PEER = {
   answerMs: 5000,
   /** A node that has not responded for this long is pinged, with the same timeout. */
   silenceMs: 700,
-  /** The ping interval while streams are open. */
+  /** The ping interval while streams are open. A connection that then stays silent for as long is closed. */
   checkMs: 5000,
+  /** To one node. Another is opened only while bulk data delays the others. */
+  connections: 4,
   idleMs: 60_000,
   streamWindow: 1 << 20,
   sessionWindow: 16 << 20,

@@ -1,27 +1,66 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, createServer } from 'node:http2';
-import { test } from 'node:test';
+import { createConnection } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { PEER } from './peer-limits.ts';
 import { PeerSession } from './peer-session.ts';
 
-test('a short wait for a slow node does not end a longer one', async (t) => {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
+/** A session whose pings are answered only by the test. */
+async function slowSession(t: TestContext) {
+  const server = createServer((_request, response) => void response.write('data'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = server.address();
   assert.ok(typeof address === 'object' && address !== null);
-  const http = connect(`http://127.0.0.1:${address.port}`);
-  t.after(() => {
-    http.destroy();
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+  const socket = createConnection(address.port, '127.0.0.1');
+  const http = connect('http://peer', { createConnection: () => socket });
+  const session = new PeerSession(http, socket);
+  const closed = once(socket, 'close');
+  t.after(async () => {
+    session.destroy();
     server.close();
+    // Its timer must be cleared while this test's mock is in place.
+    await closed;
   });
-  await once(http, 'connect');
+  await Promise.all([session.connected, once(http, 'localSettings')]);
   const pongs: ((error: null) => void)[] = [];
   t.mock.method(http, 'ping', (pong: (error: null) => void) => pongs.push(pong) > 0);
-  const session = new PeerSession(http);
+  return { session, socket, pongs };
+}
 
+test('a short wait for a slow node does not end a longer one', async (t) => {
+  const { session, pongs } = await slowSession(t);
   const [short, long] = [session.answers(1), session.answers(600_000)];
+  t.mock.timers.tick(1);
   assert.equal(await short, false);
   assert.equal(pongs.length, 1);
   pongs[0]?.(null);
   assert.equal(await long, true);
+});
+
+test('[PEER5] data counts as an answer, and a connection without any is closed', async (t) => {
+  const { session, socket } = await slowSession(t);
+  const answers = session.answers(PEER.silenceMs);
+  await once(session.request('/'), 'data');
+  t.mock.timers.tick(PEER.silenceMs);
+  assert.deepEqual([await answers, session.isCongested], [true, true]);
+  for (let checks = 0; checks < 3; checks += 1) {
+    t.mock.timers.tick(PEER.checkMs);
+    await nextTurn();
+  }
+  assert.equal(socket.destroyed, true);
+});
+
+test('[PEER5] an attempt to connect ends, and closes its socket', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
+  const socket = createConnection({ host: 'peer', port: 1, lookup: () => undefined });
+  const session = new PeerSession(
+    connect('http://peer', { createConnection: () => socket }),
+    socket,
+  );
+  t.mock.timers.tick(PEER.checkMs);
+  assert.equal(await session.connected, 'connection timed out');
+  assert.equal(socket.destroyed, true);
 });

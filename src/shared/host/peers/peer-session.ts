@@ -1,24 +1,51 @@
 /**
- * A connection to another node, with pings to detect a dead peer. A host that loses power does not close its
- * connections, so their streams would hang forever.
+ * A connection to another node. A host that loses power does not close its connections, so this one closes itself
+ * when nothing arrives. Any byte counts: on a saturated link, the reply to a ping waits behind the data (PEER5).
  */
 import type { ClientHttp2Session, ClientHttp2Stream, OutgoingHttpHeaders } from 'node:http2';
+import type { Socket } from 'node:net';
+import { whenConnected } from './http/streams.ts';
 import { PEER } from './peer-limits.ts';
 
 export class PeerSession {
   readonly http: ClientHttp2Session;
-  #streams = 0;
+  /** Resolves with '' once the other node has responded, and otherwise with the error message. */
+  readonly connected: Promise<string>;
+  readonly #socket: Socket;
   readonly #waiting = new Set<(isThere: boolean) => void>();
+  #streams = 0;
   #isPinging = false;
+  #isCongested = false;
+  #respondedMs = -Infinity;
+  #usedMs = performance.now();
 
-  constructor(http: ClientHttp2Session) {
+  constructor(http: ClientHttp2Session, socket: Socket) {
     this.http = http;
+    this.#socket = socket;
+    // A session that is closing gracefully cannot ping.
+    socket.setKeepAlive(true, PEER.checkMs);
     const timer = setInterval(() => void this.#check(), PEER.checkMs);
-    http.once('close', () => clearInterval(timer));
+    socket.once('close', () => clearInterval(timer));
+    this.connected = whenConnected(http, PEER.checkMs).then((problem) => {
+      // A new attempt succeeds as soon as the node is back, while this one would wait for the kernel's backoff.
+      if (problem === '') this.#responded();
+      else this.destroy();
+      return problem;
+    });
   }
 
   get isOpen(): boolean {
     return !this.http.closed && !this.http.destroyed;
+  }
+
+  /** Whether a new stream would wait behind the data of others. */
+  get isCongested(): boolean {
+    return this.#isCongested && this.#streams > 0;
+  }
+
+  /** Whether the node has responded a moment ago. */
+  get isResponding(): boolean {
+    return performance.now() - this.#respondedMs < PEER.silenceMs;
   }
 
   request(path: string, headers: OutgoingHttpHeaders = {}, endStream = false): ClientHttp2Stream {
@@ -27,37 +54,61 @@ export class PeerSession {
       { endStream },
     );
     this.#streams += 1;
-    stream.once('close', () => (this.#streams -= 1));
+    stream.on('response', this.#responded).on('close', () => (this.#streams -= 1));
     return stream;
   }
 
-  /** Whether the node responds at all, even if it is busy. Callers share one ping, but each has its own time limit. */
+  /** Whether anything arrives from the node. Callers share one ping, but each has its own time limit. */
   answers(withinMs: number): Promise<boolean> {
-    if (!this.isOpen) return Promise.resolve(false);
+    if (this.http.destroyed) return Promise.resolve(false);
     const { promise, resolve } = Promise.withResolvers<boolean>();
-    const timer = setTimeout(() => done(false), withinMs);
+    const { bytesRead } = this.#socket;
+    const onLate = (): void => {
+      if (!this.#waiting.has(done)) return;
+      const hasData = this.#socket.bytesRead > bytesRead;
+      this.#isCongested ||= hasData;
+      done(hasData);
+    };
+    // If this thread was blocked, the reply may be waiting in the socket.
+    const timer = setTimeout(() => setImmediate(onLate), withinMs);
     const done = (isThere: boolean): void => {
       clearTimeout(timer);
       this.#waiting.delete(done);
+      if (isThere) this.#responded();
       resolve(isThere);
     };
     this.#waiting.add(done);
-    if (!this.#isPinging) this.#ping();
+    if (!this.#isPinging) void this.#ping();
     return promise;
   }
 
-  #ping(): void {
+  /** Destroying only the session would wait until the socket has connected and sent its data. */
+  destroy(): void {
+    this.http.destroy();
+    this.#socket.destroy();
+  }
+
+  readonly #responded = (): void => {
+    this.#usedMs = this.#respondedMs = performance.now();
+  };
+
+  async #ping(): Promise<void> {
     this.#isPinging = true;
-    this.http.ping((error) => {
+    const finish = (isThere: boolean): void => {
       this.#isPinging = false;
-      for (const done of this.#waiting) done(error === null);
+      for (const done of this.#waiting) done(isThere);
+    };
+    await this.connected;
+    if (!this.isOpen) return finish(false);
+    this.http.ping((error, durationMs) => {
+      this.#isCongested = durationMs > PEER.silenceMs;
+      finish(error === null);
     });
   }
 
   async #check(): Promise<void> {
-    // Abandon a pending connect: a new one succeeds as soon as the node is back.
-    if (this.http.connecting) this.http.destroy();
-    if (this.#streams === 0 || !this.isOpen) return;
-    if (!(await this.answers(PEER.checkMs))) this.http.destroy();
+    if (this.#streams === 0 && !this.#isPinging) {
+      if (performance.now() - this.#usedMs > PEER.idleMs) this.destroy();
+    } else if (this.isOpen && !(await this.answers(PEER.checkMs))) this.destroy();
   }
 }

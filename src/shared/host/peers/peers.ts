@@ -4,7 +4,7 @@
  */
 import { connect, type Http2Session, type Http2Stream } from 'node:http2';
 import type { Duplex } from 'node:stream';
-import type { PeerCertificate, SecureContext } from 'node:tls';
+import { connect as connectTls, type PeerCertificate, type SecureContext } from 'node:tls';
 import type { Destination } from './core/backends.ts';
 import { PEER } from './peer-limits.ts';
 import { PeerSession } from './peer-session.ts';
@@ -34,27 +34,38 @@ export const sessionOf = (stream: Duplex): Http2Session | undefined =>
   isPeerStream(stream) ? stream.session : undefined;
 
 export class Peers {
+  /** The nodes that do not respond, in this node's view of its peers. They are tried last. */
+  silent: ReadonlySet<string> = new Set();
   readonly #identity: () => PeerIdentity | undefined;
-  readonly #sessions = new Map<string, PeerSession>();
+  readonly #onSuspect: ((nodeId: string) => void) | undefined;
+  /** By address. */
+  readonly #sessions = new Map<string, Set<PeerSession>>();
 
-  constructor(identity: () => PeerIdentity | undefined) {
+  /** `onSuspect` is called when a request finds a node silent that is not known to be. */
+  constructor(identity: () => PeerIdentity | undefined, onSuspect?: (nodeId: string) => void) {
     this.#identity = identity;
+    this.#onSuspect = onSuspect;
   }
 
   /** Closes the sessions gracefully, so that new connections use the current identity. */
   renew(): void {
-    for (const { http } of this.#sessions.values()) http.close();
-    this.#sessions.clear();
+    for (const all of this.#sessions.values()) for (const { http } of all) http.close();
   }
 
   end(): void {
-    for (const { http } of this.#sessions.values()) http.destroy();
-    this.#sessions.clear();
+    for (const all of this.#sessions.values()) for (const session of all) session.destroy();
   }
 
   isConnected(address: string): boolean {
-    const session = this.#sessions.get(address);
-    return session?.isOpen === true && !session.http.connecting;
+    const all = [...(this.#sessions.get(address) ?? [])];
+    return all.some(({ isOpen, http }) => isOpen && !http.connecting);
+  }
+
+  /** For a request that waits: whether the node still responds on its session. */
+  async responds({ nodeId }: Peer, session: PeerSession): Promise<boolean> {
+    const isThere = await session.answers(PEER.silenceMs);
+    if (!isThere && !this.silent.has(nodeId)) this.#onSuspect?.(nodeId);
+    return isThere;
   }
 
   /** Starts to connect, unless there is a connection. */
@@ -71,11 +82,13 @@ export class Peers {
       // A graceful close would wait for a session that may never connect.
       const giveUp = (): void => void stream.destroy();
       const timer = setTimeout(giveUp, PEER.answerMs);
+      let hasResponse = false;
       const silence = setTimeout(() => {
-        void session.answers(PEER.silenceMs).then((isThere) => isThere || giveUp());
+        void this.responds(peer, session).then((isThere) => isThere || hasResponse || giveUp());
       }, PEER.silenceMs);
       stream.on('error', () => stream.destroy());
       stream.once('response', (headers) => {
+        hasResponse = true;
         clearTimeout(timer);
         clearTimeout(silence);
         if (headers[':status'] === 200) resolve(stream);
@@ -90,35 +103,46 @@ export class Peers {
   }
 
   /** Undefined until this node has its certificate. */
-  session({ nodeId, address }: Peer): PeerSession | undefined {
-    const known = this.#sessions.get(address);
-    if (known?.isOpen === true) return known;
+  session(peer: Peer): PeerSession | undefined {
+    const congested: PeerSession[] = [];
+    for (const known of this.#sessions.get(peer.address) ?? []) {
+      if (!known.isOpen) continue;
+      if (!known.isCongested || congested.push(known) === PEER.connections) return known;
+    }
     const identity = this.#identity();
-    if (identity === undefined) return undefined;
-    const http = connect(`https://${address}`, {
+    return identity && this.#open(peer, identity);
+  }
+
+  #open({ nodeId, address }: Peer, identity: PeerIdentity): PeerSession {
+    const url = new URL(`https://${address}`);
+    const socket = connectTls({
+      host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
+      port: Number(url.port || 443),
+      ALPNProtocols: ['h2'],
       secureContext: identity.context,
       minVersion: 'TLSv1.3',
       // A node is authenticated by its ID, not by its address.
       servername: nodeId,
       checkServerIdentity: (_name, certificate) =>
         nodeOf(certificate, identity.clusterId) === nodeId ? undefined : NOT_ASKED,
+    });
+    const http = connect(url, {
+      createConnection: () => socket,
       settings: { enablePush: false, initialWindowSize: PEER.streamWindow },
       peerMaxConcurrentStreams: PEER.streams,
       maxSessionMemory: PEER.sessionMegabytes,
     });
-    const session = new PeerSession(http);
+    const session = new PeerSession(http, socket);
     http.once('connect', () => {
       // Node.js also emits this for a session that was destroyed while connecting.
       if (!http.destroyed) http.setLocalWindowSize(PEER.sessionWindow);
     });
-    http.on('error', () => http.destroy());
-    http.setTimeout(PEER.idleMs, () => http.close());
-    const forget = (): void => {
-      if (this.#sessions.get(address) === session) this.#sessions.delete(address);
-    };
-    http.once('close', forget);
-    http.once('goaway', forget);
-    this.#sessions.set(address, session);
+    http.on('error', () => session.destroy());
+    const all = this.#sessions.getOrInsert(address, new Set()).add(session);
+    socket.once('close', () => {
+      all.delete(session);
+      if (all.size === 0) this.#sessions.delete(address);
+    });
     return session;
   }
 }

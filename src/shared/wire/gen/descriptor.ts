@@ -2530,10 +2530,29 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['refused', 'refused', 6, 'uint64', 'optional'],
     ['warning', 'warning', 7, 'string', 'optional'],
   ],
-  'skein.v1.ReportPortsRequest': [['ports', 'ports', 1, 'skein.v1.PortState', 'repeated']],
+  'skein.v1.ReportPortsRequest': [
+    ['ports', 'ports', 1, 'skein.v1.PortState', 'repeated'],
+    ['silent_paths', 'silentPaths', 2, 'skein.v1.SilentPath', 'repeated'],
+  ],
+  'skein.v1.SilentPath': [
+    ['peer_id', 'peerId', 1, 'string', 'optional'],
+    ['is_tunnel', 'isTunnel', 2, 'bool', 'optional'],
+    ['host', 'host', 3, 'string', 'optional'],
+    ['port', 'port', 4, 'uint32', 'optional'],
+    ['is_host_silent', 'isHostSilent', 5, 'bool', 'optional'],
+  ],
+  'skein.v1.BrokenPath': [
+    ['from_node_id', 'fromNodeId', 1, 'string', 'optional'],
+    ['to_node_id', 'toNodeId', 2, 'string', 'optional'],
+    ['path', 'path', 3, 'skein.v1.SilentPath', 'optional'],
+    ['age_ms', 'ageMs', 4, 'uint64', 'optional'],
+  ],
   'skein.v1.ReportPortsResponse': [],
-  'skein.v1.ListPortsRequest': [],
-  'skein.v1.ListPortsResponse': [['nodes', 'nodes', 1, 'skein.v1.NodePorts', 'repeated']],
+  'skein.v1.ListPortsRequest': [['only_paths', 'onlyPaths', 1, 'bool', 'optional']],
+  'skein.v1.ListPortsResponse': [
+    ['nodes', 'nodes', 1, 'skein.v1.NodePorts', 'repeated'],
+    ['broken_paths', 'brokenPaths', 2, 'skein.v1.BrokenPath', 'repeated'],
+  ],
   'skein.v1.NodePorts': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
     ['ports', 'ports', 2, 'skein.v1.PortState', 'repeated'],

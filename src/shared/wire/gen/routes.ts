@@ -552,20 +552,28 @@ export const PortState: Codec<PortState> = {
 
 export type ReportPortsRequest = {
   readonly ports: readonly PortState[];
+  readonly silentPaths: readonly SilentPath[];
 };
 
-const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2]);
 export const ReportPortsRequest: Codec<ReportPortsRequest> = {
   name: 'skein.v1.ReportPortsRequest',
   create(init: Init<ReportPortsRequest> = {}): ReportPortsRequest {
     return {
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
+      silentPaths: (init.silentPaths ?? []).map((v) => SilentPath.create(v)),
     };
   },
   encode: (message) => encodeWith(ReportPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportPortsRequest', ReportPortsRequest.read, bytes),
   write(w: Writer, m: ReportPortsRequest): void {
     let mark = 0;
+    for (let i = m.silentPaths.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SilentPath.write(w, m.silentPaths[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
     for (let i = m.ports.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       PortState.write(w, m.ports[i]!);
@@ -576,11 +584,16 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
   read(r: Reader, end: number): ReportPortsRequest {
     let inner = 0;
     const _ports: PortState[] = [];
+    const _silentPaths: SilentPath[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _ports.push(PortState.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _silentPaths.push(SilentPath.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
         default:
@@ -589,6 +602,165 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     }
     return {
       ports: _ports,
+      silentPaths: _silentPaths,
+    };
+  },
+};
+
+export type SilentPath = {
+  readonly peerId: string;
+  readonly isTunnel: boolean;
+  readonly host: string;
+  readonly port: number;
+  readonly isHostSilent: boolean;
+};
+
+const KNOWN_SilentPath: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const SilentPath: Codec<SilentPath> = {
+  name: 'skein.v1.SilentPath',
+  create(init: Init<SilentPath> = {}): SilentPath {
+    return {
+      peerId: init.peerId ?? '',
+      isTunnel: init.isTunnel ?? false,
+      host: init.host ?? '',
+      port: init.port ?? 0,
+      isHostSilent: init.isHostSilent ?? false,
+    };
+  },
+  encode: (message) => encodeWith(SilentPath.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SilentPath', SilentPath.read, bytes),
+  write(w: Writer, m: SilentPath): void {
+    if (m.isHostSilent !== false) {
+      w.bool(m.isHostSilent);
+      w.varint(40);
+    }
+    if (m.port !== 0) {
+      w.varint(m.port);
+      w.varint(32);
+    }
+    if (m.host !== '') {
+      w.string(m.host);
+      w.varint(26);
+    }
+    if (m.isTunnel !== false) {
+      w.bool(m.isTunnel);
+      w.varint(16);
+    }
+    if (m.peerId !== '') {
+      w.string(m.peerId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SilentPath {
+    let _peerId: string = '';
+    let _isTunnel: boolean = false;
+    let _host: string = '';
+    let _port: number = 0;
+    let _isHostSilent: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _peerId = r.string();
+          break;
+        case 16:
+          _isTunnel = r.bool();
+          break;
+        case 26:
+          _host = r.string();
+          break;
+        case 32:
+          _port = r.uint32();
+          break;
+        case 40:
+          _isHostSilent = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_SilentPath);
+      }
+    }
+    return {
+      peerId: _peerId,
+      isTunnel: _isTunnel,
+      host: _host,
+      port: _port,
+      isHostSilent: _isHostSilent,
+    };
+  },
+};
+
+export type BrokenPath = {
+  readonly fromNodeId: string;
+  readonly toNodeId: string;
+  readonly path: SilentPath | undefined;
+  readonly ageMs: number;
+};
+
+const KNOWN_BrokenPath: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const BrokenPath: Codec<BrokenPath> = {
+  name: 'skein.v1.BrokenPath',
+  create(init: Init<BrokenPath> = {}): BrokenPath {
+    return {
+      fromNodeId: init.fromNodeId ?? '',
+      toNodeId: init.toNodeId ?? '',
+      path: init.path === undefined ? undefined : SilentPath.create(init.path),
+      ageMs: init.ageMs ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(BrokenPath.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BrokenPath', BrokenPath.read, bytes),
+  write(w: Writer, m: BrokenPath): void {
+    let mark = 0;
+    if (m.ageMs !== 0) {
+      w.varint(m.ageMs);
+      w.varint(32);
+    }
+    if (m.path !== undefined) {
+      mark = w.length;
+      SilentPath.write(w, m.path);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.toNodeId !== '') {
+      w.string(m.toNodeId);
+      w.varint(18);
+    }
+    if (m.fromNodeId !== '') {
+      w.string(m.fromNodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BrokenPath {
+    let inner = 0;
+    let _fromNodeId: string = '';
+    let _toNodeId: string = '';
+    let _path: SilentPath | undefined;
+    let _ageMs: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _fromNodeId = r.string();
+          break;
+        case 18:
+          _toNodeId = r.string();
+          break;
+        case 26:
+          _path = SilentPath.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 32:
+          _ageMs = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_BrokenPath);
+      }
+    }
+    return {
+      fromNodeId: _fromNodeId,
+      toNodeId: _toNodeId,
+      path: _path,
+      ageMs: _ageMs,
     };
   },
 };
@@ -616,45 +788,68 @@ export const ReportPortsResponse: Codec<ReportPortsResponse> = {
   },
 };
 
-export type ListPortsRequest = {};
+export type ListPortsRequest = {
+  readonly onlyPaths: boolean;
+};
 
-const KNOWN_ListPortsRequest: ReadonlySet<number> = new Set([]);
+const KNOWN_ListPortsRequest: ReadonlySet<number> = new Set([1]);
 export const ListPortsRequest: Codec<ListPortsRequest> = {
   name: 'skein.v1.ListPortsRequest',
-  create(_init: Init<ListPortsRequest> = {}): ListPortsRequest {
-    return {};
+  create(init: Init<ListPortsRequest> = {}): ListPortsRequest {
+    return {
+      onlyPaths: init.onlyPaths ?? false,
+    };
   },
   encode: (message) => encodeWith(ListPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ListPortsRequest', ListPortsRequest.read, bytes),
-  write(_w: Writer, _m: ListPortsRequest): void {},
+  write(w: Writer, m: ListPortsRequest): void {
+    if (m.onlyPaths !== false) {
+      w.bool(m.onlyPaths);
+      w.varint(8);
+    }
+  },
   read(r: Reader, end: number): ListPortsRequest {
+    let _onlyPaths: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
+        case 8:
+          _onlyPaths = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ListPortsRequest);
       }
     }
-    return {};
+    return {
+      onlyPaths: _onlyPaths,
+    };
   },
 };
 
 export type ListPortsResponse = {
   readonly nodes: readonly NodePorts[];
+  readonly brokenPaths: readonly BrokenPath[];
 };
 
-const KNOWN_ListPortsResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_ListPortsResponse: ReadonlySet<number> = new Set([1, 2]);
 export const ListPortsResponse: Codec<ListPortsResponse> = {
   name: 'skein.v1.ListPortsResponse',
   create(init: Init<ListPortsResponse> = {}): ListPortsResponse {
     return {
       nodes: (init.nodes ?? []).map((v) => NodePorts.create(v)),
+      brokenPaths: (init.brokenPaths ?? []).map((v) => BrokenPath.create(v)),
     };
   },
   encode: (message) => encodeWith(ListPortsResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.ListPortsResponse', ListPortsResponse.read, bytes),
   write(w: Writer, m: ListPortsResponse): void {
     let mark = 0;
+    for (let i = m.brokenPaths.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BrokenPath.write(w, m.brokenPaths[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
     for (let i = m.nodes.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       NodePorts.write(w, m.nodes[i]!);
@@ -665,11 +860,16 @@ export const ListPortsResponse: Codec<ListPortsResponse> = {
   read(r: Reader, end: number): ListPortsResponse {
     let inner = 0;
     const _nodes: NodePorts[] = [];
+    const _brokenPaths: BrokenPath[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _nodes.push(NodePorts.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _brokenPaths.push(BrokenPath.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
         default:
@@ -678,6 +878,7 @@ export const ListPortsResponse: Codec<ListPortsResponse> = {
     }
     return {
       nodes: _nodes,
+      brokenPaths: _brokenPaths,
     };
   },
 };

@@ -10,7 +10,7 @@ export type Member = {
   readonly names: readonly string[];
   readonly address: string;
   readonly isHealthy: boolean;
-  /** Its node or Docker Engine is down: it is used only if the service has no other healthy task. */
+  /** Its node or Docker Engine is down, or its tunnel is silent: it is used only if the service has no other healthy task. */
   readonly isLastResort?: boolean;
 };
 
@@ -20,6 +20,8 @@ export type PlanInput = {
   readonly local: readonly NeighbourTask[];
   /** The same for each other host. */
   readonly remote: readonly (readonly NeighbourTask[])[];
+  /** The entries of `remote` whose tunnels are silent. */
+  readonly silent: ReadonlySet<readonly NeighbourTask[]>;
   /** Tasks of other nodes on this host. They count only if `local` lacks them, as under an older leader. */
   readonly neighbours: readonly Member[];
   /** Tasks of this node, which knows their health before the leader does. */
@@ -59,7 +61,7 @@ type Host = { readonly members: readonly Member[]; readonly attachments: readonl
 /** A message replaces the tasks of one host, so the others need not be read again. */
 const hosts = new WeakMap<readonly NeighbourTask[], Host>();
 
-const hostOf = (tasks: readonly NeighbourTask[]): Host =>
+export const hostOf = (tasks: readonly NeighbourTask[]): Host =>
   hosts.getOrInsertComputed(tasks, () => ({
     members: tasks.filter((task) => !isAttachment(task)).map(memberOf),
     attachments: tasks.filter(isAttachment).flatMap((task) => memberOf(task).address || []),
@@ -79,14 +81,18 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   const [source] = attachments;
   if (source === undefined) return undefined;
   const local = localMembers(input);
-  const remote = input.remote.map(hostOf);
+  const remote = input.remote.map((tasks) => ({
+    ...hostOf(tasks),
+    isSilent: input.silent.has(tasks),
+  }));
   const taken = new Set(remote.flatMap((host) => host.attachments));
   const members = [...local];
   for (const host of remote) {
     // A host that joined under an older leader has no route back to this one.
     const canReply = input.isCurrent || host.attachments.length > 0;
     for (const member of host.members) {
-      members.push(canReply ? member : { ...member, isHealthy: false });
+      if (canReply) members.push(host.isSilent ? { ...member, isLastResort: true } : member);
+      else members.push({ ...member, isHealthy: false });
     }
   }
   const answering = new Set<string>();
@@ -98,6 +104,8 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
   const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
   const backends = backendsOf(services, members);
+  // Connections that wait for a last resort move when it is replaced.
+  for (const addresses of backends.values()) for (const one of addresses) answering.add(one);
   return { source, attachments, localTasks, taken, answering, backends };
 }
 

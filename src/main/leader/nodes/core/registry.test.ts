@@ -115,3 +115,40 @@ test('[HBT1] a deadline that a later answer brings forward is not passed over', 
   assert.deepEqual(judged(registry, 'lost', 16_999), []);
   assert.deepEqual(judged(registry, 'lost', 17_000), ['a']);
 });
+
+const silent = (...ids: string[]) => ({ silentHosts: new Set(ids), lostLeader: undefined });
+
+test('[HBT11] a node whose host is silent is lost sooner, unless it beats, restarts or answers again', () => {
+  const registry = new Registry();
+  const ids = ['dead', 'beating', 'restarting', 'back'];
+  for (const id of ids) registry.register(id, id, 0);
+  registry.restarting('restarting', 0);
+  registry.corroborate(silent(...ids), 3000);
+  registry.beat('beating', 5000, middle);
+  registry.corroborate(silent('dead', 'beating', 'restarting'), 6000);
+  assert.deepEqual(registry.due(8999), []);
+  assert.deepEqual(registry.due(9000), ['dead']);
+});
+
+test('[HBT11] nodes that were cut off together are all silent before the first is lost', () => {
+  const registry = new Registry();
+  registry.register('early', 's1', 0);
+  registry.register('late', 's2', 5000);
+  registry.corroborate(silent('early'), 5000 + NODES.peersNoticeMs);
+  assert.deepEqual(registry.due(12_499), []);
+  assert.deepEqual(registry.due(12_500), ['early']);
+  assert.deepEqual(registry.census('own', 12_500).silent, ['early', 'late']);
+});
+
+test('[HBT12] the lost leader has three periods, or one once its host is reported silent', () => {
+  for (const [hosts, dueMs] of [
+    [[], 15_000],
+    [['old', 'worker'], 7000],
+  ] as const) {
+    const registry = new Registry();
+    for (const id of ['old', 'worker']) registry.expect(id, 0);
+    registry.corroborate({ ...silent(...hosts), lostLeader: 'old' }, 2000);
+    assert.deepEqual(registry.due(dueMs - 1), []);
+    assert.deepEqual(judged(registry, 'missing', dueMs), ['old']);
+  }
+});

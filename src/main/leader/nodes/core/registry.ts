@@ -17,6 +17,13 @@ export const NODES = {
   stretchBehind: 2,
   graceFactor: 3,
   graceFactorUnknown: 6,
+  /**
+   * From the report that a host is silent. With the time that the peers need, all nodes that were cut off with it have
+   * missed a heartbeat by then, so that they can be held together.
+   */
+  graceFactorSilentHost: 1.5,
+  /** The least time in which peers find a host silent. */
+  peersNoticeMs: 1500,
   restartGraceMs: 60_000,
   orphanAfterMs: 24 * 3600 * 1000,
   rateLimitCount: 3,
@@ -47,6 +54,12 @@ export type Verdict = 'new' | 'fine' | 'lost' | 'missing' | 'notRestarted' | 'go
 /** The nodes that should be sending heartbeats: IDs of the silent ones, and a count of the rest. */
 export type Census = { readonly silent: readonly string[]; readonly responsive: number };
 
+/** What shows, apart from heartbeats, that a node has failed. */
+export type Evidence = {
+  readonly silentHosts: ReadonlySet<string>;
+  readonly lostLeader: string | undefined;
+};
+
 export type Registration =
   | { readonly ok: true }
   /** The node has just registered three times, each within eight seconds of the last. */
@@ -57,6 +70,9 @@ export class Registry {
   readonly #attempts = new Map<string, { count: number; lastMs: number }>();
   /** A minimum deadline per node, which later heartbeats and sessions do not shorten. */
   readonly #excusedUntilMs = new Map<string, number>();
+  /** Since when the nodes' peers have reported their hosts as silent. */
+  #silentSinceMs = new Map<string, number>();
+  #lostLeader: string | undefined;
   #periodMs: number = NODES.heartbeatPeriodMs;
   /** A lower bound on all deadlines; they are not scanned before it. */
   #nextDueMs = Infinity;
@@ -87,6 +103,17 @@ export class Registry {
   /** Gives a restart's grace period to a node that may lose its session at any moment. */
   excuse(nodeId: string, nowMs: number): void {
     this.#excusedUntilMs.set(nodeId, nowMs + NODES.restartGraceMs);
+  }
+
+  /** Replaces the evidence, which shortens the deadlines of the nodes that it names (HBT11, HBT12). */
+  corroborate({ silentHosts, lostLeader }: Evidence, nowMs: number): void {
+    const before = this.#silentSinceMs;
+    this.#silentSinceMs = new Map([...silentHosts].map((id) => [id, before.get(id) ?? nowMs]));
+    this.#lostLeader = lostLeader;
+    for (const nodeId of lostLeader === undefined ? silentHosts : [...silentHosts, lostLeader]) {
+      const presence = this.#nodes.get(nodeId);
+      if (presence !== undefined) this.#checkFrom(this.#dueMs(nodeId, presence));
+    }
   }
 
   /** A node known to be down. */
@@ -212,7 +239,18 @@ export class Registry {
 
   #dueMs(nodeId: string, presence: Presence): number {
     if (presence.state === 'down') return presence.orphanAtMs;
-    return Math.max(presence.deadlineMs, this.#excusedUntilMs.get(nodeId) ?? -Infinity);
+    const deadlineMs = Math.min(presence.deadlineMs, this.#earlyDeadlineMs(nodeId, presence));
+    return Math.max(deadlineMs, this.#excusedUntilMs.get(nodeId) ?? -Infinity);
+  }
+
+  #earlyDeadlineMs(nodeId: string, presence: Presence): number {
+    if (presence.state !== 'registered' && presence.state !== 'awaited') return Infinity;
+    const reportedMs = this.#silentSinceMs.get(nodeId) ?? Infinity;
+    if (presence.state === 'awaited' && nodeId === this.#lostLeader) {
+      return Math.min(presence.silentFromMs, reportedMs + this.#periodMs);
+    }
+    const graceMs = this.#periodMs * NODES.graceFactorSilentHost - NODES.peersNoticeMs;
+    return Math.max(presence.silentFromMs, reportedMs + graceMs);
   }
 
   #sweepAttempts(nowMs: number): void {

@@ -31,6 +31,8 @@ export type Question = {
   /** The keys of the backends that have been tried. */
   readonly tried: ReadonlySet<string>;
   readonly suspects: Suspects;
+  /** The keys of the nodes that do not respond. They are tried after all others. */
+  readonly silent?: ReadonlySet<string>;
   readonly localFirst: boolean;
   /** The round-robin counter, incremented per connection. */
   readonly turn: number;
@@ -39,13 +41,20 @@ export type Question = {
 
 const weightOf = (backend: Backend): number => (backend.to === 'task' ? 1 : backend.weight);
 
+function preferring(
+  all: readonly Backend[],
+  isBetter: (backend: Backend) => boolean,
+): readonly Backend[] {
+  const better = all.filter(isBetter);
+  return better.length > 0 ? better : all;
+}
+
 /** The next backend to try; undefined when all have been tried. */
-export function choose({ backends, tried, suspects, localFirst, turn, nowMs }: Question) {
+export function choose({ backends, tried, suspects, silent, localFirst, turn, nowMs }: Question) {
   const left = backends.filter(({ key }) => !tried.has(key));
-  const trusted = left.filter(({ key }) => !suspects.has(key, nowMs));
-  const able = trusted.length > 0 ? trusted : left;
-  const local = localFirst ? able.filter(({ to }) => to === 'task') : [];
-  const among = local.length > 0 ? local : able;
+  const responding = preferring(left, ({ key }) => silent?.has(key) !== true);
+  const able = preferring(responding, ({ key }) => !suspects.has(key, nowMs));
+  const among = localFirst ? preferring(able, ({ to }) => to === 'task') : able;
   const total = among.reduce((sum, backend) => sum + weightOf(backend), 0);
   let at = total === 0 ? 0 : turn % total;
   return among.find((backend) => {

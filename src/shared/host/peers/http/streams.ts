@@ -44,7 +44,11 @@ const connecting = new WeakMap<ClientHttp2Session, Promise<string>>();
 export const whenConnected = (session: ClientHttp2Session, withinMs: number): Promise<string> =>
   connecting.getOrInsertComputed(session, () => {
     const { promise, resolve } = Promise.withResolvers<string>();
-    const timer = setTimeout(() => session.destroy(new Error('connection timed out')), withinMs);
+    const timer = setTimeout(() => {
+      // A session emits no event while its socket still connects.
+      resolve('connection timed out');
+      session.destroy();
+    }, withinMs);
     session.once('remoteSettings', () => resolve(''));
     session.once('error', (error: Error) => resolve(error.message));
     session.once('close', () => resolve('the connection was closed'));

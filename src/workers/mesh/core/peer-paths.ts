@@ -1,0 +1,55 @@
+/** The paths over which this node sends traffic to others (SPEC.md, rule PEER1). Pure. */
+import type { MachineTable } from '../../../shared/model/machine-table.ts';
+import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/tunnels.ts';
+import type { NetworkMachine, SilentPath } from '../../../shared/wire/gen/routes.ts';
+import type { Path } from './path-table.ts';
+import { hostOf } from './virtual-ip-plan.ts';
+
+/** With more peers, a connection to each would make the cost grow with the square of the cluster's size. */
+const CONNECTED_PEERS_MAX = 16;
+
+/** A remote container, and this host's address on its network. */
+export type Container = { readonly host: string; readonly localAddress: string };
+
+export type MeshPath = Path & { readonly isTunnel: false; readonly address: string };
+export type TunnelPath = Path & { readonly isTunnel: true; readonly containers: Container[] };
+export type PeerPath = MeshPath | TunnelPath;
+
+/** `addresses` has the `host:port` of each node's mesh, by node ID. */
+export const meshPaths = (addresses: ReadonlyMap<string, string>): readonly MeshPath[] =>
+  [...addresses].flatMap(([peerId, address]) => {
+    const [, host, digits] = /^\[?([\w.:-]+?)\]?:(\d+)$/.exec(address) ?? [];
+    const port = Number(digits);
+    if (host === undefined || port > 65_535) return [];
+    const isPassive = addresses.size > CONNECTED_PEERS_MAX;
+    return { isTunnel: false, peerId, address, host, port, isPassive };
+  });
+
+const portOf = ({ wireguard }: NetworkMachine): number =>
+  wireguard === undefined ? TUNNEL_PORT : WIREGUARD_PORT;
+
+/** One path to each host for its plain networks, and one for its encrypted networks. */
+export function tunnelPaths(
+  table: MachineTable,
+  networkIds: Iterable<string>,
+): readonly TunnelPath[] {
+  const paths = new Map<string, TunnelPath>();
+  // Under an older leader, other hosts may have no route back to this one.
+  for (const networkId of table.virtualIps.isCurrent ? networkIds : []) {
+    const [localAddress] = hostOf(table.virtualIps.local(networkId)).attachments;
+    if (localAddress === undefined) continue;
+    for (const machine of table.machines(networkId)) {
+      const path = { peerId: machine.id, host: machine.address, port: portOf(machine) };
+      const { members } = hostOf(machine.tasks);
+      for (const { address } of members.filter((one) => one.isHealthy && one.address !== '')) {
+        const empty: TunnelPath = { ...path, isTunnel: true, isPassive: false, containers: [] };
+        const { containers } = paths.getOrInsert(`${path.peerId} ${path.port}`, empty);
+        containers.push({ host: address, localAddress });
+      }
+    }
+  }
+  return [...paths.values()];
+}
+
+export const isBehind = (paths: readonly SilentPath[], machine: NetworkMachine): boolean =>
+  paths.some(({ peerId, port }) => peerId === machine.id && port === portOf(machine));
