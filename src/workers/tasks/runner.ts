@@ -143,10 +143,9 @@ export class TaskRunner {
     );
   }
 
-  #failed(error: unknown, cancellation: Cancellation): void {
-    if (error instanceof InterruptedError && error.by === 'hostRestart') {
-      void this.#resume(error, cancellation).then((outcome) => this.#finish(outcome));
-    } else this.#finish(outcomeOf(error));
+  async #failed(error: unknown, cancellation: Cancellation): Promise<void> {
+    const wasRebooted = error instanceof InterruptedError && error.by === 'hostRestart';
+    this.#finish(wasRebooted ? await this.#resume(error, cancellation) : outcomeOf(error));
   }
 
   /** The end is not reported if the task starts again, so its state never goes backwards (TSK30). */

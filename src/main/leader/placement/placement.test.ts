@@ -11,6 +11,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { turn } from '../../store/testing/store-kit.ts';
 import { PlacementCluster } from './testing/cluster.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 const reserving = (nanoCpus: number) => ({ task: { resources: { reservations: { nanoCpus } } } });
 
@@ -331,6 +332,7 @@ for (const [state, message, err, next] of [
   [TaskState.REJECTED, 'preparing', 'no space left on device', 'b'],
   [TaskState.FAILED, 'starting', 'starting container failed: address already in use', 'b'],
   [TaskState.FAILED, 'starting', 'task: non-zero exit (1)', 'a'],
+  [TaskState.FAILED, 'starting', CAUSE_WORDS.hostRestart, 'a'],
 ] as const) {
   test(`[PL18] after "${err}" on node a, this leader and the next choose ${next}`, async () => {
     await using cluster = new PlacementCluster();

@@ -312,7 +312,7 @@ test('[PRB7] after random faults the list equals one that is computed from scrat
   }
 });
 
-test('[PRB30] a task that ends with its host or engine is replaced at once, and uses no attempt', async () => {
+test('[PRB60] a task that ends with its host or engine is replaced at once, and uses no attempt', async () => {
   const fleet = new Watched();
   const restart = { condition: ON_FAILURE, maxAttempts: 1, delay: durationOf(30_000) };
   await fleet.deploy('v1', { ...replicas(1), task: { restart } }, 2000);
@@ -327,7 +327,7 @@ test('[PRB30] a task that ends with its host or engine is replaced at once, and 
   assert.equal(fleet.only.code, 'crashing');
 });
 
-test('[PRB30] a reboot in the monitor period does not pause an update', async () => {
+test('[PRB60] a reboot in the monitor period does not pause an update', async () => {
   const fleet = new Watched();
   const spec = { ...replicas(1), update: { monitor: durationOf(30_000) } };
   await fleet.deploy('v1', spec, 2000);
@@ -337,7 +337,7 @@ test('[PRB30] a reboot in the monitor period does not pause an update', async ()
   assert.deepEqual(fleet.seen, ['']);
 });
 
-test('[PRB30] a task that may not restart after a reboot is a problem that names the reboot', async () => {
+test('[PRB60] a task that may not restart after a reboot is a problem that names the reboot', async () => {
   for (const [mode, code] of [
     [replicas(1), 'stopped'],
     [JOB, 'job-failed'],

@@ -31,6 +31,7 @@ import {
   ExitError,
   FatalError,
   TemporaryError,
+  InterruptedError,
 } from '../../../../shared/host/tasks/errors.ts';
 import type { ExecutorLog, LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { AskForSocket, Controller } from '../executor.ts';
@@ -182,10 +183,7 @@ export class DockerController implements Controller {
 
   /** Replaces a container that a power cut has lost or damaged, unless it is known to have volumes. */
   async #resume(cancellation: Cancellation): Promise<void> {
-    const { docker } = this.#parts;
-    const filters = { label: [`${TASK_ID_LABEL}=${this.#task.id}`] };
-    // A damaged container is listed, but cannot be inspected.
-    const [old] = await call(() => docker.listContainers({ all: true, filters }), cancellation);
+    const old = await this.#listed(cancellation);
     try {
       const found = await this.#existing(cancellation);
       this.#containerId = found.Id;
@@ -196,7 +194,7 @@ export class DockerController implements Controller {
         old?.Mounts.some(({ Type }) => Type === 'volume') === true
       )
         throw error;
-      if (old !== undefined) await removeContainer(docker, old);
+      if (old !== undefined) await removeContainer(this.#parts.docker, old);
       await this.#prepare(cancellation);
     }
     await this.#start(cancellation);
@@ -283,7 +281,10 @@ export class DockerController implements Controller {
   }
 
   shutdown(cancellation: Cancellation): Promise<void> {
-    return this.#confirmingEnd(this.#stop(cancellation), cancellation);
+    return this.#confirmingEnd(this.#stop(cancellation), cancellation).catch((error: unknown) => {
+      // A container that a power cut has damaged cannot be inspected, but has stopped.
+      if (!(this.#interruption.explain(error) instanceof InterruptedError)) throw error;
+    });
   }
 
   async terminate(): Promise<void> {
@@ -298,7 +299,12 @@ export class DockerController implements Controller {
   async remove(): Promise<void> {
     const { networks, files } = this.#parts;
     this.#forget();
-    const found = await this.#own();
+    const found = await this.#own().catch(async (error: unknown) => {
+      const damaged = error instanceof EngineError ? await this.#listed() : undefined;
+      if (damaged === undefined || damaged.State === 'running') throw error;
+      await removeContainer(this.#parts.docker, damaged);
+      return undefined;
+    });
     if (found !== undefined) {
       await this.#confirmingEnd(this.#stop());
       await removeContainer(this.#parts.docker, { ...found, Labels: found.Config.Labels });
@@ -365,6 +371,12 @@ export class DockerController implements Controller {
     const container = this.#container();
     const found = await callOptional(async () => container.inspect(), cancellation);
     return found?.Config.Labels[TASK_ID_LABEL] === this.#task.id ? found : undefined;
+  }
+
+  /** Also finds a damaged container, which cannot be inspected. */
+  async #listed(cancellation?: Cancellation): Promise<Docker.ContainerInfo | undefined> {
+    const options = { all: true, filters: { label: [`${TASK_ID_LABEL}=${this.#task.id}`] } };
+    return (await call(() => this.#parts.docker.listContainers(options), cancellation))[0];
   }
 
   async #existing(cancellation: Cancellation): Promise<Inspected> {

@@ -34,6 +34,7 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     container: undefined as Container | undefined,
     hasImage: true,
     canPull: true,
+    isDamaged: false,
     engineStartedAt: '2019-01-01T00:00:00Z',
     events: undefined as ServerResponse | undefined,
   };
@@ -42,8 +43,16 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     void state.events?.write(
       `${JSON.stringify({ Action, Actor: { Attributes: { name: taskName(TASK), exitCode } } })}\n`,
     );
-  const answer = (call: string): readonly [status: number, body: unknown] => {
+  const answerDamaged = (call: string, url: string): readonly [status: number, body: unknown] => {
+    const listed = { Id: 'c1', State: 'exited', Labels: {}, Mounts: [] };
+    if (call === 'containers/json') return [200, url.includes('all=true') ? [listed] : []];
+    if (call !== 'containers/c1') return [500, { message: 'no such file or directory' }];
+    state.isDamaged = false;
+    return [204, undefined];
+  };
+  const answer = (call: string, url: string): readonly [status: number, body: unknown] => {
     const { container, hasImage, canPull } = state;
+    if (state.isDamaged) return answerDamaged(call, url);
     if (call === 'containers/json') return [200, container?.Running === true ? [{}] : []];
     if (call === 'networks/bridge') return [200, { Created: state.engineStartedAt }];
     if (call === 'images/json') return [hasImage ? 200 : 404, {}];
@@ -81,7 +90,7 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     const call = (kind === 'containers' ? ofContainer : undefined) ?? `${kind}/${third ?? second}`;
     calls.push(call);
     if (call === 'containers/create') queries.push(url.replace(/.*?\?/, ''));
-    const [status, body] = answer(call);
+    const [status, body] = answer(call, url);
     response.writeHead(status).end(JSON.stringify(body));
   });
   const seen: unknown[] = [];
@@ -224,4 +233,17 @@ test('[DOC80] a restart of the engine is named, also if no worker saw it', async
   await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (137)' });
   state.engineStartedAt = '2021-01-01T00:00:00Z';
   await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.engineRestart });
+});
+
+test('[DOC80] a container that a power cut has damaged can be replaced, or stopped and removed', async (t) => {
+  const resumed = await open(t, { wasRebooted: true });
+  resumed.state.isDamaged = true;
+  await assert.rejects(resumed.controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
+  await resumed.controller.resume?.(go());
+  assert.deepEqual(resumed.state.container, running());
+  const { state, calls, controller } = await open(t, { wasRebooted: true });
+  state.isDamaged = true;
+  await controller.shutdown(go());
+  await controller.remove();
+  assert.equal(calls.at(-1), 'containers/c1');
 });
