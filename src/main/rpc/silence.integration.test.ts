@@ -6,7 +6,7 @@ const skip =
   spawnSync('unshare', ['--net', 'nft', 'list', 'tables']).status !== 0 && 'needs root and nft';
 
 test(
-  '[CON1] [CON2] [CON3] [AGT17] raft, streams, dials and agents recover from dropped packets',
+  '[SIL1] [SIL2] [SIL3] [AGT17] raft, streams, dials and agents recover from dropped packets',
   { skip },
   () => {
     const program = join(import.meta.dirname, 'testing/dropped-packets.ts');

@@ -16,14 +16,14 @@ function watched(t: TestContext, retransmits: number) {
   return { peer, watch };
 }
 
-test('[CON1] a host that acknowledges nothing is given up, even after its call has timed out', (t) => {
+test('[SIL1] a host that acknowledges nothing is given up, even after its call has timed out', (t) => {
   const { peer, watch } = watched(t, 3);
   watch.end();
   t.mock.timers.tick(SILENCE.hostMs);
   assert.ok(peer.isGivenUp);
 });
 
-test('[CON1] a busy process gets one probe, and more time', (t) => {
+test('[SIL1] a busy process gets one probe, and more time', (t) => {
   const { peer } = watched(t, 0);
   t.mock.timers.tick(SILENCE.processMs - 1);
   assert.deepEqual(peer, { bytes: 0, probes: 1, isGivenUp: false });
@@ -31,7 +31,7 @@ test('[CON1] a busy process gets one probe, and more time', (t) => {
   assert.ok(peer.isGivenUp);
 });
 
-test('[CON1] a lossy link on which bytes still arrive is kept', (t) => {
+test('[SIL1] a lossy link on which bytes still arrive is kept', (t) => {
   const { peer } = watched(t, 3);
   for (let round = 0; round < 20; round += 1) {
     peer.bytes += 1;
@@ -40,7 +40,7 @@ test('[CON1] a lossy link on which bytes still arrive is kept', (t) => {
   assert.equal(peer.isGivenUp, false);
 });
 
-test('[CON2] a connection without calls is not probed', (t) => {
+test('[SIL2] a connection without calls is not probed', (t) => {
   const { peer, watch } = watched(t, 0);
   peer.bytes += 1;
   watch.end();
