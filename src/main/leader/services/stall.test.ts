@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stallOf } from '../../../shared/model/update-stall.ts';
+import { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
   TaskState,
@@ -165,4 +166,32 @@ test('[SVC40] an update is not stalled while the old task is still stopping', as
   await fleet.pass(300_000);
   assert.equal(fleet.running('a'), 2);
   assert.equal(fleet.service?.updateStatus?.message, 'update in progress');
+});
+
+function setDisks(fleet: Fleet, name: string): void {
+  const description = { engine: { plugins: [{ type: 'Disk', name }] } };
+  void fleet.store.update((tx) => {
+    for (const node of Array.from(tx.nodes.all()))
+      tx.nodes.update(Node.create({ ...node, description }));
+  });
+}
+
+test('[SVC60] a stop-first update stops no task on a full disk while its replacement has no node', async () => {
+  for (const getsSpace of [true, false]) {
+    const fleet = await running(specOf(STOP_FIRST));
+    setDisks(fleet, 'docker full');
+    fleet.roomPerNode = 0;
+    void fleet.apply('b', specOf(STOP_FIRST));
+    await fleet.pass(120_000);
+    assert.equal(fleet.running('a'), 3, fleet.print());
+    if (getsSpace) {
+      setDisks(fleet, 'docker low');
+      await fleet.pass(10_000);
+      assert.equal(fleet.running('a'), 2, 'stopping it may now make room');
+    }
+    fleet.roomPerNode = Infinity;
+    fleet.addNode('n4');
+    await fleet.pass(60_000);
+    assert.equal(fleet.service?.updateStatus?.state, COMPLETED, fleet.print());
+  }
 });

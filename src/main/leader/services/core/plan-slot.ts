@@ -24,10 +24,12 @@ import {
 import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
 import { type SlotVolumes } from './volume-wait.ts';
 import { missingVolumeOf, taskCause } from '../../../../shared/model/task-cause.ts';
+import { isDockerDiskFull } from '../../../../shared/model/disk-space.ts';
 
 /** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;
 const MOVE_POLL_MS = 500;
+const DISK_POLL_MS = 5000;
 
 /**
  * Whether a slot may have tasks. `open`: it should have one. `held`: running tasks continue, but
@@ -235,7 +237,9 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const monitorEndMs = runs ? monitorEndsAtMs(fresh, sorted.nodeOf(fresh), watch) : Infinity;
   const isShutOut = sorted.gate === 'held' && fresh.state < TaskState.ASSIGNED;
   const lacksData = fresh.state < TaskState.ASSIGNED && isDataOutOfReach(sorted);
-  const isHeld = isShutOut || lacksData || (fresh.desiredState < rules.goal && isBlocking(sorted));
+  const lacksSpace = fresh.state < TaskState.ASSIGNED && isOldOnFullDisk(sorted);
+  const isHeld =
+    isShutOut || lacksData || lacksSpace || (fresh.desiredState < rules.goal && isBlocking(sorted));
   const stays =
     old !== undefined &&
     old.state >= TaskState.STARTING &&
@@ -250,7 +254,7 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   return {
     ...STILL,
     steps: [...ended, ...steps],
-    againMs: finite(nextMs),
+    againMs: finite(lacksSpace ? Math.min(nextMs, nowMs + DISK_POLL_MS) : nextMs),
     isPair: stays && !runs,
   };
 }
@@ -287,7 +291,7 @@ function start(
 /** Replaces the slot's tasks with a new one. With start-first, a running task stays for now. */
 function replace(sorted: Sorted): SlotPlan {
   const { rows, over, surplus, old, rules, nowMs } = sorted;
-  const isHeld = isBlocking(sorted) || isDataOutOfReach(sorted);
+  const isHeld = isBlocking(sorted) || isDataOutOfReach(sorted) || isOldOnFullDisk(sorted);
   // The running task continues until the new one may start.
   const stays =
     old !== undefined && old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);
@@ -325,6 +329,10 @@ const isBlocking = ({ obstacle = '' }: Pick<Slot, 'obstacle'>): boolean => obsta
 
 const isDataOutOfReach = ({ volumes }: Pick<Slot, 'volumes'>): boolean =>
   volumes?.blocksPlacement() ?? false;
+
+/** Stopping such a task makes no room for its replacement. */
+const isOldOnFullDisk = ({ old, nodeOf }: Sorted): boolean =>
+  old !== undefined && isDockerDiskFull(nodeOf(old)?.description?.engine?.plugins);
 
 /** Sets or clears the obstacle in a READY task's error. */
 const reportObstacle = (
