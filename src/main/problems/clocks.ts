@@ -1,9 +1,12 @@
 /** A node whose clock differs from the cluster's time, which is the median of the nodes' clocks. */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { lifeOf } from '../ca/expiry.ts';
 import type { HostReport } from '../telemetry/usage/core/answers.ts';
 import type { Finding } from './source.ts';
 
 export const CLOCK_TOLERANCE_MS = 30_000;
+const CERTIFICATES_CHECKED = 10;
 
 const UNITS = [
   ['days', 86_400_000],
@@ -19,7 +22,7 @@ function spanText(ms: number): string {
 /** How far the cluster's time is ahead of this manager's clock. Of two middle clocks, one that was not set counts. */
 export function clusterAheadMs(reports: ReadonlyMap<string, HostReport>, ownId: string): number {
   const clocks = [...reports.values()].flatMap(({ aheadMs, clockStepMs }) =>
-    aheadMs === undefined ? [] : { aheadMs, isSet: clockStepMs > CLOCK_TOLERANCE_MS },
+    aheadMs === undefined ? [] : { aheadMs, isSet: Math.abs(clockStepMs) > CLOCK_TOLERANCE_MS },
   );
   if (!reports.has(ownId)) clocks.push({ aheadMs: 0, isSet: false });
   clocks.sort((a, b) => a.aheadMs - b.aheadMs);
@@ -28,13 +31,31 @@ export function clusterAheadMs(reports: ReadonlyMap<string, HostReport>, ownId: 
   return (later?.isSet === true && earlier?.isSet === false ? earlier : later)?.aheadMs ?? 0;
 }
 
+/**
+ * Whether a step of the clock has made nodes' certificates invalid. The manager then drops its links,
+ * and cannot ask for the nodes' clocks.
+ */
+export function invalidatesCertificates(
+  nodes: Iterable<Node>,
+  nowMs: number,
+  stepMs: number,
+): boolean {
+  const lives = Iterator.from(nodes)
+    .take(CERTIFICATES_CHECKED)
+    .toArray()
+    .flatMap(({ certificate }) => lifeOf(certificate.certificate) ?? []);
+  const validAt = (atMs: number): number =>
+    lives.filter(({ from, to }) => from <= atMs && atMs <= to).length;
+  return validAt(nowMs) < validAt(nowMs - stepMs);
+}
+
 /** @param errorMs how far the node's clock is ahead of the cluster's time */
 export function clockFinding(errorMs: number, wasWrong: boolean): Finding | undefined {
   if (Math.abs(errorMs) <= CLOCK_TOLERANCE_MS / (wasWrong ? 2 : 1)) return undefined;
   const difference = `${spanText(Math.abs(errorMs))} ${errorMs > 0 ? 'ahead of' : 'behind'}`;
   return {
     code: 'clock',
-    reason: `its clock is ${difference} the other nodes' clocks; check the time and NTP on the hosts`,
+    reason: `its clock is ${difference} the cluster's time; check the time and NTP on the hosts`,
     command: skeinCommand('doctor'),
   };
 }

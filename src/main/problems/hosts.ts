@@ -8,7 +8,12 @@ import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import type { LogLoss } from '../../shared/wire/gen/usage.ts';
 import type { Change } from '../store/transaction.ts';
 import type { HostReport } from '../telemetry/usage/core/answers.ts';
-import { CLOCK_TOLERANCE_MS, clockFinding, clusterAheadMs } from './clocks.ts';
+import {
+  CLOCK_TOLERANCE_MS,
+  clockFinding,
+  clusterAheadMs,
+  invalidatesCertificates,
+} from './clocks.ts';
 import type { ProblemsContext } from './context.ts';
 import { diskFinding } from './disks.ts';
 import type { Finding, Found, ProblemSource, SourceReport } from './source.ts';
@@ -84,10 +89,10 @@ export class Hosts implements ProblemSource {
   }
 
   async read(): Promise<SourceReport> {
-    const { store, security } = this.#context;
+    const { store } = this.#context;
     this.#isOutdated = false;
     const reports = await (this.#read = this.#poll()).reports;
-    const clusterMs = clusterAheadMs(reports, security.identity.nodeId);
+    const clusterMs = this.#clusterAheadMs(reports);
     const nodes = store.view((view) => [...view.nodes.all()]);
     const old = Map.groupBy(this.#found, ({ objectId }) => objectId);
     const found = (this.#found = nodes.flatMap((node) =>
@@ -104,18 +109,26 @@ export class Hosts implements ProblemSource {
 
   /** This manager's clock, or the cluster's time if they differ. It may have to ask the nodes. */
   readonly agreedMs = async (): Promise<number> => {
-    const { turns, wallMs, security } = this.#context;
+    const { turns, wallMs } = this.#context;
     const last = this.#latest;
     const isRecent =
       last !== undefined &&
       turns.nowMs() - last.atMs < 2 * POLL_MS.usual &&
       !this.#wasClockSetSince(last);
-    const aheadMs = clusterAheadMs(
-      await (isRecent ? last : this.#poll()).reports,
-      security.identity.nodeId,
-    );
+    const aheadMs = this.#clusterAheadMs(await (isRecent ? last : this.#poll()).reports);
     return wallMs() + (Math.abs(aheadMs) > CLOCK_TOLERANCE_MS ? aheadMs : 0);
   };
+
+  #clusterAheadMs(reports: ReadonlyMap<string, HostReport>): number {
+    const { store, security, wallMs } = this.#context;
+    const ownId = security.identity.nodeId;
+    const stepMs = reports.get(ownId)?.clockStepMs ?? 0;
+    const isCutOff =
+      Math.abs(stepMs) > CLOCK_TOLERANCE_MS &&
+      reports.keys().every((id) => id === ownId) &&
+      store.view((view) => invalidatesCertificates(view.nodes.all(), wallMs(), stepMs));
+    return isCutOff ? -stepMs : clusterAheadMs(reports, ownId);
+  }
 
   #poll(): Poll {
     const { turns, wallMs, hosts } = this.#context;

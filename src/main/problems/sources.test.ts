@@ -207,7 +207,7 @@ test('[PRB30] a manager whose clock jumps is named, and no certificate is called
   await lab.withNode({ id: 'manager', certificate: { certificate } });
   const withError = (ms: number): Promise<string> => {
     lab.wallAheadMs = ms;
-    lab.reports = { manager: { aheadMs: 0, clockStepMs: Math.abs(ms) }, a: { aheadMs: -ms } };
+    lab.reports = { manager: { aheadMs: 0, clockStepMs: ms }, a: { aheadMs: -ms } };
     return lab.after(2000);
   };
   assert.equal(await withError(0), '');
@@ -220,6 +220,13 @@ test('[PRB30] a manager whose clock jumps is named, and no certificate is called
     /^clock\/node\/manager: its clock is 2 hours behind.*$/,
   );
   assert.equal(await withError(5000), '');
+  // Links end when their certificates seem to have expired.
+  lab.disks.delete('a');
+  assert.match(
+    await withError(100 * DAY_MS),
+    /^clock\/node\/manager: its clock is 100 days ahead.*$/,
+  );
+  assert.equal(await withError(DAY_MS), '');
 });
 
 test('[PRB31] lost log lines are a problem while the node reports them', async () => {

@@ -19,7 +19,7 @@ const hostReport = async (
   disks: await disks.read(),
   lowDisks: disks.low,
   nowMs: Date.now(),
-  clockStepMs: Math.round(Math.abs(Date.now() - performance.timeOrigin - performance.now())),
+  clockStepMs: Math.round(Date.now() - performance.timeOrigin - performance.now()),
   logLoss,
 });
 

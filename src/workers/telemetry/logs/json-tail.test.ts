@@ -35,9 +35,9 @@ async function open(t: TestContext, hasTty = false) {
     appendFileSync(path, `${JSON.stringify({ log: text + end, stream: 'stdout', time })}\n`);
   };
   const expected: string[] = [];
+  const stored = async (): Promise<string[]> => (await bench.search()).lines;
   const gains = async (...lines: string[]): Promise<void> => {
     expected.push(...lines);
-    const stored = async (): Promise<string[]> => (await bench.search()).lines;
     await until(
       'the last line is stored',
       30_000,

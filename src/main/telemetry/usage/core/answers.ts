@@ -20,7 +20,8 @@ export type HostReport = Omit<GetNodeDisksResponse, 'nowMs'> & {
   readonly aheadMs: number | undefined;
 };
 
-const TIME_MAX_MS = Date.UTC(9999, 0);
+/** In the year 9892. */
+const TIME_MAX_MS = 2.5e14;
 const CPUS_MAX = 65_536;
 const MEMORY_BYTES_MAX = 2 ** 50;
 const DISKS_MAX = 8;
