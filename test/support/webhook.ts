@@ -1,4 +1,4 @@
-/** A webhook on loopback that records what it receives. */
+/** A webhook, by default on loopback, that records what it receives. */
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -39,15 +39,15 @@ export class Webhook implements Disposable {
       .catch(() => response.destroy());
   });
 
-  static async start(): Promise<Webhook> {
+  static async start(address = '127.0.0.1'): Promise<Webhook> {
     const webhook = new Webhook();
-    await once(webhook.#server.listen(0, '127.0.0.1'), 'listening');
+    await once(webhook.#server.listen(0, address), 'listening');
     return webhook;
   }
 
   url(path = ''): string {
     const address = this.#server.address();
-    return `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}${path}`;
+    return `http://${typeof address === 'object' ? `${address?.address}:${address?.port}` : ''}${path}`;
   }
 
   /** The JSON messages about problems that were posted to a path. */

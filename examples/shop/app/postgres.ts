@@ -91,7 +91,21 @@ function decodeRow(body: Buffer): Row {
 /** Runs one statement with parameters `$1`, `$2`, ... and resolves after it is committed. */
 export async function query(sql: string, ...parameters: readonly string[]): Promise<Row[]> {
   address ??= (await lookup(PGHOST)).address;
-  const socket = connect({ host: address, port: 5432, signal: AbortSignal.timeout(TIMEOUT_MS) });
+  try {
+    return await queryAt(address, sql, ...parameters);
+  } catch (error) {
+    address = undefined;
+    throw error;
+  }
+}
+
+/** Like `query`, for the database on this host. */
+export async function queryAt(
+  host: string,
+  sql: string,
+  ...parameters: readonly string[]
+): Promise<Row[]> {
+  const socket = connect({ host, port: 5432, signal: AbortSignal.timeout(TIMEOUT_MS) });
   try {
     const incoming = messages(socket);
     await logIn(socket, incoming);
@@ -106,9 +120,6 @@ export async function query(sql: string, ...parameters: readonly string[]): Prom
       if (type === 'D') rows.push(decodeRow(body));
       if (type === 'Z') return rows;
     }
-  } catch (error) {
-    address = undefined;
-    throw error;
   } finally {
     socket.destroy();
   }

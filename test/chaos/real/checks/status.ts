@@ -1,0 +1,99 @@
+/** Checks that `skein problems` and the alerts tell the truth. */
+import type { Observations, ProblemList, StepRecord, Violation } from '../observations.ts';
+import { describeOutage, goalOf, type Outage, outagesOf, samplesOf } from './outages.ts';
+
+const UNEXPLAINED_MS = 20_000;
+const UNALERTED_MS = 30_000;
+
+/** These problems do not explain why requests fail. */
+const NO_CAUSE = /^(backup-|copy-|image-copies|alert-failing|rolled-back|move-failed)/;
+
+/** Nothing in a run makes these services exit by themselves. */
+const NEVER_CRASH = new Set(['shop_probe', 'shop_single']);
+
+const listsIn = (lists: readonly ProblemList[], fromMs: number, toMs: number): ProblemList[] =>
+  lists.filter(({ atMs }) => atMs >= fromMs && atMs <= toMs);
+
+/** Whether the operator has asked for the outage, as for the pause of a move. */
+function isPlanned(step: StepRecord, { path, last }: Outage): boolean {
+  if (path === 'order' && step.changes.includes('database')) return true;
+  const disturbances = step.disturbances.filter((each) => each.isPlanned);
+  return goalOf({ ...step, disturbances }, last) === undefined;
+}
+
+function* unexplained(
+  step: StepRecord,
+  { samples, problemLists }: Observations,
+): Generator<Violation> {
+  for (const outage of outagesOf(samplesOf(step, samples))) {
+    const dueMs = outage.startMs + UNEXPLAINED_MS;
+    if (outage.endMs < dueMs || isPlanned(step, outage)) continue;
+    // While all managers are down, nobody can be asked.
+    const [first] = listsIn(problemLists, dueMs, outage.endMs);
+    if (first === undefined) continue;
+    const listed = listsIn(problemLists, outage.startMs, first.atMs + UNEXPLAINED_MS / 2).flatMap(
+      ({ problems }) => problems,
+    );
+    const wereAllOff = step.disturbances.some(
+      ({ hosts, reboots }) => reboots && hosts.length === 3,
+    );
+    if (!wereAllOff && listed.every(({ code }) => NO_CAUSE.test(code)))
+      yield { atMs: dueMs, text: `${describeOutage(outage)}, and no problem named a cause` };
+  }
+}
+
+const crashOf = (list: ProblemList | undefined) =>
+  list?.problems.find(({ code, name }) => code === 'crashing' && NEVER_CRASH.has(name));
+
+function* falseCrashes(step: StepRecord, { problemLists }: Observations): Generator<Violation> {
+  if (!step.disturbances.some(({ reboots }) => reboots)) return;
+  if (crashOf(problemLists.findLast(({ atMs }) => atMs < step.startMs))) return;
+  const list = listsIn(problemLists, step.startMs, step.endMs).find(crashOf);
+  const crash = crashOf(list);
+  if (list && crash)
+    yield {
+      atMs: list.atMs,
+      text: `a power cut is listed as a crash of ${crash.name}: ${crash.reason}`,
+    };
+}
+
+function* unalerted(
+  step: StepRecord,
+  { problemLists, alerted }: Observations,
+): Generator<Violation> {
+  // Only a leader sends these alerts.
+  if (step.changes.includes('nodes') || step.disturbances.some(({ hosts }) => hosts.length > 1))
+    return;
+  const rows = listsIn(problemLists, step.startMs, step.endMs).flatMap(({ atMs, problems }) =>
+    problems
+      .filter(({ code, name }) => code === 'node-down' && !alerted.includes(name))
+      .map(({ name }) => ({ name, atMs })),
+  );
+  for (const [name, own] of Map.groupBy(rows, (row) => row.name)) {
+    const times = own.map(({ atMs }) => atMs);
+    const atMs = Math.max(...times);
+    if (atMs - Math.min(...times) >= UNALERTED_MS)
+      yield { atMs, text: `${name} was listed as down, and no alert arrived` };
+  }
+}
+
+/** The problems that should be gone once the faults are over. */
+export function unresolved(
+  lists: readonly ProblemList[],
+  reportedCodes: readonly string[],
+): string[] {
+  const problems = lists
+    .flatMap((list) => list.problems)
+    .filter(({ code }) => !reportedCodes.includes(code));
+  return [...new Set(problems.map(({ code, name, reason }) => `${code} ${name}: ${reason}`))];
+}
+
+export function* checkStatus(seen: Observations): Generator<Violation> {
+  for (const step of seen.steps)
+    for (const check of [unexplained, falseCrashes, unalerted]) yield* check(step, seen);
+  for (const problem of unresolved(seen.finalLists, seen.reportedCodes))
+    yield {
+      atMs: seen.finalLists[0]?.atMs ?? 0,
+      text: `still listed two minutes after the last step: ${problem}`,
+    };
+}

@@ -1,0 +1,165 @@
+/** Each check rejects a wrong history, and accepts the nearest correct one. Times are given in seconds. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FAULTS } from '../faults.ts';
+import {
+  ACCOUNTS,
+  type Audit,
+  HOST_NAMES,
+  noObservations,
+  type Observations,
+  type Order,
+  type Path,
+  type ProblemList,
+  type Sample,
+  type StepRecord,
+} from '../observations.ts';
+import { figuresOf, violationsOf } from './verdict.ts';
+
+const verdict = (seen: Partial<Observations>): string =>
+  violationsOf({ ...noObservations(), ...seen })
+    .map(({ text }) => text)
+    .join('\n');
+const passes = (seen: Partial<Observations>): void => assert.equal(verdict(seen), '');
+const fails = (seen: Partial<Observations>, expected: RegExp): void =>
+  assert.match(verdict(seen), expected);
+
+const span = (from: number, to: number) => ({ startMs: from * 1000, endMs: to * 1000 });
+const order = (item: string, at: number, database = 1): Order => ({
+  item,
+  database,
+  ...span(at, at + 1),
+});
+const audit = (...items: string[]): Audit => ({ atMs: 100_000, items, accounts: ACCOUNTS, sum: 0 });
+const on = (...hosts: string[]) => ({ always: hosts, ever: hosts });
+
+/** The single replica is on h1, and the database on h3. */
+const step = (fault: keyof typeof FAULTS, ...hosts: string[]): StepRecord => ({
+  text: fault,
+  ...span(0, 200),
+  changes: [],
+  followMs: undefined,
+  disturbances: [{ ...FAULTS[fault], startMs: 0, hosts }],
+  placement: { web: on(...HOST_NAMES), single: on('h1'), db: on('h3') },
+});
+
+/** One request in three fails. */
+const failing = (path: Path, host: string, length: number): Sample[] =>
+  Array.from({ length: length + 1 }, (_, at) => ({
+    host,
+    path,
+    ...span(at, at + 0.1),
+    ...(at % 3 === 0 && { error: 'timeout' }),
+  }));
+
+const list = (at: number, code?: string, name = 'h1'): ProblemList => ({
+  atMs: at * 1000,
+  host: 'h2',
+  problems: code === undefined ? [] : [{ code, name, reason: '' }],
+});
+
+test('an acknowledged order may be missing only if its loss was stated', () => {
+  const orders = [
+    order('before', 1),
+    order('during', 20),
+    order('after', 40),
+    order('unread', 100),
+  ];
+  const statedLosses = [span(10, 30)];
+  passes({ orders, statedLosses, audits: [audit('before', 'after', 'unacknowledged')] });
+  fails({ orders, audits: [audit('before', 'after')] }, /lost, first during/);
+  fails({ orders, statedLosses, audits: [audit('after')] }, /lost, first before/);
+  fails({ orders, statedLosses, audits: [audit('before')] }, /lost, first after/);
+});
+
+test('a repeated order, a wrong balance and a missing account are found', () => {
+  fails({ audits: [audit('a', 'a')] }, /stored twice/);
+  fails({ audits: [{ ...audit(), sum: 1 }] }, /add up to 1/);
+  fails({ audits: [{ ...audit(), accounts: 5 }] }, /5 accounts/);
+});
+
+test('an old database may finish an order, but not take one after the new one', () => {
+  passes({ orders: [order('new', 10, 2), order('slow', 10.5)] });
+  fails({ orders: [order('new', 10, 2), order('late', 12)] }, /old database acknowledged late/);
+});
+
+test('all wrong results and failures to converge are reported', () => {
+  const right = { atMs: 0, what: 'a', wrong: [] };
+  const wrong = { ...right, wrong: ['b'] };
+  passes({ results: [right], convergence: [right] });
+  fails({ results: [wrong], convergence: [wrong] }, /\[commands\] a: b\n.*\[convergence\] a: b/);
+});
+
+test('an outage of 20 s needs a cause, unless the operator has asked for it', () => {
+  const seen = {
+    steps: [step('drop-udp', 'h3')],
+    samples: failing('order', 'h2', 30),
+    problemLists: [list(21)],
+  };
+  fails(seen, /no problem named a cause/);
+  fails({ ...seen, problemLists: [list(21, 'rolled-back')] }, /no problem named a cause/);
+  passes({ ...seen, problemLists: [list(21, 'quorum')] });
+  passes({ ...seen, samples: failing('order', 'h2', 18) });
+  passes({ ...seen, steps: [step('stop-skein', 'h3')] });
+  passes({ ...seen, steps: [{ ...step('drop-udp', 'h3'), changes: ['database'] }] });
+});
+
+test('only a failure that a command has reported may stay listed', () => {
+  const finalLists = [list(300, 'rolled-back')];
+  fails({ finalLists }, /still listed/);
+  passes({ finalLists, reportedCodes: ['rolled-back'] });
+});
+
+test('a power cut is no crash, and causes an alert', () => {
+  const steps = [step('power-cut', 'h1')];
+  fails({ steps, problemLists: [list(50, 'crashing', 'shop_probe')] }, /listed as a crash/);
+  const problemLists = [list(10, 'node-down'), list(45, 'node-down')];
+  fails({ steps, problemLists }, /no alert arrived/);
+  passes({ steps, problemLists, alerted: ['h1'] });
+});
+
+test('requests may fail for long only if nothing can serve them', () => {
+  const cut = step('power-cut', 'h1');
+  const noQuorum = step('power-cut-others', 'h1', 'h3');
+  const cases: [StepRecord, Path, host: string, length: number, isAllowed: boolean][] = [
+    [cut, 'route', 'h2', 6, true],
+    [cut, 'route', 'h2', 27, false],
+    [cut, 'route', 'h1', 90, true],
+    [cut, 'single', 'h2', 30, true],
+    [cut, 'single', 'h2', 60, false],
+    [cut, 'order', 'h2', 30, false],
+    [step('power-cut', 'h3'), 'order', 'h2', 90, true],
+    [step('power-cut', 'h3'), 'single', 'h2', 30, false],
+    [noQuorum, 'vip', 'h2', 30, false],
+    [noQuorum, 'single', 'h2', 90, true],
+    [{ ...noQuorum, placement: { ...cut.placement, web: on('h1', 'h3') } }, 'vip', 'h2', 90, true],
+    [step('split-others', 'h1', 'h2'), 'vip', 'h2', 30, false],
+    [step('stop-skein', 'h1'), 'name', 'h1', 15, false],
+    [step('fill-state-disk', 'h1'), 'port', 'h1', 30, false],
+    [{ ...cut, disturbances: [] }, 'port', 'h1', 30, false],
+  ];
+  for (const [index, [record, path, host, length, isAllowed]] of cases.entries()) {
+    assert.match(
+      verdict({ steps: [record], samples: failing(path, host, length) }),
+      isAllowed ? /^$/ : /\[outages\]/,
+      `case ${index}`,
+    );
+  }
+});
+
+test('a manager that returns must follow soon', () => {
+  passes({ steps: [{ ...step('isolate', 'h1'), followMs: 9000 }] });
+  fails({ steps: [{ ...step('isolate', 'h1'), followMs: 38_000 }] }, /followed 38.0 s after/);
+});
+
+test('the figures leave out the host that is off', () => {
+  const samples = [
+    ...failing('port', 'h1', 60),
+    ...failing('port', 'h2', 3),
+    { host: 'h2', path: 'route' as const, ...span(1, 3) },
+  ];
+  assert.match(
+    figuresOf({ ...noObservations(), steps: [step('power-cut', 'h1')], samples }, 1000),
+    /^power-cut +4\.0 +0 \(2\.0\) +-/m,
+  );
+});

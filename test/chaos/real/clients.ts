@@ -1,0 +1,92 @@
+/** The shop's customers, and the receiver of the probes' reports. */
+import { createServer } from 'node:net';
+import { createInterface } from 'node:readline';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import type { Host } from './lab/host.ts';
+import type { Audit, Observations, Path } from './observations.ts';
+import { requestJson, takeSample } from './requests.ts';
+
+const SITE = 'shop.localhost';
+const ORDER_PERIOD_MS = 3000;
+const CHECK_TIMEOUT_MS = 20_000;
+
+type Entry = 'port' | 'route';
+export type Page = { readonly release: string; readonly replica: string };
+
+export class Clients {
+  readonly #seen: Observations;
+  readonly #hosts: readonly Host[];
+  #secureContext: SecureContext | undefined;
+  #placed = 0;
+
+  constructor(hosts: readonly Host[], seen: Observations, probeSocket: string) {
+    this.#hosts = hosts;
+    this.#seen = seen;
+    createServer((input) => {
+      createInterface({ input }).on('line', (line) => seen.samples.push(JSON.parse(line)));
+    }).listen(probeSocket);
+  }
+
+  /** Sends requests at a fixed rate, also while earlier ones hang, until the process exits. */
+  start(ca: string, periodMs: number): void {
+    this.#secureContext = createSecureContext({ ca });
+    for (const entry of ['port', 'route'] as const)
+      this.#repeat(entry, periodMs, (host) => this.request(host, entry, 'GET /'));
+    // The number of hosts is odd, so each alternates between the two.
+    this.#repeat('order', ORDER_PERIOD_MS, (host) =>
+      this.order(host, this.#placed % 2 === 0 ? 'port' : 'route'),
+    );
+  }
+
+  #repeat(path: Path, periodMs: number, send: (host: Host) => Promise<unknown>): void {
+    setInterval(() => {
+      for (const host of this.#hosts)
+        void takeSample(host.name, path, () => send(host)).then((sample) =>
+          this.#seen.samples.push(sample),
+        );
+    }, periodMs);
+  }
+
+  request<Body>({ address }: Host, entry: Entry, line: string, timeoutMs?: number): Promise<Body> {
+    const [method, path] = line.split(' ');
+    const route = {
+      port: 443,
+      servername: SITE,
+      headers: { host: SITE },
+      secureContext: this.#secureContext,
+    };
+    return requestJson(
+      { host: address, method, path, ...(entry === 'port' ? { port: 8080 } : route) },
+      timeoutMs,
+    );
+  }
+
+  /** Returns the item of the acknowledged order. */
+  async order(host: Host, entry: Entry): Promise<string> {
+    const item = `${host.name}-${entry}-${(this.#placed += 1)}`;
+    const startMs = Date.now();
+    const database = await this.request<number>(host, entry, `POST /order/${item}`);
+    this.#seen.orders.push({ item, database, startMs, endMs: Date.now() });
+    return item;
+  }
+
+  /** Several responses from each host's port and route. */
+  pages(): Promise<Page[]> {
+    const entries = Array.from({ length: 5 }, () => ['port', 'route'] as const).flat();
+    return Promise.all(
+      this.#hosts.flatMap((host) =>
+        entries.map((entry) => this.request<Page>(host, entry, 'GET /', CHECK_TIMEOUT_MS)),
+      ),
+    );
+  }
+
+  async audit(): Promise<Audit> {
+    const atMs = Date.now();
+    const reads = this.#hosts.map((host) =>
+      this.request<Omit<Audit, 'atMs'>>(host, 'port', 'GET /audit', CHECK_TIMEOUT_MS),
+    );
+    const audit = { ...(await Promise.any(reads)), atMs };
+    this.#seen.audits.push(audit);
+    return audit;
+  }
+}

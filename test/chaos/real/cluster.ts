@@ -1,0 +1,311 @@
+/** Three hosts with the shop, and what the test can read from them. */
+import assert from 'node:assert/strict';
+import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { build } from 'esbuild';
+import type { Node } from '../../../src/shared/wire/gen/objects.ts';
+import type { ManagerReport } from '../../../src/shared/wire/gen/operations.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { NodeStatusState, TaskState } from '../../../src/shared/wire/gen/types.ts';
+import { SHOP_DIRECTORY } from '../../support/shop/shop.ts';
+import { containerOf } from '../../support/swarm.ts';
+import { until } from '../../support/until.ts';
+import { type Container, differences, isUpdating } from './checks/convergence.ts';
+import { Clients } from './clients.ts';
+import { hostTemplate } from './lab/cache.ts';
+import { Host, type RunPaths } from './lab/host.ts';
+import { shell } from './lab/shell.ts';
+import { clockTime, HOST_NAMES, noObservations, type ProblemList } from './observations.ts';
+
+const CONVERGE_MS = 120_000;
+
+export type ClusterOptions = RunPaths & {
+  readonly binary: string;
+  /** The version that the cluster starts with. */
+  readonly firstBinary: string;
+  /** The time between two requests on one path at one host. */
+  readonly periodMs: number;
+};
+
+/** Asks until nothing is wrong or two minutes have passed, and returns what is still wrong. */
+export async function remaining(ask: () => Promise<readonly string[]>): Promise<readonly string[]> {
+  const deadline = Date.now() + CONVERGE_MS;
+  for (;;) {
+    const wrong = await ask().catch((error: unknown) => [String(error)]);
+    if (wrong.length === 0 || Date.now() > deadline) return wrong;
+    await sleep(1500);
+  }
+}
+
+/** The results of the calls that succeed. During a fault, some hosts do not respond. */
+async function responses<T>(calls: readonly Promise<T>[]): Promise<T[]> {
+  return (await Promise.allSettled(calls)).flatMap((call) =>
+    call.status === 'fulfilled' ? [call.value] : [],
+  );
+}
+
+export class Cluster {
+  readonly options: ClusterOptions;
+  readonly hosts: readonly Host[];
+  readonly seen = noObservations();
+  readonly clients: Clients;
+  #names = 0;
+
+  constructor(options: ClusterOptions) {
+    this.options = options;
+    this.hosts = HOST_NAMES.map((name) => new Host(name, options, options.firstBinary));
+    for (const name of ['probe', 'web', 'vault']) mkdirSync(join(options.work, name));
+    this.clients = new Clients(this.hosts, this.seen, join(options.work, 'probe/samples.sock'));
+  }
+
+  log(text: string): void {
+    process.stdout.write(`${clockTime(Date.now())} ${text}\n`);
+  }
+
+  host(name: string | undefined): Host {
+    return this.hosts.find((host) => host.name === name) ?? assert.fail(`there is no host ${name}`);
+  }
+
+  /** The other two hosts, beginning with the next one. */
+  others(host: Host): [Host, Host] {
+    const after = (count: number): Host =>
+      this.host(HOST_NAMES[(this.hosts.indexOf(host) + count) % 3]);
+    return [after(1), after(2)];
+  }
+
+  uniqueName(prefix: string): string {
+    return `${prefix}-${(this.#names += 1)}`;
+  }
+
+  /** Writes a file that every host can read, and returns its path. */
+  write(name: string, content: string): string {
+    const path = join(this.options.work, name);
+    writeFileSync(path, content);
+    return path;
+  }
+
+  /** Prepares a release, and returns the command that deploys it. */
+  release(name: string): string[] {
+    this.write('web/release', name);
+    return [
+      'stack',
+      'deploy',
+      '--resolve-image=never',
+      '-c',
+      join(this.options.work, 'compose.yaml'),
+      'shop',
+    ];
+  }
+
+  async start(webhookUrl: string): Promise<void> {
+    const first = this.host('h1');
+    const skein = async (...args: readonly string[]): Promise<string> => {
+      const { code, stdout, stderr } = await first.command(...args);
+      assert.equal(code, 0, `skein ${args.join(' ')}: ${stdout}${stderr}`);
+      return stdout;
+    };
+    const template = await hostTemplate(first);
+    await this.#writeProject(template, webhookUrl);
+    first.flags = ['--default-addr-pool=10.64.128.0/17'];
+    first.skein.start();
+    await Promise.all(
+      this.hosts.map(async (host) => {
+        await shell(`cp ${template}/*.ext4 '${host.directory}'`);
+        await host.powerOn();
+      }),
+    );
+    await Promise.all(this.others(first).map((host) => this.join(host, first)));
+    this.log('the managers have joined');
+    const passphrase = this.write('passphrase', 'the passphrase of a test');
+    await Promise.all([
+      skein(
+        'backup',
+        'target',
+        'create',
+        'vault',
+        join(this.options.work, 'vault'),
+        `--passphrase-file=${passphrase}`,
+      ),
+      skein(
+        'alert',
+        'add',
+        'team',
+        '--after=5s',
+        `--url-file=${this.write('webhook', webhookUrl)}`,
+      ),
+    ]);
+    await skein(...this.release('first'));
+    await until('the tables exist', CONVERGE_MS, () =>
+      this.clients.request(first, 'port', 'POST /migrate'),
+    );
+    // The stand-in for the Postgres image does not sync a new database.
+    await (await this.hostOf('shop_db')).shell('sync -f /var/lib/docker');
+    // Not earlier, because a failover to a copy without the tables would end the run.
+    await skein('volume', 'update', '--copies=1', '--copy-every=1m', 'shop_pgdata');
+    this.clients.start(await skein('cert', 'root'), this.options.periodMs);
+  }
+
+  async #writeProject(template: string, webhookUrl: string): Promise<void> {
+    const { work, periodMs } = this.options;
+    const app = join(import.meta.dirname, 'app');
+    await build({
+      entryPoints: {
+        'web/web': `${app}/web.ts`,
+        'probe/probe': `${app}/probe.ts`,
+        'probe/single': `${app}/single.ts`,
+      },
+      outdir: work,
+      outExtension: { '.js': '.mjs' },
+      bundle: true,
+      platform: 'node',
+      format: 'esm',
+    });
+    copyFileSync(join(app, 'compose.yaml'), join(work, 'compose.yaml'));
+    copyFileSync(join(SHOP_DIRECTORY, 'compose.yaml'), join(work, 'shop.yaml'));
+    this.write('db-password.txt', 'the password of a test');
+    this.write('web/Dockerfile', 'FROM local/base\nCOPY web.mjs release /app/\n');
+    this.write(
+      '.env',
+      `RUNTIME=${template}/node\nPROBE=${work}/probe\nPERIOD_MS=${periodMs}\nOUTSIDE=${webhookUrl}\n`,
+    );
+  }
+
+  /** Starts Skein on `host` as a new manager, and waits until it is one. */
+  async join(host: Host, manager: Host): Promise<void> {
+    const token = await until('a manager has the join token', CONVERGE_MS, async () => {
+      const { clusters } = await manager.ask(({ control }, options) =>
+        control.ListClusters({}, options),
+      );
+      return clusters[0]?.rootCa.joinTokens.manager;
+    });
+    host.flags = [`--join-addr=${manager.address}:2377`, `--join-token=${token}`];
+    host.skein.start();
+    await until(
+      `${host.name} has joined`,
+      CONVERGE_MS,
+      async () => (await this.node(host, host))?.status.state === NodeStatusState.READY,
+    );
+  }
+
+  /** The node of `host`, according to `manager`. */
+  async node(host: Host, manager: Host): Promise<Node | undefined> {
+    const { nodes } = await manager.ask(({ control }, options) => control.ListNodes({}, options));
+    return nodes.find(({ description }) => description?.hostname === host.name);
+  }
+
+  async raftStatus(host: Host): Promise<ManagerReport> {
+    return (await host.ask(({ operations }, options) => operations.Status({}, options))).manager;
+  }
+
+  leader(): Promise<Host> {
+    return until('a manager leads', CONVERGE_MS, () =>
+      Promise.any(
+        this.hosts.map(async (host) => {
+          const { leader, raftId } = await this.raftStatus(host);
+          assert.equal(leader, raftId);
+          return host;
+        }),
+      ),
+    );
+  }
+
+  /** Resolves when `host` has a leader, and has applied what another manager had committed just before. */
+  async follows(host: Host): Promise<void> {
+    await until(`${host.name} follows a leader`, CONVERGE_MS, async () => {
+      await sleep(200);
+      if ((await this.raftStatus(host)).leader === 0n) return false;
+      const others = await responses(this.others(host).map((other) => this.raftStatus(other)));
+      const own = await this.raftStatus(host);
+      return others.some(
+        ({ leader, commitIndex }) => leader === own.leader && commitIndex <= own.appliedIndex,
+      );
+    });
+  }
+
+  async containers(service?: string): Promise<Container[]> {
+    const all = (await Promise.all(this.hosts.map((host) => host.containers()))).flat();
+    return all.filter((container) => service === undefined || container.service === service);
+  }
+
+  /** The containers of the hosts whose Docker responds. */
+  async visibleContainers(): Promise<Container[]> {
+    return (await responses(this.hosts.map((host) => host.containers()))).flat();
+  }
+
+  async hostOf(service: string): Promise<Host> {
+    const containers = await this.containers(service);
+    assert.equal(containers.length, 1, `${service} has ${containers.length} containers`);
+    return this.host(containers[0]?.host);
+  }
+
+  /** Records the list of each manager that responds. */
+  problemLists(): Promise<ProblemList[]> {
+    const atMs = Date.now();
+    return responses(
+      this.hosts.map(async (host) => {
+        const { problems } = await host.ask((client, options) =>
+          client.problems.ListProblems({}, options),
+        );
+        const list = {
+          atMs,
+          host: host.name,
+          problems: problems.map(({ code, name, reason }) => ({ code, name, reason })),
+        };
+        this.seen.problemLists.push(list);
+        return list;
+      }),
+    );
+  }
+
+  /** Waits until the cluster runs what it should and serves every path. Records whether it did. */
+  async converges(what: string): Promise<boolean> {
+    const sinceMs = Date.now();
+    const wrong = await remaining(() => this.#differences(sinceMs));
+    this.seen.convergence.push({ atMs: Date.now(), what, wrong });
+    return wrong.length === 0;
+  }
+
+  async #differences(sinceMs: number): Promise<string[]> {
+    const leader = await this.leader();
+    const [{ nodes }, { services }, { tasks }, { volumes }] = await leader.ask((client, options) =>
+      Promise.all([
+        client.control.ListNodes({}, options),
+        client.control.ListServices({}, options),
+        client.control.ListTasks({}, options),
+        client.volumes.ListNamedVolumes({}, options),
+      ]),
+    );
+    const managers = nodes.filter(({ managerStatus }) => managerStatus !== undefined);
+    for (const { description } of managers) {
+      const host = this.host(description?.hostname);
+      assert.notEqual((await this.raftStatus(host)).leader, 0n, `${host.name} has no leader`);
+    }
+    return differences({
+      nodes: nodes.map(({ description, status, spec }) => ({
+        name: description?.hostname ?? '',
+        isReady: status.state === NodeStatusState.READY,
+        isDrained: spec.availability === NodeSpecAvailability.DRAIN,
+      })),
+      services: services.map(({ spec, updateStatus }) => ({
+        name: spec.annotations.name,
+        replicas: spec.mode?.case === 'replicated' ? Number(spec.mode.value.replicas) : 'global',
+        isUpdating: isUpdating(updateStatus?.state),
+      })),
+      // The tasks of a removed node keep their last state.
+      reported: tasks
+        .filter(
+          ({ status, desiredState }) =>
+            status.state === TaskState.RUNNING && desiredState === TaskState.RUNNING,
+        )
+        .map((task) => containerOf(task).slice(0, 12)),
+      busyVolumes: volumes
+        .filter(({ record }) => record?.operation !== undefined)
+        .map(({ name }) => name),
+      containers: await this.containers(),
+      samples: this.seen.samples.filter(
+        ({ endMs }) => endMs >= Math.max(sinceMs, Date.now() - 5000),
+      ),
+    });
+  }
+}

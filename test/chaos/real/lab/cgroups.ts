@@ -1,0 +1,29 @@
+/** The cgroups of a run, with either version of cgroups. No namespace removes them. */
+import { existsSync, globSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+const ROOT = '/sys/fs/cgroup';
+const IS_V2 = existsSync(join(ROOT, 'cgroup.controllers'));
+const ACCOUNTING = IS_V2 ? ROOT : join(ROOT, 'cpuacct');
+
+/** Counts the CPU time of this process and its future children in the group. */
+export function joinCgroup(name: string): void {
+  const directory = join(ACCOUNTING, name, 'processes');
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(join(directory, 'cgroup.procs'), '0');
+}
+
+export function cpuSeconds(name: string): number {
+  const text = readFileSync(join(ACCOUNTING, name, IS_V2 ? 'cpu.stat' : 'cpuacct.usage'), 'utf8');
+  return Number(/\d+/.exec(text)?.[0]) / (IS_V2 ? 1e6 : 1e9);
+}
+
+/** Removes a group whose processes have been killed. @throws Error while some of them still exist */
+export function removeCgroup(name: string): true {
+  // With version 1, a paused container does not die until it is thawed.
+  for (const file of globSync(`${ROOT}/freezer/${name}/**/freezer.state`))
+    writeFileSync(file, 'THAWED');
+  const groups = globSync(`${ROOT}/${IS_V2 ? '' : '*/'}${name}/**/cgroup.procs`).map(dirname);
+  for (const group of groups.toSorted().toReversed()) if (existsSync(group)) rmdirSync(group);
+  return true;
+}

@@ -1,0 +1,218 @@
+/** A host with its own network, mounts, processes, boot ID and two ext4 disks, which runs Docker and Skein. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { type Client, connect } from '../../../../src/main/api.ts';
+import { requireDockerd } from '../../../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import { type Finished, tryRun } from '../../../support/run.ts';
+import { until } from '../../../support/until.ts';
+import type { Container } from '../checks/convergence.ts';
+import { HOST_NAMES } from '../observations.ts';
+import { requestJson } from '../requests.ts';
+import { removeCgroup } from './cgroups.ts';
+import { shell } from './shell.ts';
+import { forkedBy, Unit } from './unit.ts';
+
+export const GATEWAY = '10.64.0.1';
+const WAIT_MS = 120_000;
+const COMMAND_SECONDS = 180;
+const FS_IOC_SHUTDOWN = 0x8004587dn;
+const NO_LOG_FLUSH = 2;
+
+const addressOf = (name: string): string => `10.64.0.1${name.slice(1)}`;
+const macOf = (name: string): string => `02:64:00:00:00:1${name.slice(1)}`;
+
+/** With fixed neighbours, packets for a dead host vanish, as in a routed network. */
+const fixNeighbours = (device: string): string =>
+  HOST_NAMES.map(
+    (name) =>
+      `ip neigh replace ${addressOf(name)} lladdr ${macOf(name)} dev ${device} nud permanent`,
+  ).join('\n');
+
+/** Creates the hosts' network. The caller must be in network and mount namespaces of its own. */
+export async function createNetwork(): Promise<void> {
+  await shell(`mount -t tmpfs none /run
+    ip link set lo up
+    ip link add lan up address 02:64:00:00:00:01 type bridge
+    ip addr add ${GATEWAY}/24 dev lan
+    ${fixNeighbours('lan')}
+    echo nameserver ${GATEWAY} >/run/resolv.conf
+    [ -e /etc/resolv.conf ] || install -D /dev/null "$(realpath -m /etc/resolv.conf)"
+    mount --bind /run/resolv.conf /etc/resolv.conf`);
+}
+
+/** Stops a file system at once, so that it loses the writes that were not synced. */
+function shutDown(mountPoint: string): void {
+  const { functions: libc } = process.getBuiltinModule('node:ffi').dlopen(null, {
+    ioctl: { arguments: ['i32', 'u64', 'buffer'], return: 'i32' },
+  });
+  const fd = openSync(mountPoint, 'r');
+  const result = libc.ioctl(fd, FS_IOC_SHUTDOWN, Buffer.from(Uint32Array.of(NO_LOG_FLUSH).buffer));
+  closeSync(fd);
+  assert.equal(result, 0, `cannot shut down ${mountPoint}`);
+}
+
+export type RunPaths = { readonly work: string; readonly logs: string; readonly cgroup: string };
+type Listed = {
+  readonly Id: string;
+  readonly State: string;
+  readonly Labels: Readonly<Record<string, string>>;
+};
+
+export class Host {
+  readonly name: string;
+  readonly address: string;
+  readonly directory: string;
+  readonly skein: Unit;
+  readonly docker: Unit;
+  /** The single file and the extra flags for the next start of Skein. */
+  binary: string;
+  flags: readonly string[] = [];
+  readonly #cgroup: string;
+  #initPid: number | undefined;
+  #client: Client | undefined;
+
+  constructor(name: string, { work, logs, cgroup }: RunPaths, binary: string) {
+    this.name = name;
+    this.address = addressOf(name);
+    this.directory = join(work, name);
+    this.binary = binary;
+    this.#cgroup = `${cgroup}/${name}`;
+    mkdirSync(this.directory, { recursive: true });
+    const { program, path } = requireDockerd('28');
+    this.docker = new Unit(join(logs, `${name}-docker.log`), () =>
+      this.#inside(
+        `PATH=${path}`,
+        program,
+        `--host=unix://${this.directory}/docker.sock`,
+        '--storage-driver=overlay2',
+        '--exec-opt=native.cgroupdriver=cgroupfs',
+        `--cgroup-parent=/${this.#cgroup}`,
+      ),
+    );
+    this.skein = new Unit(join(logs, `${name}-skein.log`), () =>
+      this.#inside(
+        this.binary,
+        'manager',
+        '--state-dir=/var/lib/skein/state',
+        '--executor=docker',
+        `--listen-control-api=${this.directory}/skein.sock`,
+        `--listen-remote-api=${this.address}:2377`,
+        ...this.flags,
+      ),
+    );
+  }
+
+  get isOn(): boolean {
+    return this.#initPid !== undefined;
+  }
+
+  #inside(...command: readonly string[]): string[] | undefined {
+    if (!this.isOn) return undefined;
+    const sockets = [
+      `DOCKER_HOST=unix://${this.directory}/docker.sock`,
+      `SKEIN_SOCKET=${this.directory}/skein.sock`,
+    ];
+    return [
+      'nsenter',
+      `--target=${this.#initPid}`,
+      '-n',
+      '-m',
+      '-u',
+      '-p',
+      'env',
+      ...sockets,
+      ...command,
+    ];
+  }
+
+  shell(script: string): Promise<string> {
+    return shell(script, this.#inside() ?? assert.fail(`${this.name} is off`));
+  }
+
+  /** Runs `skein` on this host. A power cut kills it. */
+  async command(...args: readonly string[]): Promise<Finished> {
+    const [program, ...rest] =
+      this.#inside('timeout', '-k5', String(COMMAND_SECONDS), this.binary, ...args) ?? [];
+    return program === undefined
+      ? { code: 255, stdout: '', stderr: `${this.name} is off` }
+      : tryRun(program, ...rest);
+  }
+
+  /** Reads from the control socket, which costs far less CPU time than a command. */
+  async ask<T>(call: (client: Client, options: { timeoutMs: number }) => Promise<T>): Promise<T> {
+    this.#client ??= connect(join(this.directory, 'skein.sock'));
+    return call(this.#client, { timeoutMs: 10_000 });
+  }
+
+  /** The containers of tasks according to Docker; by default those that run or are paused. */
+  async containers(all = false): Promise<Container[]> {
+    const socketPath = join(this.directory, 'docker.sock');
+    const listed = await requestJson<Listed[]>(
+      { socketPath, path: `/containers/json?all=${all}` },
+      10_000,
+    );
+    return listed.flatMap(({ Id: id, State: state, Labels: labels }) => {
+      const service = labels['com.docker.swarm.service.name'];
+      return service === undefined
+        ? []
+        : [{ id: id.slice(0, 12), host: this.name, service, state }];
+    });
+  }
+
+  /** Resolves when Docker responds and Skein, if it is enabled, has been started. */
+  async powerOn(): Promise<void> {
+    const { name, directory } = this;
+    const namespaces = ['--net', '--mount', '--uts', '--pid', '--fork', '--mount-proc'];
+    const init = ['bash', join(import.meta.dirname, 'init.sh'), name, directory];
+    const unshare = spawn('unshare', [...namespaces, ...init], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    });
+    const errors = text(unshare.stderr);
+    await once(unshare.stdout, 'readable');
+    const pid = (await forkedBy(unshare)) ?? assert.fail(`cannot boot ${name}: ${await errors}`);
+    await shell(
+      `ip link add ${name} up master lan type veth peer name eth0 address ${macOf(name)} netns ${pid}`,
+    );
+    await shell(
+      `ip link set lo up; ip link set eth0 up; ip addr add ${this.address}/24 dev eth0
+      ip route add default via ${GATEWAY}; ${fixNeighbours('eth0')}`,
+      ['nsenter', `--target=${pid}`, '-n'],
+    );
+    this.#initPid = pid;
+    this.docker.start();
+    await until(`Docker responds on ${name}`, WAIT_MS, () => this.containers());
+    this.skein.startIfEnabled();
+  }
+
+  async cutPower(): Promise<void> {
+    const pid = this.#initPid ?? assert.fail(`${this.name} is off`);
+    this.#initPid = undefined;
+    // The cable goes first, so that no peer receives a reset.
+    await shell(`ip link set ${this.name} nomaster`);
+    // The open namespace keeps the cable in existence until it is deleted here.
+    const network = openSync(`/proc/${pid}/ns/net`, 'r');
+    for (const disk of ['skein', 'docker']) shutDown(`/proc/${pid}/root/var/lib/${disk}`);
+    process.kill(pid, 'SIGKILL');
+    await shell(`ip link del ${this.name}`);
+    closeSync(network);
+    await until(`the containers of ${this.name} are gone`, WAIT_MS, () =>
+      removeCgroup(this.#cgroup),
+    );
+    const attached = `for disk in '${this.directory}'/*.ext4; do losetup -j "$disk"; done`;
+    await until(
+      `the disks of ${this.name} are released`,
+      WAIT_MS,
+      async () => (await shell(attached)) === '',
+    );
+  }
+
+  /** Applies `tc qdisc ACTION` to both directions of the host's cable. */
+  async shapeLink(action: 'add' | 'del', discipline = ''): Promise<void> {
+    await shell(`tc qdisc ${action} dev ${this.name} root ${discipline}`);
+    await this.shell(`tc qdisc ${action} dev eth0 root ${discipline}`);
+  }
+}

@@ -1,0 +1,113 @@
+/** What a run records. The checks are functions of this data. All times are from `Date.now()`. */
+export const HOST_NAMES = ['h1', 'h2', 'h3'] as const;
+
+/**
+ * From outside, `port` and `route` reach the web service, and `order` goes through either to the database.
+ * From a container, `vip` reaches the web service, `single` a service with one replica, `name` the DNS
+ * server, and `outbound` a server outside the cluster.
+ */
+export const PATHS = ['port', 'route', 'vip', 'single', 'name', 'outbound', 'order'] as const;
+export type Path = (typeof PATHS)[number];
+
+export const REQUEST_TIMEOUT_MS = 5000;
+
+export type Span = { readonly startMs: number; readonly endMs: number };
+
+/** One request, sent to this host or from a container on it. */
+export type Sample = Span & { readonly host: string; readonly path: Path; readonly error?: string };
+
+/** An acknowledged order. `database` is the start time of the Postgres server that stored it. */
+export type Order = Span & { readonly item: string; readonly database: number };
+
+/** The contents of the database, read after `atMs`. The balances of its accounts must add up to 0. */
+export type Audit = {
+  readonly atMs: number;
+  readonly items: readonly string[];
+  readonly accounts: number;
+  readonly sum: number;
+};
+export const ACCOUNTS = 2000;
+
+/** What a fault or an operation may do to the hosts that it hits. */
+export type Effect = {
+  /** The paths that must keep working at those hosts. */
+  readonly keeps?: readonly Path[];
+  /** The other hosts lose all contact with them. With a quorum, their tasks must be replaced. */
+  readonly isSilent?: boolean;
+  /** They boot again. */
+  readonly reboots?: boolean;
+  /** The operator has asked for it, so it is not listed as a problem. */
+  readonly isPlanned?: boolean;
+};
+
+/** It counts until its step has converged. */
+export type Disturbance = Effect & { readonly startMs: number; readonly hosts: readonly string[] };
+
+/** The hosts on which Docker ran a service's containers during a step. */
+export type Placement = { readonly always: readonly string[]; readonly ever: readonly string[] };
+
+/** What an operation changes. Two operations run together only if they change different things. */
+export type Subject = 'web' | 'single' | 'database' | 'nodes' | 'configs';
+
+export type StepRecord = Span & {
+  readonly text: string;
+  readonly changes: readonly Subject[];
+  readonly disturbances: readonly Disturbance[];
+  readonly placement: Readonly<Record<'web' | 'single' | 'db', Placement>>;
+  /** From the end of a fault until the managers that it hit had caught up with a leader. */
+  readonly followMs: number | undefined;
+};
+
+export type ProblemList = {
+  readonly atMs: number;
+  readonly host: string;
+  readonly problems: readonly {
+    readonly code: string;
+    readonly name: string;
+    readonly reason: string;
+  }[];
+};
+
+/** What was wrong with a command's result, or with the cluster when it should have converged. */
+export type Finding = {
+  readonly atMs: number;
+  readonly what: string;
+  readonly wrong: readonly string[];
+};
+
+export type Observations = {
+  readonly steps: StepRecord[];
+  readonly samples: Sample[];
+  readonly orders: Order[];
+  readonly audits: Audit[];
+  /** The periods whose writes a failover or restore has said that it discards. */
+  readonly statedLosses: Span[];
+  readonly problemLists: ProblemList[];
+  /** The last list of each manager, at most two minutes after the last step. */
+  readonly finalLists: ProblemList[];
+  /** Codes that stay listed by design, because a command has reported that failure. */
+  readonly reportedCodes: string[];
+  /** The names of the objects about which the webhook has received an alert. */
+  readonly alerted: string[];
+  readonly results: Finding[];
+  readonly convergence: Finding[];
+};
+
+export const noObservations = (): Observations => ({
+  steps: [],
+  samples: [],
+  orders: [],
+  audits: [],
+  statedLosses: [],
+  problemLists: [],
+  finalLists: [],
+  reportedCodes: [],
+  alerted: [],
+  results: [],
+  convergence: [],
+});
+
+export type Violation = { readonly atMs: number; readonly text: string };
+
+export const clockTime = (atMs: number): string => new Date(atMs).toISOString().slice(11, 21);
+export const seconds = (ms: number): string => (ms / 1000).toFixed(1);

@@ -1,0 +1,358 @@
+/**
+ * The operations. To add one, add an entry to `OPERATIONS`. Each starts from three active managers and
+ * returns to them, so any step can be left out of a list.
+ */
+import assert from 'node:assert/strict';
+import { randomBytes, X509Certificate } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
+import { until } from '../../support/until.ts';
+import type { Cluster } from './cluster.ts';
+import { FAULTS } from './faults.ts';
+import type { Host } from './lab/host.ts';
+import type { Subject } from './observations.ts';
+import type { StepRun } from './step.ts';
+
+type Scene = {
+  readonly step: StepRun;
+  readonly cluster: Cluster;
+  /** The host that the operation is about, or else the one on which its commands run. */
+  readonly host: Host;
+  /** Another host. */
+  readonly peer: Host;
+};
+
+export type Operation = {
+  readonly changes: readonly Subject[];
+  /** How often it is chosen, relative to the default of 1. */
+  readonly weight?: number;
+  /** The faults that can be combined with it; by default all. */
+  readonly faults?: readonly (keyof typeof FAULTS)[];
+  /** The problems that stay listed by design if one of its commands fails. */
+  readonly leaves?: readonly string[];
+  /** The fault's delay begins when the operation calls `beginFault`, instead of at its start. */
+  readonly prepares?: boolean;
+  readonly run: (scene: Scene) => Promise<unknown>;
+};
+
+const VOLUME = 'shop_pgdata';
+const WAIT_MS = 150_000;
+
+async function assertRelease({ clients }: Cluster, expected: string): Promise<void> {
+  assert.deepEqual([...new Set((await clients.pages()).map(({ release }) => release))], [expected]);
+}
+
+async function assertOrders({ hosts, clients }: Cluster): Promise<void> {
+  await Promise.all(hosts.map((host) => clients.order(host, 'port')));
+}
+
+async function assertManagers(cluster: Cluster, managers: readonly Host[]): Promise<void> {
+  for (const manager of managers) {
+    // The read waits until the manager has applied what was committed before it.
+    await cluster.node(manager, manager);
+    assert.equal(
+      (await cluster.raftStatus(manager)).members.length,
+      managers.length,
+      `the members at ${manager.name}`,
+    );
+  }
+}
+
+const certificate = async (on: Host, name: string): Promise<X509Certificate> =>
+  new X509Certificate(await on.shell(`cat /var/lib/skein/state/certificates/swarm-${name}.crt`));
+
+const scaleTo = (replicas: number): Operation => ({
+  changes: ['web'],
+  weight: 0.5,
+  async run({ step, cluster, host }) {
+    await step.command(host, 'service', 'scale', `shop_web=${replicas}`);
+    await step.claim(`${replicas} replicas run`, async () =>
+      assert.equal((await cluster.containers('shop_web')).length, replicas),
+    );
+  },
+});
+
+async function backUp({ step, host }: Scene): Promise<{ id: string; time: string }> {
+  return JSON.parse(await step.command(host, 'backup', 'create', '--format=json', VOLUME));
+}
+
+async function drain({ step, host, peer }: Scene): Promise<void> {
+  step.disturb([host], { isPlanned: true, keeps: ['port', 'route'] });
+  await step.insist(peer, ['node', 'drain', host.name]);
+}
+
+export const OPERATIONS = {
+  deploy: {
+    changes: ['web'],
+    weight: 2,
+    leaves: ['rolled-back'],
+    async run({ step, cluster, host }) {
+      const release = cluster.uniqueName('release');
+      await step.command(host, ...cluster.release(release));
+      await step.claim('every node serves the new release', () => assertRelease(cluster, release));
+    },
+  },
+  'deploy-broken': {
+    changes: ['web'],
+    async run({ step, cluster, host }) {
+      cluster.seen.reportedCodes.push('rolled-back');
+      const { code } = await step.attempt(host, cluster.release(cluster.uniqueName('broken')));
+      assert.ok(step.isDisturbed ? code !== 0 : code === 5, `the deploy exited with ${code}`);
+      await step.claim('every node serves the previous release', () =>
+        assertRelease(cluster, step.before.release),
+      );
+    },
+  },
+  rollback: {
+    changes: ['web'],
+    leaves: ['rolled-back'],
+    async run({ step, cluster, host }) {
+      await step.command(host, ...cluster.release(cluster.uniqueName('release')));
+      await step.command(host, 'service', 'rollback', 'shop_web');
+      await step.claim('every node serves the previous release', () =>
+        assertRelease(cluster, step.before.release),
+      );
+    },
+  },
+  'scale-up': scaleTo(5),
+  'scale-down': scaleTo(2),
+  restart: {
+    changes: ['web'],
+    leaves: ['rolled-back'],
+    async run({ step, cluster, host }) {
+      await step.command(host, 'service', 'restart', 'shop_web');
+      await step.claim('no node uses an old replica', async () => {
+        const pages = await cluster.clients.pages();
+        assert.deepEqual(
+          pages.filter(({ replica }) => step.before.containers.some(({ id }) => id === replica)),
+          [],
+        );
+      });
+    },
+  },
+  /** Gives the host a replica of the web service and the single replica, so that the next fault hits both. */
+  populate: {
+    changes: ['web', 'single'],
+    weight: 0,
+    async run({ step, cluster, host }) {
+      const moveSingle = async (): Promise<void> => {
+        if ((await cluster.hostOf('shop_single')) === host) return;
+        for (const verb of ['add', 'rm'])
+          await step.command(
+            host,
+            'service',
+            'update',
+            `--constraint-${verb}=node.hostname==${host.name}`,
+            'shop_single',
+          );
+      };
+      await Promise.all([moveSingle(), step.command(host, 'rebalance', 'shop_web')]);
+      await step.claim('the host runs both', async () => {
+        const services = (await host.containers()).map(({ service }) => service);
+        assert.ok(
+          services.includes('shop_web') && services.includes('shop_single'),
+          services.join(', '),
+        );
+      });
+    },
+  },
+  /** Large writes, for which the raft log has to grow. */
+  configs: {
+    changes: ['configs'],
+    async run({ step, cluster, host }) {
+      for (let count = 0; count < 6; count += 1) {
+        const name = cluster.uniqueName('config');
+        const content = randomBytes(200_000).toString('hex');
+        await step.command(host, 'config', 'create', name, cluster.write(name, content));
+        step.afterwards(() =>
+          step.expect(`every manager has ${name}`, async () => {
+            for (const manager of cluster.hosts) {
+              const { configs } = await manager.ask(({ control }, options) =>
+                control.ListConfigs({ filters: { names: [name] } }, options),
+              );
+              assert.ok(
+                Buffer.from(configs[0]?.spec.data ?? []).toString() === content,
+                `it differs at ${manager.name}`,
+              );
+            }
+          }),
+        );
+      }
+    },
+  },
+  drain: {
+    changes: ['nodes', 'database'],
+    leaves: ['move-failed'],
+    async run(scene) {
+      const { step, host, peer } = scene;
+      step.afterwards(() =>
+        step.command(peer, 'node', 'update', '--availability=active', host.name),
+      );
+      await drain(scene);
+      await step.claim('the node runs no container', async () =>
+        assert.deepEqual(await host.containers(), []),
+      );
+    },
+  },
+  move: {
+    changes: ['database'],
+    weight: 2,
+    leaves: ['move-failed'],
+    async run({ step, cluster, host, peer }) {
+      const target = host === step.before.database ? peer : host;
+      await step.command(peer, 'volume', 'move', VOLUME, target.name);
+      await step.claim(`the database takes orders on ${target.name}`, async () => {
+        assert.equal((await cluster.hostOf('shop_db')).name, target.name);
+        await assertOrders(cluster);
+      });
+    },
+  },
+  failover: {
+    changes: ['database', 'nodes'],
+    faults: ['kill-skein', 'kill-docker'],
+    leaves: ['move-failed'],
+    async run({ step, cluster }) {
+      const old = step.before.database;
+      const [manager] = cluster.others(old);
+      await until('the volume has a standby copy', WAIT_MS, async () => {
+        await sleep(1000);
+        const { volumes } = await manager.ask((client, options) =>
+          client.volumes.ListNamedVolumes({}, options),
+        );
+        return volumes.some(({ record }) =>
+          record?.standbys.some(({ directory }) => directory !== ''),
+        );
+      });
+      await step.inject(FAULTS['power-cut'], old, async () => {
+        await until(`${old.name} is down`, WAIT_MS, async () => {
+          await sleep(1000);
+          return (await cluster.node(old, manager))?.status.state === NodeStatusState.DOWN;
+        });
+        step.beginFault();
+        const result = await step.attempt(manager, ['volume', 'failover', '--yes', VOLUME]);
+        const time = /after (\S+Z) /.exec(result.stderr)?.[1];
+        if (time !== undefined) step.statesLoss(Date.parse(time), result);
+        step.require(result, step.hasCompany);
+      });
+      await step.claim('the database has left its host', async () =>
+        assert.notEqual((await cluster.hostOf('shop_db')).name, old.name),
+      );
+    },
+    prepares: true,
+  },
+  backup: {
+    changes: ['database'],
+    leaves: ['backup-failed'],
+    async run(scene) {
+      const { id } = await backUp(scene);
+      scene.step.afterwards(async () => {
+        assert.match(
+          await scene.step.command(scene.peer, 'backup', 'ls', '--format=json', VOLUME),
+          new RegExp(id),
+        );
+      });
+    },
+  },
+  restore: {
+    changes: ['database'],
+    leaves: ['backup-failed', 'move-failed'],
+    async run(scene) {
+      const { step, cluster, host, peer } = scene;
+      const { id, time } = await backUp(scene);
+      const later = await until('an order follows the backup', WAIT_MS, () =>
+        cluster.clients.order(host, 'port'),
+      );
+      step.beginFault();
+      const result = await step.attempt(peer, [
+        'backup',
+        'restore',
+        '--yes',
+        `--id=${id}`,
+        `--to=${host.name}`,
+        VOLUME,
+      ]);
+      step.statesLoss(Date.parse(time), result);
+      step.require(result);
+      await step.claim(`the database runs on ${host.name} with the backup's data`, async () => {
+        assert.equal((await cluster.hostOf('shop_db')).name, host.name);
+        assert.ok(!(await cluster.clients.audit()).items.includes(later), 'it has a later order');
+      });
+    },
+    prepares: true,
+  },
+  demote: {
+    changes: ['nodes', 'configs'],
+    async run({ step, cluster, host, peer }) {
+      await step.insist(peer, ['node', 'demote', host.name]);
+      if (!step.hasCompany)
+        await step.expect('two managers are left', () =>
+          assertManagers(cluster, cluster.others(host)),
+        );
+      await step.insist(peer, ['node', 'promote', host.name]);
+      await step.claim('there are three managers', () => assertManagers(cluster, cluster.hosts));
+    },
+  },
+  'replace-node': {
+    changes: ['nodes', 'database', 'configs'],
+    faults: ['kill-skein', 'kill-docker', 'isolate', 'split-others', 'drop-udp', 'slow-link'],
+    leaves: ['move-failed'],
+    async run(scene) {
+      const { step, cluster, host, peer } = scene;
+      await drain(scene);
+      step.beginFault();
+      await step.insist(peer, ['node', 'demote', host.name]);
+      step.disturb([host], { isPlanned: true });
+      await host.skein.stop();
+      await step.insist(peer, ['node', 'rm', '--force', host.name], /not found/);
+      // The host is set up again, apart from Docker's data.
+      await step.faultEnded;
+      await host.shell('rm -r /var/lib/skein/state; sync -f /var/lib/skein');
+      await host.cutPower();
+      await host.powerOn();
+      await host.shell('docker container prune -f; docker network prune -f');
+      await cluster.join(host, peer);
+      await step.claim('there are three managers', () => assertManagers(cluster, cluster.hosts));
+    },
+    prepares: true,
+  },
+  'rotate-ca': {
+    changes: ['nodes'],
+    async run({ step, cluster, host }) {
+      const old = await certificate(host, 'root-ca');
+      await step.insist(host, ['cluster', 'ca', '--rotate', '--quiet']);
+      await step.claim('no node has a certificate of the old root CA', async () => {
+        for (const each of cluster.hosts)
+          assert.ok(
+            !(await certificate(each, 'node')).verify(old.publicKey),
+            `${each.name} has one`,
+          );
+      });
+    },
+  },
+  'restart-node': {
+    changes: ['nodes'],
+    run: ({ step, host }) => step.inject(FAULTS['stop-skein'], host, () => Promise.resolve()),
+  },
+  /** A run with this operation starts on the last release. */
+  upgrade: {
+    changes: ['nodes'],
+    weight: 0,
+    faults: ['kill-skein', 'slow-link'],
+    async run({ step, cluster, host }) {
+      for (const each of [host, ...cluster.others(host)]) {
+        step.disturb([each], { isPlanned: true });
+        each.binary = cluster.options.binary;
+        await each.skein.restart();
+        await cluster.follows(each);
+        await cluster.converges(`after the upgrade of ${each.name}`);
+      }
+      if (!step.hasCompany)
+        await step.expect('no container has restarted', async () => {
+          assert.deepEqual(
+            new Set((await cluster.containers()).map(({ id }) => id)),
+            new Set(step.before.containers.map(({ id }) => id)),
+          );
+        });
+    },
+  },
+} as const satisfies Record<string, Operation>;

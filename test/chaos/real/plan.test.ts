@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { FAULTS } from './faults.ts';
+import { OPERATIONS } from './operations.ts';
+import { MEASURE, parseStep, planOf, startsOnLastRelease } from './plan.ts';
+
+const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 8));
+
+test('a seed always gives the same steps, and a longer run only adds steps', () => {
+  assert.deepEqual(planOf(7, 20).slice(0, 8), plans[7]);
+  assert.equal(new Set(plans.map(String)).size, plans.length);
+});
+
+test('the seeds and the measurement use every operation and fault', () => {
+  const parts = [...plans.flat(), ...MEASURE].flatMap((text) => parseStep(text).text.split('+'));
+  assert.deepEqual(
+    new Set(parts.map((part) => part.split('@')[0])),
+    new Set(Object.keys({ ...OPERATIONS, ...FAULTS })),
+  );
+});
+
+test('operations run together only if they change different things, and only with faults that they allow', () => {
+  for (const { text, operations, fault } of plans.flat().map(parseStep)) {
+    const changes = operations.flatMap(({ operation }) => operation.changes);
+    assert.equal(new Set(changes).size, changes.length, text);
+    for (const { operation } of operations) {
+      if (fault && operation.faults)
+        assert.ok(
+          operation.faults.some((name) => FAULTS[name] === fault.fault),
+          text,
+        );
+    }
+  }
+});
+
+test('an upgrade is always the first step', () => {
+  assert.ok(plans.some(startsOnLastRelease));
+  assert.ok(!plans.some((plan) => startsOnLastRelease(plan.slice(1))));
+});
+
+test('a step is read from its text', () => {
+  const { operations, fault } = parseStep('deploy@h1+power-cut@leader:3:20');
+  assert.deepEqual(operations, [{ operation: OPERATIONS.deploy, target: 'h1' }]);
+  assert.deepEqual(fault, {
+    fault: FAULTS['power-cut'],
+    target: 'leader',
+    delayMs: 3000,
+    lastsMs: 20_000,
+  });
+  for (const text of [
+    '',
+    'deploy',
+    'deploy@h4',
+    'flood@h1',
+    'isolate@h1:x',
+    'isolate@h1+isolate@h2',
+  ])
+    assert.throws(() => parseStep(text), /cannot read the step/);
+});

@@ -1,0 +1,117 @@
+/**
+ * The steps of a run, chosen by a seed or read from text. `deploy@h1+power-cut@leader:3:20` is one step: a
+ * deploy on h1, and 3 s into it a power cut of the leader for 20 s.
+ */
+import { Dice } from '../../compose/dice.ts';
+import { type Fault, FAULTS } from './faults.ts';
+import { HOST_NAMES } from './observations.ts';
+import { type Operation, OPERATIONS } from './operations.ts';
+
+/** A role means the host that has it when the step starts. */
+const TARGETS: readonly string[] = [...HOST_NAMES, 'leader', 'follower', 'db'];
+
+export type Step = {
+  readonly text: string;
+  readonly operations: readonly { readonly operation: Operation; readonly target: string }[];
+  readonly fault:
+    | {
+        readonly fault: Fault;
+        readonly target: string;
+        readonly delayMs: number;
+        readonly lastsMs: number;
+      }
+    | undefined;
+};
+
+const operations = new Map<string, Operation>(Object.entries(OPERATIONS));
+const faults = new Map<string, Fault>(Object.entries(FAULTS));
+
+/** One fault for each row of the table in docs/high-availability.md. The faults that move no task come first. */
+export const MEASURE: readonly string[] = [
+  'populate@follower',
+  'restart-node@follower',
+  'kill-skein@follower',
+  'split-others@leader:0:15',
+  'power-cut@follower:0:60',
+  'populate@leader',
+  'power-cut@leader:0:30',
+  'populate@follower',
+  'configs@leader+fill-state-disk@follower:0:20',
+  'populate@follower',
+  'power-cut-others@follower:0:15',
+];
+
+/** @throws Error if the text is not a step */
+export function parseStep(text: string): Step {
+  const invalid = (cause: string): Error => new Error(`cannot read the step "${text}": ${cause}`);
+  let step: Step = { text, operations: [], fault: undefined };
+  for (const part of text.split('+')) {
+    const [, name = '', target = '', delay = 0, lasts = 0] =
+      /^([\w-]+)@(\w+)(?::(\d+)(?::(\d+))?)?$/.exec(part) ?? [];
+    if (!TARGETS.includes(target))
+      throw invalid(
+        `expected NAME@HOST[:DELAY[:SECONDS]], where HOST is one of ${TARGETS.join(', ')}`,
+      );
+    const operation = operations.get(name);
+    const fault = faults.get(name);
+    if (operation) step = { ...step, operations: [...step.operations, { operation, target }] };
+    else if (!fault)
+      throw invalid(`${name} is not one of ${[...operations.keys(), ...faults.keys()].join(', ')}`);
+    else if (step.fault) throw invalid('it has two faults');
+    else
+      step = {
+        ...step,
+        fault: { fault, target, delayMs: Number(delay) * 1000, lastsMs: Number(lasts) * 1000 },
+      };
+  }
+  return step;
+}
+
+export const startsOnLastRelease = (steps: readonly string[]): boolean =>
+  steps
+    .flatMap((text) => parseStep(text).operations)
+    .some(({ operation }) => operation === OPERATIONS.upgrade);
+
+function pickWeighted<T extends { readonly weight?: number }>(
+  dice: Dice,
+  entries: readonly [string, T][],
+): [string, T] {
+  return dice.pick(
+    entries.flatMap((entry) => Array.from({ length: 2 * (entry[1].weight ?? 1) }, () => entry)),
+  );
+}
+
+function pickOperations(dice: Dice): [string, Operation][] {
+  if (dice.chance(0.25)) return [];
+  const first = pickWeighted(dice, [...operations]);
+  const unrelated = [...operations].filter(
+    ([, { changes }]) => !changes.some((subject) => first[1].changes.includes(subject)),
+  );
+  return dice.chance(0.35) ? [first, pickWeighted(dice, unrelated)] : [first];
+}
+
+function pickStep(dice: Dice, chosen: readonly [string, Operation][]): string {
+  const parts = chosen.map(([name]) => `${name}@${dice.pick(TARGETS)}`);
+  if (chosen.length === 0 || dice.chance(0.7)) {
+    const allowed = [...faults].filter(([name]) =>
+      chosen.every(([, operation]) => operation.faults?.some((each) => each === name) ?? true),
+    );
+    const [name, { isInstant }] = pickWeighted(dice, allowed);
+    const delay = chosen.length === 0 ? 0 : dice.between(1, 8);
+    // Shorter than a node takes to be down, about as long, and long enough to need an explanation.
+    const lasts = isInstant ? '' : `:${dice.pick([3, 12, 30, 35])}`;
+    parts.push(`${name}@${dice.pick([...TARGETS, 'leader'])}:${delay}${lasts}`);
+  }
+  return parts.join('+');
+}
+
+/** The first steps of a seed. A larger count only adds steps. */
+export function planOf(seed: number, count: number): string[] {
+  const dice = new Dice(seed);
+  return Array.from({ length: count }, (_, index) =>
+    pickStep(
+      dice,
+      index === 0 && dice.chance(0.2) ? [['upgrade', OPERATIONS.upgrade]] : pickOperations(dice),
+    ),
+  );
+}

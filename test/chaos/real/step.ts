@@ -1,0 +1,298 @@
+/** Runs one step: its operations and its fault together, then the wait for convergence and the checks of the results. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Finished } from '../../support/run.ts';
+import { until } from '../../support/until.ts';
+import type { Container } from './checks/convergence.ts';
+import type { Cluster } from './cluster.ts';
+import type { Fault } from './faults.ts';
+import type { Host } from './lab/host.ts';
+import {
+  type Disturbance,
+  type Effect,
+  HOST_NAMES,
+  type Placement,
+  type Subject,
+} from './observations.ts';
+import type { Step } from './plan.ts';
+
+const WATCH_MS = 3000;
+const RETRY_MS = 120_000;
+
+/** Ends an operation whose command has failed for a good reason. */
+class Interrupted extends Error {}
+
+type Action = () => Promise<unknown>;
+type Before = {
+  readonly leader: Host;
+  readonly database: Host;
+  readonly release: string;
+  readonly containers: readonly Container[];
+};
+
+/** Returns what is wrong. */
+async function errorsOf(action: Action): Promise<string[]> {
+  try {
+    await action();
+    return [];
+  } catch (error) {
+    if (error instanceof Interrupted) return [];
+    const cause =
+      error instanceof Error && error.cause instanceof Error ? ` (${error.cause.message})` : '';
+    return [`${String(error)}${cause}`.replaceAll(/\s+/g, ' ')];
+  }
+}
+
+export class StepRun {
+  readonly before: Before;
+  readonly changes: readonly Subject[];
+  readonly faultEnded: Promise<void>;
+  readonly #cluster: Cluster;
+  readonly #step: Step;
+  readonly #prepared = Promise.withResolvers<void>();
+  readonly #disturbances: Disturbance[] = [];
+  readonly #censuses: (readonly Container[])[];
+  readonly #claims: Action[] = [];
+  readonly #afterwards: Action[] = [];
+  readonly #openLosses: number[] = [];
+  #hasFaultBegun = false;
+  #hasConverged = false;
+  #followMs: number | undefined;
+
+  /** Resolves with false if the cluster has not converged, so that no further step makes sense. */
+  static async run(cluster: Cluster, step: Step): Promise<boolean> {
+    const before = await until('the state before the step can be read', RETRY_MS, async () => ({
+      leader: await cluster.leader(),
+      database: await cluster.hostOf('shop_db'),
+      release: (
+        await cluster.clients.request<{ release: string }>(cluster.host('h1'), 'port', 'GET /')
+      ).release,
+      containers: await cluster.containers(),
+    }));
+    cluster.log(`STEP ${step.text}`);
+    cluster.log(
+      `${before.leader.name} leads; ${before.containers.map(({ host, service }) => `${host}:${service}`).join(' ')}`,
+    );
+    return new StepRun(cluster, step, before).#run();
+  }
+
+  private constructor(cluster: Cluster, step: Step, before: Before) {
+    this.#cluster = cluster;
+    this.#step = step;
+    this.before = before;
+    this.changes = step.operations.flatMap(({ operation }) => operation.changes);
+    this.#censuses = [before.containers];
+    this.faultEnded = this.#runFault();
+  }
+
+  /** Whether the step has more than one operation or fault. */
+  get hasCompany(): boolean {
+    return this.#step.operations.length > 1 || this.#step.fault !== undefined;
+  }
+
+  /** Whether a fault or the other operation may make a command fail. */
+  get isDisturbed(): boolean {
+    if (this.#hasConverged) return false;
+    // An operation on a node can take away the manager or the tasks that the other one uses.
+    const interfere = this.#step.operations.length > 1 && this.changes.includes('nodes');
+    return this.#hasFaultBegun || interfere;
+  }
+
+  disturb(hosts: readonly Host[], effect: Effect): void {
+    this.#disturbances.push({
+      ...effect,
+      startMs: Date.now(),
+      hosts: hosts.map(({ name }) => name),
+    });
+  }
+
+  beginFault(): void {
+    this.#prepared.resolve();
+  }
+
+  async inject(fault: Fault, host: Host, lasts: Action): Promise<void> {
+    const cluster = this.#cluster;
+    const others = cluster.others(host);
+    const hit = { host: [host], others, all: cluster.hosts }[fault.hits ?? 'host'];
+    this.disturb(hit, fault);
+    cluster.log(`the fault begins on ${hit.map(({ name }) => name).join(', ')}`);
+    await fault.run({ step: this, host, others, lasts });
+    cluster.log('the fault has ended');
+    if (!fault.isSilent || this.changes.includes('nodes')) return;
+    const endMs = Date.now();
+    await this.expect('the managers return', () =>
+      Promise.all(hit.map((each) => cluster.follows(each))),
+    );
+    this.#followMs = Date.now() - endMs;
+  }
+
+  /** Runs a command, whatever its exit code. */
+  async attempt(host: Host, args: readonly string[]): Promise<Finished> {
+    const line = `${host.name}: skein ${args.join(' ')}`;
+    this.#cluster.log(line);
+    const result = await host.command(...args);
+    this.#cluster.log(
+      `${line}: exit code ${result.code}\n${result.stdout}${result.stderr}`
+        .trim()
+        .replaceAll('\n', '\n    '),
+    );
+    if (result.code !== 0)
+      this.#cluster.seen.reportedCodes.push(
+        ...this.#step.operations.flatMap(({ operation }) => operation.leaves ?? []),
+      );
+    return result;
+  }
+
+  /** Ends the operation if the command has failed. That is a violation unless it may fail. */
+  require({ code, stderr }: Finished, mayFail = this.isDisturbed): void {
+    if (code !== 0)
+      throw mayFail
+        ? new Interrupted()
+        : new Error(`exit code ${code} without a fault: ${stderr.slice(-400)}`);
+  }
+
+  /** Runs a command that may fail only in a disturbed step, and returns its output. */
+  async command(host: Host, ...args: readonly string[]): Promise<string> {
+    const result = await this.attempt(host, args);
+    this.require(result);
+    return result.stdout;
+  }
+
+  /** Repeats a command after the fault, as an operator would. @param done the error if an earlier attempt took effect */
+  async insist(host: Host, args: readonly string[], done?: RegExp): Promise<void> {
+    let result = await this.attempt(host, args);
+    if (result.code !== 0 && this.#hasFaultBegun) await this.faultEnded;
+    const deadline = Date.now() + RETRY_MS;
+    while (result.code !== 0 && this.isDisturbed && Date.now() < deadline) {
+      await sleep(5000);
+      result = await this.attempt(host, args);
+      if (done?.test(result.stderr)) return;
+    }
+    this.require(result, false);
+  }
+
+  /** Records a violation if `verify` throws. */
+  async expect(what: string, verify: Action): Promise<void> {
+    const wrong = await errorsOf(verify);
+    this.#cluster.seen.results.push({ atMs: Date.now(), what: `expected that ${what}`, wrong });
+  }
+
+  /** Checks what an exit code has promised: at once unless a fault is in the way, and again after convergence. */
+  async claim(what: string, verify: Action): Promise<void> {
+    this.#claims.push(() => this.expect(what, verify));
+    if (this.isDisturbed || this.#disturbances.some(({ isPlanned }) => !isPlanned)) return;
+    const wrong = await errorsOf(verify);
+    if (!this.isDisturbed)
+      this.#cluster.seen.results.push({
+        atMs: Date.now(),
+        what: `expected at the command's exit that ${what}`,
+        wrong,
+      });
+  }
+
+  /** Runs `action` when the cluster has converged and the claims are checked. */
+  afterwards(action: Action): void {
+    this.#afterwards.push(action);
+  }
+
+  /** A command has said that it discards the writes since `startMs`. If it has failed, its operation may still continue. */
+  statesLoss(startMs: number, { code }: Finished): void {
+    if (code === 0) this.#cluster.seen.statedLosses.push({ startMs, endMs: Date.now() });
+    else this.#openLosses.push(startMs);
+  }
+
+  #hostOf(target: string): Host {
+    const { leader, database } = this.before;
+    const roles: Record<string, Host> = {
+      leader,
+      db: database,
+      follower: this.#cluster.others(leader)[0],
+    };
+    return roles[target] ?? this.#cluster.host(target);
+  }
+
+  async #runFault(): Promise<void> {
+    if (this.#step.fault === undefined) return;
+    const { fault, target, delayMs, lastsMs } = this.#step.fault;
+    if (this.#step.operations.some(({ operation }) => operation.prepares))
+      await this.#prepared.promise;
+    await sleep(delayMs);
+    this.#hasFaultBegun = true;
+    await this.inject(fault, this.#hostOf(target), () => sleep(lastsMs));
+  }
+
+  async #runOperations(): Promise<void> {
+    const cluster = this.#cluster;
+    await Promise.all(
+      this.#step.operations.map(({ operation, target }) => {
+        const host = this.#hostOf(target);
+        return this.expect('the operation succeeds', () =>
+          operation.run({ step: this, cluster, host, peer: cluster.others(host)[0] }),
+        );
+      }),
+    );
+    this.beginFault();
+  }
+
+  async #watch(): Promise<void> {
+    const cluster = this.#cluster;
+    const lastFailure = cluster.seen.samples.findLast(({ error }) => error !== undefined);
+    const isFailing = Date.now() - (lastFailure?.endMs ?? 0) < 2 * WATCH_MS;
+    const [containers] = await Promise.all([
+      cluster.visibleContainers(),
+      isFailing && cluster.problemLists(),
+    ]);
+    this.#censuses.push(containers);
+  }
+
+  #placementOf(name: string): Placement {
+    const runsOn = (host: string) => (census: readonly Container[]) =>
+      census.some((each) => each.host === host && each.service === name);
+    return {
+      always: HOST_NAMES.filter((host) => this.#censuses.every(runsOn(host))),
+      ever: HOST_NAMES.filter((host) => this.#censuses.some(runsOn(host))),
+    };
+  }
+
+  async #finish(): Promise<boolean> {
+    const cluster = this.#cluster;
+    this.#hasConverged = await cluster.converges('not converged after two minutes');
+    cluster.seen.statedLosses.push(
+      ...this.#openLosses.map((startMs) => ({ startMs, endMs: Date.now() })),
+    );
+    await cluster.problemLists();
+    if (!this.#hasConverged) return false;
+    for (const claim of this.#claims) await claim();
+    await this.expect('the orders can be read', () =>
+      until('the database responds', RETRY_MS, () => cluster.clients.audit()),
+    );
+    for (const action of this.#afterwards) await this.expect('the operation ends', action);
+    return (
+      this.#afterwards.length === 0 ||
+      cluster.converges('not converged two minutes after the last command')
+    );
+  }
+
+  async #run(): Promise<boolean> {
+    const startMs = Date.now();
+    const watch = setInterval(() => void this.#watch(), WATCH_MS);
+    try {
+      await Promise.all([this.#runOperations(), this.faultEnded]);
+      return await this.#finish();
+    } finally {
+      clearInterval(watch);
+      this.#cluster.seen.steps.push({
+        text: this.#step.text,
+        startMs,
+        endMs: Date.now(),
+        changes: this.changes,
+        disturbances: this.#disturbances,
+        followMs: this.#followMs,
+        placement: {
+          web: this.#placementOf('shop_web'),
+          single: this.#placementOf('shop_single'),
+          db: this.#placementOf('shop_db'),
+        },
+      });
+    }
+  }
+}

@@ -1,0 +1,73 @@
+/** `npm run chaos -- --real`. docs/contributing/chaos.md describes the flags. */
+import { randomInt } from 'node:crypto';
+import { parseArgs } from 'node:util';
+import { TEST_BINARY } from '../../test/support/skein-command.ts';
+import { buildBinary, lastRelease } from '../../test/chaos/real/lab/cache.ts';
+import { MEASURE, planOf, startsOnLastRelease } from '../../test/chaos/real/plan.ts';
+import { realChaosRun, whyNoRealChaos } from '../../test/chaos/real/run.ts';
+
+/** More than a run can finish. */
+const STEPS_PER_MINUTE = 12;
+
+const { values } = parseArgs({
+  options: {
+    real: { type: 'boolean' },
+    seed: { type: 'string', default: String(randomInt(1, 1e9)) },
+    seeds: { type: 'string', default: '1' },
+    jobs: { type: 'string', default: '1' },
+    minutes: { type: 'string', default: '5' },
+    steps: { type: 'string' },
+    measure: { type: 'boolean', default: false },
+    'keep-logs': { type: 'boolean', default: false },
+  },
+});
+
+function numberOf(flag: 'seed' | 'seeds' | 'jobs' | 'minutes'): number {
+  const value = Number(values[flag]);
+  if (value > 0 && (flag === 'minutes' ? Number.isFinite(value) : Number.isSafeInteger(value)))
+    return value;
+  throw new Error(
+    `cannot use --${flag} ${values[flag]}: expected a positive ${flag === 'minutes' ? 'number' : 'integer'}`,
+  );
+}
+
+const minutes = numberOf('minutes');
+const jobs = numberOf('jobs');
+const given = values.steps?.split(',') ?? (values.measure ? MEASURE : undefined);
+const seeds = Array.from({ length: numberOf('seeds') }, (_, index) => numberOf('seed') + index);
+const runs = given
+  ? [{ name: 'steps', steps: given }]
+  : seeds.map((seed) => ({
+      name: `seed-${seed}`,
+      minutes,
+      steps: planOf(seed, Math.ceil(minutes * STEPS_PER_MINUTE)),
+    }));
+
+const obstacle = whyNoRealChaos();
+if (obstacle !== undefined) throw new Error(`cannot start the hosts: ${obstacle}`);
+if (runs.some(({ steps }) => startsOnLastRelease(steps))) await lastRelease();
+const shared = {
+  binary: TEST_BINARY ?? (await buildBinary()),
+  periodMs: values.measure ? 250 : 1500,
+  keepsLogs: values['keep-logs'],
+};
+
+const queue = runs.values();
+const failed: string[] = [];
+async function work(): Promise<void> {
+  for (const run of queue) {
+    console.log(`${run.name}: starting the hosts`);
+    const { hasPassed, report } = await realChaosRun({
+      ...run,
+      ...shared,
+      onStep: (line) => console.log(`${run.name}: ${line}`),
+    });
+    console.log(`\n${report}\n`);
+    if (!hasPassed) failed.push(run.name);
+  }
+}
+await Promise.all(Array.from({ length: jobs }, work));
+console.log(
+  failed.length === 0 ? `PASSED: ${runs.length} of ${runs.length}` : `FAILED: ${failed.join(', ')}`,
+);
+if (failed.length > 0) process.exitCode = 1;
