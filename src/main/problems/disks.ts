@@ -23,7 +23,7 @@ const spaceOf = (disk: Disk): string =>
 /** @param disks directories with the same figures, which are described as one disk */
 function describe([space, disks]: [string, Disk[]]): string {
   const docker = disks.find(({ kind }) => kind === 'docker');
-  const effect = docker?.full === true ? ', so the node takes no new tasks' : '';
+  const effect = disks.some(({ full }) => full === true) ? ', so the node takes no new tasks' : '';
   const advice =
     docker === undefined
       ? 'delete other files on that disk, enlarge it, or lower --log-store'

@@ -194,7 +194,7 @@ test("[PRB11] a disk that a node announces is listed soon, with its own advice a
   await lab.write((tx) => tx.nodes.update(Node.create({ ...tx.nodes.get('a'), description })));
   assert.match(
     await lab.after(6000),
-    /state directory \/state has 0% free \(0 B of 300.0 MiB\); delete other files[^;]*$/,
+    /state directory \/state has 0% free \(0 B of 300.0 MiB\), so the node takes no new tasks; delete other files[^;]*$/,
   );
   assert.equal(millisOf(lab.list?.problems[0]?.since), sinceMs);
 });

@@ -10,7 +10,7 @@ import {
   NODE_LABEL_PREFIX,
   parseConstraints,
 } from '../model/constraints.ts';
-import { isDockerDiskFull } from '../model/disk-space.ts';
+import { hasFullDisk } from '../model/disk-space.ts';
 import { engineOutageOf } from '../model/engine-outage.ts';
 import { HOST_ACCESS_CONSTRAINT } from '../model/host-access.ts';
 import { hasPlugin, pluginsNeededBy } from '../model/plugins.ts';
@@ -162,8 +162,8 @@ function referenceTo(node: Node, all: readonly Node[]): string {
 }
 
 function fullDisks(nodes: readonly Node[]): PlacementCause | undefined {
-  if (!nodes.every((node) => isDockerDiskFull(pluginsOf(node)))) return undefined;
-  const detail = `free space in Docker's data root on ${nodeNames(nodes)}`;
+  if (!nodes.every((node) => hasFullDisk(pluginsOf(node)))) return undefined;
+  const detail = `free disk space on ${nodeNames(nodes)}`;
   return { code: 'no-suitable-node', detail, command: skeinCommand('top', '--nodes') };
 }
 

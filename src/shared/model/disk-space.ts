@@ -17,5 +17,6 @@ export const diskPlugin = (disk: { readonly kind: string; readonly full: boolean
   name: `${disk.kind} ${disk.full ? 'full' : 'low'}`,
 });
 
-export const isDockerDiskFull = (plugins: readonly Plugin[] | undefined): boolean =>
-  plugins?.some(({ type, name }) => type === DISK_PLUGIN && name === 'docker full') ?? false;
+/** A new task needs space in the state directory as well as in Docker's data root. */
+export const hasFullDisk = (plugins: readonly Plugin[] | undefined): boolean =>
+  plugins?.some(({ type, name }) => type === DISK_PLUGIN && name.endsWith(' full')) ?? false;

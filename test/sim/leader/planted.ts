@@ -118,7 +118,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-without-delay': {
     what: 'the second slot of an update does not wait for its delay',
-    seed: 131,
+    seed: 142,
     file: LEDGER,
     changes: [
       {

@@ -13,7 +13,7 @@ import { hasPlugin } from '../../../shared/model/plugins.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
-import { isDockerDiskFull } from '../../../shared/model/disk-space.ts';
+import { hasFullDisk } from '../../../shared/model/disk-space.ts';
 
 /** What is left of a node, and how many active tasks of the service are on it. */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
@@ -122,8 +122,8 @@ export const FILTERS = [
     asks: 'node',
     // Failing next to its data is better for a task than starting without it.
     passes: ({ plugins, subject }, { dataNode }) =>
-      !isDockerDiskFull(plugins) || subject.id === dataNode,
-    describe: (nodes) => `no disk space for Docker on ${nodes}`,
+      !hasFullDisk(plugins) || subject.id === dataNode,
+    describe: (nodes) => `no disk space on ${nodes}`,
   },
 ] as const satisfies readonly (Row<'node', NodeFacts> | Row<'rest', Rest>)[];
 

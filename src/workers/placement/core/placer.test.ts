@@ -771,14 +771,14 @@ test('[PL18] other tasks of the service avoid nothing, and any number of retries
 
 const withDisk = (name: string): NodeFacts => nodeFacts({ plugins: [{ type: 'Disk', name }] });
 
-test('[PL82] a node without space for Docker takes tasks again when it has some', () => {
+test('[PL82] a node without disk space takes tasks again when it has some', () => {
   const full = withDisk('docker full');
-  assert.equal(outcome({}, [full, withDisk('state full')]), 1);
+  assert.equal(outcome({}, [full, withDisk('state full'), withDisk('state low')]), 2);
   assert.equal(outcome({ dataNode: full.subject.id }, [full]), 0);
   const bench = new Bench([full]);
   bench.confirm(bench.shape(), 0);
   bench.place(bench.shape());
-  const reason = 'no disk space for Docker on 1 node';
+  const reason = 'no disk space on 1 node';
   assert.deepEqual(bench.explain(), [reason, `no suitable node (${reason})`]);
   bench.node(0, withDisk('docker low'));
   assert.deepEqual(bench.decide(), [0, 0]);

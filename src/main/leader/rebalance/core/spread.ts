@@ -19,7 +19,7 @@ import { canGetStoredImages } from '../../../../shared/model/stored-images.ts';
 import { hasPlugin } from '../../../../shared/model/plugins.ts';
 import { type Preference, preferenceOf } from '../../../../shared/model/preferences.ts';
 import { add, type Host } from './host.ts';
-import { isDockerDiskFull } from '../../../../shared/model/disk-space.ts';
+import { hasFullDisk } from '../../../../shared/model/disk-space.ts';
 
 export type PlacedTask = { readonly id: string; readonly slot: number; readonly host: Host };
 
@@ -151,7 +151,7 @@ export class Spread {
     const { facts } = to;
     return (
       to.hasRoom(profile) &&
-      !isDockerDiskFull(facts.plugins) &&
+      !hasFullDisk(facts.plugins) &&
       (profile.replicasMax === 0 || (this.#onHost.get(to) ?? 0) < profile.replicasMax) &&
       matchesConstraints(this.#constraints, facts.subject) &&
       hasPlatform(facts, profile) &&

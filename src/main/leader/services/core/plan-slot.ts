@@ -24,7 +24,7 @@ import {
 import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
 import { type SlotVolumes } from './volume-wait.ts';
 import { missingVolumeOf, taskCause } from '../../../../shared/model/task-cause.ts';
-import { isDockerDiskFull } from '../../../../shared/model/disk-space.ts';
+import { hasFullDisk } from '../../../../shared/model/disk-space.ts';
 
 /** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;
@@ -332,7 +332,7 @@ const isDataOutOfReach = ({ volumes }: Pick<Slot, 'volumes'>): boolean =>
 
 /** Stopping such a task makes no room for its replacement. */
 const isOldOnFullDisk = ({ old, nodeOf }: Sorted): boolean =>
-  old !== undefined && isDockerDiskFull(nodeOf(old)?.description?.engine?.plugins);
+  old !== undefined && hasFullDisk(nodeOf(old)?.description?.engine?.plugins);
 
 /** Sets or clears the obstacle in a READY task's error. */
 const reportObstacle = (
