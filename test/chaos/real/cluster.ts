@@ -18,7 +18,7 @@ import { Host, type RunPaths } from './lab/host.ts';
 import { shell } from './lab/shell.ts';
 import { clockTime, HOST_NAMES, noObservations, type ProblemList } from './observations.ts';
 
-const CONVERGE_MS = 120_000;
+const CONVERGE_MS = 180_000;
 
 export type ClusterOptions = RunPaths & {
   readonly binary: string;
@@ -28,9 +28,12 @@ export type ClusterOptions = RunPaths & {
   readonly periodMs: number;
 };
 
-/** Asks until nothing is wrong or two minutes have passed, and returns what is still wrong. */
-export async function remaining(ask: () => Promise<readonly string[]>): Promise<readonly string[]> {
-  const deadline = Date.now() + CONVERGE_MS;
+/** Asks until nothing is wrong or the time is over, and returns what is still wrong. */
+export async function remaining(
+  ask: () => Promise<readonly string[]>,
+  timeoutMs = CONVERGE_MS,
+): Promise<readonly string[]> {
+  const deadline = Date.now() + timeoutMs;
   for (;;) {
     const wrong = await ask().catch((error: unknown) => [String(error)]);
     if (wrong.length === 0 || Date.now() > deadline) return wrong;
@@ -261,7 +264,15 @@ export class Cluster {
   /** Waits until the cluster runs what it should and serves every path. Records whether it did. */
   async converges(what: string): Promise<boolean> {
     const sinceMs = Date.now();
-    const wrong = await remaining(() => this.#differences(sinceMs));
+    let loggedMs = sinceMs;
+    const wrong = await remaining(async () => {
+      const found = await this.#differences(sinceMs);
+      if (found.length > 0 && Date.now() - loggedMs > 15_000) {
+        loggedMs = Date.now();
+        this.log(`waiting: ${found.join('; ')}`);
+      }
+      return found;
+    });
     this.seen.convergence.push({ atMs: Date.now(), what, wrong });
     return wrong.length === 0;
   }

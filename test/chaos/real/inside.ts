@@ -14,6 +14,8 @@ import type { InsideOptions } from './run.ts';
 import { StepRun } from './step.ts';
 import { violationsOf } from './checks/verdict.ts';
 
+const RESOLVE_MS = 120_000;
+
 const options: InsideOptions = JSON.parse(process.argv[2] ?? '');
 assert.equal(process.ppid, 1, 'cannot run outside a namespace; use npm run chaos -- --real');
 joinCgroup(options.cgroup);
@@ -37,7 +39,7 @@ async function runSteps(): Promise<boolean> {
     return lists.length < cluster.hosts.length
       ? ['no list']
       : unresolved(lists, seen.reportedCodes);
-  });
+  }, RESOLVE_MS);
   assert.equal(seen.finalLists.length, cluster.hosts.length, 'every manager lists its problems');
   return true;
 }

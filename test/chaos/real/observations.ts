@@ -54,8 +54,8 @@ export type StepRecord = Span & {
   readonly changes: readonly Subject[];
   readonly disturbances: readonly Disturbance[];
   readonly placement: Readonly<Record<'web' | 'single' | 'db', Placement>>;
-  /** From the end of a fault until the managers that it hit had caught up with a leader. */
-  readonly followMs: number | undefined;
+  /** From the end of a fault until the managers that it hit responded, and until they had caught up with a leader. */
+  readonly rejoin: { readonly respondMs: number; readonly followMs: number } | undefined;
 };
 
 export type ProblemList = {

@@ -103,7 +103,10 @@ function logExcerpts(logs: string, atMs: number): string[] {
           const time = /"level":[4-6]0,"time":(\d+)/.exec(line)?.[1];
           return Number(time) <= atMs + 20_000;
         });
-      return [`-- ${basename(file)}`, ...lines.slice(-6).map((line) => line.slice(0, 300))];
+      const distinct = new Map(
+        lines.slice(-30).map((line) => [/"msg":.*/.exec(line)?.[0], line.slice(0, 400)]),
+      );
+      return [`-- ${basename(file)}`, ...[...distinct.values()].slice(-5)];
     });
 }
 

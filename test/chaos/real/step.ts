@@ -11,6 +11,7 @@ import {
   type Effect,
   HOST_NAMES,
   type Placement,
+  type StepRecord,
   type Subject,
 } from './observations.ts';
 import type { Step } from './plan.ts';
@@ -56,7 +57,7 @@ export class StepRun {
   readonly #openLosses: number[] = [];
   #hasFaultBegun = false;
   #hasConverged = false;
-  #followMs: number | undefined;
+  #rejoin: StepRecord['rejoin'];
 
   /** Resolves with false if the cluster has not converged, so that no further step makes sense. */
   static async run(cluster: Cluster, step: Step): Promise<boolean> {
@@ -119,10 +120,15 @@ export class StepRun {
     cluster.log('the fault has ended');
     if (!fault.isSilent || this.changes.includes('nodes')) return;
     const endMs = Date.now();
-    await this.expect('the managers return', () =>
-      Promise.all(hit.map((each) => cluster.follows(each))),
-    );
-    this.#followMs = Date.now() - endMs;
+    await this.expect('the managers return', async () => {
+      await until('they respond', RETRY_MS, async () => {
+        await sleep(200);
+        return Promise.all(hit.map((each) => cluster.raftStatus(each)));
+      });
+      const respondMs = Date.now() - endMs;
+      await Promise.all(hit.map((each) => cluster.follows(each)));
+      this.#rejoin = { respondMs, followMs: Date.now() - endMs };
+    });
   }
 
   /** Runs a command, whatever its exit code. */
@@ -255,7 +261,7 @@ export class StepRun {
 
   async #finish(): Promise<boolean> {
     const cluster = this.#cluster;
-    this.#hasConverged = await cluster.converges('not converged after two minutes');
+    this.#hasConverged = await cluster.converges('not converged');
     cluster.seen.statedLosses.push(
       ...this.#openLosses.map((startMs) => ({ startMs, endMs: Date.now() })),
     );
@@ -267,8 +273,7 @@ export class StepRun {
     );
     for (const action of this.#afterwards) await this.expect('the operation ends', action);
     return (
-      this.#afterwards.length === 0 ||
-      cluster.converges('not converged two minutes after the last command')
+      this.#afterwards.length === 0 || cluster.converges('not converged after the last command')
     );
   }
 
@@ -286,7 +291,7 @@ export class StepRun {
         endMs: Date.now(),
         changes: this.changes,
         disturbances: this.#disturbances,
-        followMs: this.#followMs,
+        rejoin: this.#rejoin,
         placement: {
           web: this.#placementOf('shop_web'),
           single: this.#placementOf('shop_single'),

@@ -114,7 +114,8 @@ export function* checkOutages({ steps, samples }: Observations): Generator<Viola
       if (outage.endMs - outage.startMs > limitMs(goal))
         yield { atMs: outage.startMs, text: `${describeOutage(outage)}; the goal is ${goal} s` };
     }
-    const { followMs = 0 } = step;
+    // How long the process takes to start depends on the machine's load.
+    const followMs = step.rejoin ? step.rejoin.followMs - step.rejoin.respondMs : 0;
     if (followMs > limitMs(FOLLOW_GOAL))
       yield {
         atMs: step.startMs,

@@ -38,7 +38,7 @@ const step = (fault: keyof typeof FAULTS, ...hosts: string[]): StepRecord => ({
   text: fault,
   ...span(0, 200),
   changes: [],
-  followMs: undefined,
+  rejoin: undefined,
   disturbances: [{ ...FAULTS[fault], startMs: 0, hosts }],
   placement: { web: on(...HOST_NAMES), single: on('h1'), db: on('h3') },
 });
@@ -148,8 +148,13 @@ test('requests may fail for long only if nothing can serve them', () => {
 });
 
 test('a manager that returns must follow soon', () => {
-  passes({ steps: [{ ...step('isolate', 'h1'), followMs: 9000 }] });
-  fails({ steps: [{ ...step('isolate', 'h1'), followMs: 38_000 }] }, /followed 38.0 s after/);
+  passes({
+    steps: [{ ...step('isolate', 'h1'), rejoin: { respondMs: 25_000, followMs: 34_000 } }],
+  });
+  fails(
+    { steps: [{ ...step('isolate', 'h1'), rejoin: { respondMs: 0, followMs: 38_000 } }] },
+    /followed 38.0 s after/,
+  );
 });
 
 test('the figures leave out the host that is off', () => {

@@ -55,7 +55,7 @@ function cellOf(samples: readonly Sample[], periodMs: number): string {
 }
 
 export function figuresOf({ steps, samples }: Observations, periodMs: number): string {
-  const header = ['step', ...PATHS, 'follows'];
+  const header = ['step', ...PATHS, 'responds', 'follows'];
   const rows = steps.map((step) => {
     const fromMs = step.disturbances[0]?.startMs ?? 0;
     const judged = judgedSamples(step, samples).filter(({ endMs }) => endMs >= fromMs);
@@ -65,7 +65,11 @@ export function figuresOf({ steps, samples }: Observations, periodMs: number): s
         periodMs,
       ),
     );
-    return [step.text, ...cells, step.followMs === undefined ? '-' : seconds(step.followMs)];
+    return [
+      step.text,
+      ...cells,
+      ...(step.rejoin ? [step.rejoin.respondMs, step.rejoin.followMs].map(seconds) : []),
+    ];
   });
   const table = [header, ...rows];
   const widths = header.map((_, column) =>
