@@ -268,6 +268,16 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     await until('more packets of the removed node', TIMEOUT_MS, () => capturedFrom(two) > sent);
   });
 
+  test('[NODE43] when it learns of its removal, it deletes its WireGuard key', async () => {
+    assert.notEqual(await wg(two, 'public-key'), '');
+    two.worker.start();
+    await until(
+      'the port is closed',
+      TIMEOUT_MS,
+      () => !run('nsenter', ...two.namespace.prefix.slice(1), 'ss', '-Hlun').includes(':7948'),
+    );
+  });
+
   test('[TUN3] the capture has payloads of the plain network, and none of the encrypted one', async () => {
     assert.equal(tcpdump?.exitCode, null, 'tcpdump has captured until now');
     tcpdump.kill('SIGINT');

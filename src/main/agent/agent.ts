@@ -156,6 +156,12 @@ export class Agent {
     if (ids.size === 0) await this.#sendFarewell('depart');
   }
 
+  /** Takes the place of `run` on a node that was removed. Tasks are stopped but not removed, so their data stays. */
+  retire(): Promise<void> {
+    this.stop();
+    return this.#assignments.shutDown();
+  }
+
   /** Tells a manager why the node stops; once that is done the agent stops. Tasks keep running. */
   announceStop(reason: StopReason): Promise<void> {
     return this.#sendFarewell(reason);

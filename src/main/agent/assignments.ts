@@ -8,6 +8,7 @@ import {
   type AssignmentsMessage,
 } from '../../shared/wire/gen/dispatcher.ts';
 import { Task, type Config, type Secret } from '../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { TaskThreads } from './tasks.ts';
 import type { Dependencies } from './dependencies.ts';
 import type { TaskStorage } from './task-database.ts';
@@ -123,13 +124,17 @@ export class Assignments {
       const named = new Set(sorted.tasks.map((task) => task.id));
       sorted.removedTasks.push(...this.#database.ids().filter((id) => !named.has(id)));
     }
-    await this.#database.assign(sorted.tasks);
-    const stored = sorted.tasks.map(({ id, ...rest }) => {
+    await this.#assign(sorted.tasks);
+    await this.#remove(sorted.removedTasks);
+  }
+
+  async #assign(tasks: readonly Task[]): Promise<void> {
+    await this.#database.assign(tasks);
+    const stored = tasks.map(({ id, ...rest }) => {
       const bytes = this.#database.get(id) ?? Task.encode({ id, ...rest });
       return { id, bytes };
     });
     if (stored.length > 0) await this.#controllers.assign(stored);
-    await this.#remove(sorted.removedTasks);
   }
 
   #applyDependencies(sorted: Sorted, complete: boolean): void {
@@ -154,6 +159,16 @@ export class Assignments {
     for (const id of ids) this.#onRemove(id);
     await this.#database.remove(ids);
     this.#controllers.remove(ids);
+  }
+
+  /** Stops all tasks without removing them. */
+  shutDown(): Promise<void> {
+    const desiredState = TaskState.SHUTDOWN;
+    return this.#next(() =>
+      this.#assign(
+        Array.from(this.#database.all(), ({ bytes }) => ({ ...Task.decode(bytes), desiredState })),
+      ),
+    );
   }
 
   /** Stops and removes all tasks and their secrets, and accepts no more assignments. */

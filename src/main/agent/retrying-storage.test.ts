@@ -41,6 +41,12 @@ test('[AGT13] what a full disk does not take is told once, and is there when it 
     disk.isFull = true;
     await storage.setStatuses([{ taskId: 'old', status }]);
     await storage.remove(['gone']);
+    const desiredState = TaskState.SHUTDOWN;
+    await storage.assign([Task.create({ id: 'old', desiredState })]);
+    assert.partialDeepStrictEqual(Task.decode(storage.get('old') ?? assert.fail()), {
+      desiredState,
+      status: { state: TaskState.RUNNING },
+    });
     const assigned = storage.assign([Task.create({ id: 'new' })]);
     assert.equal(storage.status('old')?.state, TaskState.RUNNING);
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -50,6 +56,7 @@ test('[AGT13] what a full disk does not take is told once, and is there when it 
     while (disk.has('gone')) await new Promise((resolve) => setTimeout(resolve, 5));
     assert.deepEqual(disk.ids(), ['new', 'old']);
     assert.equal(disk.status('old')?.state, TaskState.RUNNING);
+    assert.equal(Task.decode(disk.get('old') ?? assert.fail()).desiredState, desiredState);
     assert.deepEqual(printed, [
       'cannot write to the task database; retrying',
       'task database writes succeed again',

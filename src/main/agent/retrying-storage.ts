@@ -1,9 +1,9 @@
 /**
  * Task storage that tolerates a temporarily full disk. A failed write is logged once and retried.
- * Only assignments wait for the retry; removals and status reports continue.
+ * Only new tasks wait for the retry; changes to known tasks, removals and status reports continue.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Task } from '../../shared/wire/gen/objects.ts';
+import { Task } from '../../shared/wire/gen/objects.ts';
 import type { TaskStatus } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import type { StatusUpdate } from './tasks.ts';
@@ -17,6 +17,8 @@ export class RetryingStorage implements TaskStorage {
   readonly #retryMs: number;
   /** Each task's newest status that is not on disk yet. */
   readonly #statuses = new Map<string, TaskStatus>();
+  /** Known tasks whose newest version is not on disk yet. The manager sends them again after a restart. */
+  readonly #tasks = new Map<string, Task>();
   readonly #removed = new Set<string>();
   #isFailing = false;
   #retrying = false;
@@ -36,7 +38,9 @@ export class RetryingStorage implements TaskStorage {
   }
 
   get(id: string): Uint8Array | undefined {
-    return this.#storage.get(id);
+    const task = this.#tasks.get(id);
+    if (task === undefined) return this.#storage.get(id);
+    return Task.encode({ ...task, status: this.status(id) ?? task.status });
   }
 
   status(id: string): TaskStatus | undefined {
@@ -47,9 +51,17 @@ export class RetryingStorage implements TaskStorage {
     return this.#storage.all();
   }
 
-  /** Resolves when the tasks are on disk, however long that takes. */
+  /** Resolves when the new tasks are on disk, however long that takes. */
   async assign(tasks: readonly Task[]): Promise<void> {
-    while (!(await this.#isDone(() => this.#storage.assign(tasks)))) await this.#pause();
+    for (const { id } of tasks) this.#tasks.delete(id);
+    while (!(await this.#isDone(() => this.#storage.assign(tasks)))) {
+      if (tasks.every(({ id }) => this.has(id))) {
+        for (const task of tasks) this.#tasks.set(task.id, task);
+        void this.#retry();
+        return;
+      }
+      await this.#pause();
+    }
   }
 
   /** Resolves after one attempt; a failed write is retried in the background. */
@@ -59,21 +71,30 @@ export class RetryingStorage implements TaskStorage {
   }
 
   async remove(ids: readonly string[]): Promise<void> {
-    for (const id of ids) this.#removed.add(id);
+    for (const id of ids) {
+      this.#removed.add(id);
+      this.#tasks.delete(id);
+    }
     await this.#settle();
   }
 
   async #settle(): Promise<void> {
     const statuses = [...this.#statuses].map(([taskId, status]) => ({ taskId, status }));
     const removed = [...this.#removed];
+    const tasks = [...this.#tasks.values()];
     const isDone = await this.#isDone(async () => {
-      await this.#storage.setStatuses(statuses);
+      // Both are queued at once, so that neither can overwrite a later write.
+      await Promise.all([
+        tasks.length > 0 ? this.#storage.assign(tasks) : undefined,
+        this.#storage.setStatuses(statuses),
+      ]);
       await this.#storage.remove(removed);
     });
     if (!isDone) {
       void this.#retry();
       return;
     }
+    for (const task of tasks) if (this.#tasks.get(task.id) === task) this.#tasks.delete(task.id);
     for (const id of removed) this.#removed.delete(id);
     for (const { taskId, status } of statuses) {
       if (this.#statuses.get(taskId) === status) this.#statuses.delete(taskId);

@@ -64,6 +64,7 @@ export class ManagerCommand extends Command {
       offer: offerOf(flags),
       mesh: meshSettingsOf(flags),
       manager: managerSettingsOf(flags),
+      optionsFile: '/etc/default/skein-manager',
       log,
       skein: commandName(launcherOf(this.config.root)),
     });

@@ -66,6 +66,7 @@ export class WorkerCommand extends Command {
       mesh: meshSettingsOf(flags),
       // Used only while the cluster makes this node a manager.
       manager: managerSettingsOf(flags),
+      optionsFile: '/etc/default/skein-worker',
       log,
       skein: commandName(launcherOf(this.config.root)),
     });

@@ -1,5 +1,5 @@
 /** What a node says while it runs: JSON lines for programs, sentences on a terminal. */
-import { type Logger, pino } from 'pino';
+import { type DestinationStream, type Logger, pino } from 'pino';
 import { RpcError } from '../../shared/rpc/errors.ts';
 import { singleLine } from '../cli/terminal-text.ts';
 import { paint, type Terminal } from '../cli/terminal.ts';
@@ -38,6 +38,25 @@ export const errorRecord = (error: Error): unknown =>
     ? { type: 'RpcError', message: error.message, name: error.name, code: error.code }
     : pino.stdSerializers.err(error);
 
+/** Drops the lines that cannot be written, as on a full disk, and logs their number when it can. */
+function lossyDestination(dest: number): DestinationStream {
+  let stream: DestinationStream | undefined;
+  let lost = 0;
+  // A stream that has failed would keep every later line in memory.
+  const discard = (): void => void (stream = undefined);
+  const isWritten = (text: string): boolean => {
+    (stream ??= pino.destination({ dest, sync: true }).on('error', discard)).write(text);
+    return stream !== undefined;
+  };
+  const gap = (): string => {
+    const msg = 'could not write some lines of the daemon log';
+    return `\n${JSON.stringify({ level: pino.levels.values['warn'], time: Date.now(), lost, msg })}\n`;
+  };
+  return {
+    write: (line) => void (lost = isWritten(lost > 0 ? gap() + line : line) ? 0 : lost + 1),
+  };
+}
+
 /** On stderr. Node's own warnings come with it; those of features that it tries out concern nobody here. */
 export function daemonLog(level: string, terminal: Terminal): Logger {
   const log = pino(
@@ -48,7 +67,7 @@ export function daemonLog(level: string, terminal: Terminal): Logger {
     },
     process.stderr.isTTY
       ? { write: (line: string) => terminal.err(sentence(line, terminal)) }
-      : pino.destination({ dest: 2, sync: true }),
+      : lossyDestination(2),
   );
   process.removeAllListeners('warning').on('warning', (error) => {
     log[error.name === 'ExperimentalWarning' ? 'debug' : 'warn']({ error }, 'Node.js warning');

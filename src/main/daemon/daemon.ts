@@ -5,6 +5,7 @@ import type { Logger } from 'pino';
 import { realEnv } from '../env.ts';
 import { Node, type NodeOptions } from '../node/node.ts';
 import { makeStateDir } from '../node/state-lock.ts';
+import { endIfLingering, killAfter } from './exit.ts';
 import { returnFreeMemory } from './free-memory.ts';
 import { tuneGarbageCollector } from './garbage-collector.ts';
 import { DescriptorWatch } from '../kit/descriptors.ts';
@@ -22,6 +23,10 @@ export type DaemonOptions = Omit<
   /** How `skein` is typed here. */
   readonly skein: string;
 };
+
+/** A clean stop may wait for a demotion, for tasks to end and for workers to learn new addresses. */
+const STOP_TIMEOUT_MS = { clean: 180_000, failed: 20_000 } as const;
+const LINGER_MS = 15_000;
 
 /**
  * Resolves, after a clean stop, with the exit code. SIGINT ends the node's tasks too; SIGTERM leaves them
@@ -43,10 +48,12 @@ export async function runDaemon({ log, skein, ...options }: DaemonOptions): Prom
   using systemd = new Systemd(process.env, log);
   returnFreeMemory(log);
   using watches = new DisposableStack();
+  watches.defer(() => endIfLingering(LINGER_MS, log));
   watches.use(new DescriptorWatch(log));
   watches.use(new MemoryWatch(log));
   const onFatal = (error: unknown): void => {
     log.fatal({ err: error }, 'fatal error; stopping this node');
+    killAfter(STOP_TIMEOUT_MS.failed, log);
     end('failed');
   };
   const onLeave = (): void => end('forget');
@@ -69,6 +76,7 @@ export async function runDaemon({ log, skein, ...options }: DaemonOptions): Prom
   flushCompileCache();
   tuneGarbageCollector(log);
   const why = await ended;
+  killAfter(STOP_TIMEOUT_MS.clean, log);
   systemd.stopping();
   process.off('SIGINT', onInterrupt);
   process.off('SIGTERM', onTerminate);
@@ -81,13 +89,15 @@ export async function runDaemon({ log, skein, ...options }: DaemonOptions): Prom
 
 /** Says that the node serves, to whoever started it. */
 function greet(
-  { nodeId, manager }: Node,
+  { nodeId, manager, problem }: Node,
   { stateDir, manager: { controlSocket: socket } }: Pick<DaemonOptions, 'stateDir' | 'manager'>,
   { systemd, skein }: { readonly systemd: Systemd; readonly skein: string },
 ): void {
   const address = manager?.address;
   const role = address === undefined ? 'worker' : `manager at ${address}`;
-  systemd.ready(`node ${nodeId}, ${role}`);
-  if (!process.stderr.isTTY) return;
+  systemd.ready(
+    `node ${nodeId}, ${problem === undefined ? role : 'started with a problem; see its log'}`,
+  );
+  if (!process.stderr.isTTY || problem !== undefined) return;
   processTerminal().err(welcome({ nodeId, address, socket, stateDir, skein }));
 }

@@ -1,6 +1,7 @@
 /** What a failed write or open says to an operator: which file, and what is the matter with its disk. */
 import { statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { isDiskFull } from '../../shared/kit/why.ts';
 
 /** Less free than this, and a write that failed did so for want of room: LMDB calls that an I/O error. */
 const ROOM_BYTES_MIN = 1024 * 1024;
@@ -34,3 +35,8 @@ export function diskError(path: string, cause: unknown): DiskError {
   const why = known ?? (isFull(path) ? 'the disk is full' : text);
   return new DiskError(`cannot write ${path}: ${why}`, { cause });
 }
+
+/** Like `isDiskFull`, and also for a `DiskError`. */
+export const lacksSpace = (error: unknown): boolean =>
+  isDiskFull(error) ||
+  (error instanceof DiskError && /: the disk (is full|quota is exceeded)$/.test(error.message));

@@ -79,6 +79,8 @@ export type ComponentContext = {
   readonly httpListener?: (() => GetListenerResponse) | undefined;
   /** The tasks that should run on this node and do not, with the causes. */
   readonly stoppedTasks?: (() => readonly string[]) | undefined;
+  /** The message about an address that this host no longer has. */
+  readonly lostAddress?: (() => string | undefined) | undefined;
   readonly pluginDirectories?: readonly string[] | undefined;
   /** With the host's clock, which certificates use. */
   readonly env: Env;

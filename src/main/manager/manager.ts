@@ -64,6 +64,8 @@ export type ManagerOptions = {
   readonly httpListener?: (() => GetListenerResponse) | undefined;
   /** The tasks that should run on this node and do not, with the causes. */
   readonly stoppedTasks?: (() => readonly string[]) | undefined;
+  /** The message about an address that this host no longer has. */
+  readonly lostAddress?: (() => string | undefined) | undefined;
   readonly tickMs: number;
   /** In ticks; those of the raft core when not given. */
   readonly raft?: { readonly heartbeatTicks: number; readonly electionTicks: number };
@@ -75,7 +77,7 @@ export type ManagerOptions = {
   readonly onLeave: () => void;
   /** The group goes on without this manager: it is to be stopped. May be told more than once. */
   readonly onRemoved: () => void;
-  /** Nothing can be promised any more: the process must end. */
+  /** The manager cannot continue, and must be stopped. */
   readonly onFatal: (error: unknown) => void;
 };
 
@@ -368,7 +370,7 @@ export class Manager {
 
   /** So that nobody has to find out by himself, while this manager lets its calls end, that it leads no more. */
   async #leaveToOthers(): Promise<void> {
-    if (!this.#group.driver.leading || this.#group.isAlone) return;
+    if (this.#failure !== undefined || !this.#group.driver.leading || this.#group.isAlone) return;
     try {
       await this.handOver(AbortSignal.timeout(HANDOVER_MS));
     } catch (error) {

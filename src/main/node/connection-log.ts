@@ -6,7 +6,7 @@ import { Role } from '../rpc/authorise.ts';
 /** A shorter gap, such as an election or a renewed session, is not logged. */
 const QUIET_MS = 2000;
 
-const JOIN_AGAIN =
+export const JOIN_AGAIN =
   'run "skein leave" on this host, then start the node with --join-addr and a current --join-token';
 
 const WARNINGS = {

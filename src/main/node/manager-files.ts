@@ -20,6 +20,7 @@ import type { Log } from '../log.ts';
 import { DecryptError } from '../raft/log/cipher.ts';
 import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { JOIN_AGAIN, REMEDY } from '../raft/log/remedy.ts';
+import { Reserve } from '../raft/log/reserve.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Lock, type LockOptions } from './lock.ts';
 import {
@@ -173,6 +174,10 @@ export class ManagerFiles {
 
   get imagesDirectory(): string {
     return blobsDirectory(this.#stateDir);
+  }
+
+  reserve(log: Log): Reserve {
+    return new Reserve(this.#directory, log);
   }
 
   /** Replaces the key of an open log. */

@@ -1,23 +1,31 @@
 /**
  * Runs a node's manager: starts it when the certificate has the manager role, stops it when the role changes or the
- * raft group removes it, and then wipes its files (NODE10).
+ * raft group removes it, and then wipes its files (NODE10). After a fatal error it stops the manager, and starts it
+ * again when it can (NODE40).
  *
  * Events only set a flag, and a single loop acts on it. The agent's tasks are not affected.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { abortable } from '../../shared/kit/abortable.ts';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { Peer } from '../../shared/wire/gen/types.ts';
 import { REMOTES, type Remotes } from '../agent/core/remotes.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
+import { DamagedFileError } from '../kit/damaged-file.ts';
+import { lacksSpace } from '../kit/disk-error.ts';
+import { PermanentError } from '../kit/permanent-error.ts';
 import { WakeFlag } from '../kit/wake-flag.ts';
 import type { Log } from '../log.ts';
 import type { Manager, ManagerOptions } from '../manager/manager.ts';
+import type { Reserve } from '../raft/log/reserve.ts';
 import { Role } from '../rpc/authorise.ts';
+import type { DataKeyRotation } from './data-key.ts';
 import type { ConsoleSettings } from './http/console-listener.ts';
 import type { DockerApiSettings } from './http/docker-api.ts';
 import type { ManagerFiles, OpenLog } from './manager-files.ts';
+import { REMOVED } from './removal.ts';
 import { listenAsWorker } from './worker-socket.ts';
 import type { GetListenerResponse } from '../../shared/wire/gen/console.ts';
 
@@ -44,6 +52,7 @@ export type ManagerSettings = {
 const ROLE_CHANGE_MS = 16_000;
 /** The backoff after a failed start. */
 const RESTART = { firstMs: 2000, maxMs: 60_000 } as const;
+const STOP_TIMEOUT_MS = 30_000;
 
 export type ManagerPartOptions = {
   readonly security: SecurityContext;
@@ -56,23 +65,38 @@ export type ManagerPartOptions = {
   readonly httpListener?: (() => GetListenerResponse) | undefined;
   /** The tasks that should run on this node and do not, with the causes. */
   readonly stoppedTasks?: (() => readonly string[]) | undefined;
+  /** The message about an address that this host no longer has. */
+  readonly lostAddress?: (() => string | undefined) | undefined;
   /** Used only when bootstrapping a cluster. */
   readonly availability: NodeSpecAvailability;
   readonly env: Env;
   readonly log: Log;
   /** Requests a new certificate, to learn the node's current role. */
   readonly renew: () => void;
-  /** Called when the manager has started or stopped. */
+  /** Called when the manager has started or stopped, or `problem` has changed. */
   readonly onChange: () => void;
   /** Called for an authorized local request to leave the cluster. */
   readonly onLeave: () => void;
   /** The volumes whose only copy is on this node. */
   readonly heldVolumes?: () => Promise<readonly string[]>;
+  /** Rewords the error of a failed start. */
+  readonly explain: (error: unknown) => unknown;
+  /** Called if the manager cannot be stopped, so that the process must exit. */
   readonly onFatal: (error: unknown) => void;
 };
 
 /** A started manager. `stop` also stops the components that use its log. */
 type Running = { readonly manager: Manager; readonly stop: () => Promise<void> };
+
+const asError = (error: unknown): Error =>
+  error instanceof Error ? error : new Error(String(error));
+
+function problemText(failure: Error): string {
+  const text = `this node's manager has stopped: ${failure.message}`;
+  if (failure instanceof PermanentError) return text;
+  const fix = lacksSpace(failure) ? ' once you free space on that disk' : '';
+  return `${text}. Its tasks, ports and routes keep working; the manager restarts by itself${fix}`;
+}
 
 export class ManagerPart {
   readonly #options: ManagerPartOptions;
@@ -86,10 +110,20 @@ export class ManagerPart {
   /** Aborted when the desired role is manager again after the raft group has removed the node. */
   #wantedAgain = new AbortController();
   #failures = 0;
+  /** The fatal error of the latest manager, which may still be starting or running. */
+  #fatal: Error | undefined;
+  /** Why a member of the raft group has no manager. */
+  #failure: Error | undefined;
+  #startedAtMs = 0;
+  #retry: NodeJS.Timeout | undefined;
+  /** The cluster has removed the whole node. */
+  #isRetired = false;
+  readonly #reserve: Reserve;
   #supervising: Promise<void> | undefined;
 
   constructor(options: ManagerPartOptions) {
     this.#options = options;
+    this.#reserve = options.files.reserve(options.log);
   }
 
   /** The manager, while it runs. */
@@ -97,13 +131,37 @@ export class ManagerPart {
     return this.#running?.manager;
   }
 
+  /** Why this node has no manager, unless it is an ordinary worker. */
+  get problem(): string | undefined {
+    return this.#isRetired ? REMOVED : this.#failure && problemText(this.#failure);
+  }
+
   get #role(): Role {
     return this.#options.security.identity.role;
   }
 
+  /** Like `start`, for an existing member. A full disk or a fatal error does not keep the rest of the node from starting. */
+  async resume(opened: OpenLog): Promise<void> {
+    try {
+      await this.start(opened);
+    } catch (error) {
+      const maySurvive = this.#fatal !== undefined || lacksSpace(error);
+      if (!maySurvive || error instanceof DamagedFileError) throw error;
+      this.#setFailure(this.#fatal ?? asError(error));
+    }
+  }
+
+  /** Stops the manager permanently and wipes its files, because the cluster has removed the node. */
+  retire(): void {
+    this.#isRetired = true;
+    this.#failure = undefined;
+    this.#wantedAgain.abort();
+    this.#flag.set();
+  }
+
   /** Starts the manager on an open log. If that fails, it cleans up and rejects. */
   async start(opened: OpenLog): Promise<void> {
-    const { security, files, remotes, settings, availability, env, log } = this.#options;
+    const { security, files, settings, availability, env, log } = this.#options;
     const { log: raftLog, joins, bootstrapped } = opened;
     this.#removed = false;
     if (raftLog.repaired > 0) {
@@ -116,6 +174,7 @@ export class ManagerPart {
     const manager = await Manager.open({
       ...settings,
       stoppedTasks: this.#options.stoppedTasks,
+      lostAddress: this.#options.lostAddress,
       httpListener: this.#options.httpListener,
       security,
       raftLog,
@@ -132,7 +191,10 @@ export class ManagerPart {
       log,
       onRemoved: () => this.#onRemoved(),
       onLeave: this.#options.onLeave,
-      onFatal: this.#options.onFatal,
+      onFatal: (error) => {
+        this.#fatal ??= asError(error);
+        this.#flag.set();
+      },
     });
     this.#starting = manager;
     // The promotion may be reverted while this manager waits to be admitted.
@@ -145,12 +207,20 @@ export class ManagerPart {
       await this.#closeSocket();
       await manager.start();
     } catch (error) {
-      await manager.stop();
-      throw error;
+      await this.#halt(manager);
+      throw this.#options.explain(error);
     } finally {
       unwatch();
       this.#starting = undefined;
     }
+    this.#started(manager, rotation);
+  }
+
+  #started(manager: Manager, rotation: DataKeyRotation): void {
+    const { files, remotes, log } = this.#options;
+    this.#failure = undefined;
+    this.#startedAtMs = performance.now();
+    this.#reserve.start();
     const lock = files.lock(manager.store, rotation, log);
     lock.start();
     this.#running = {
@@ -159,6 +229,7 @@ export class ManagerPart {
         const unlocked = lock.stop();
         await rotation.stop();
         await unlocked;
+        await this.#reserve.stop();
         await manager.stop();
       },
     };
@@ -183,6 +254,7 @@ export class ManagerPart {
     this.#stopping.abort(new Error('this node is stopping'));
     await this.#starting?.stop();
     await this.#supervising;
+    clearTimeout(this.#retry);
     await this.#running?.manager.dispensable();
     await this.#running?.stop();
     await this.#closeSocket();
@@ -193,7 +265,15 @@ export class ManagerPart {
     const { settings, security, log, onLeave, heldVolumes } = this.#options;
     const path = settings.controlSocket;
     try {
-      this.#socket ??= await listenAsWorker({ path, security, log, onLeave, heldVolumes });
+      this.#socket ??= await listenAsWorker({
+        path,
+        security,
+        log,
+        onLeave,
+        heldVolumes,
+        refusal: () => this.problem,
+        isMember: () => this.#failure !== undefined,
+      });
     } catch (error) {
       log.info({ error, path }, 'cannot open the control socket of this worker');
     }
@@ -242,7 +322,7 @@ export class ManagerPart {
 
   /** Never rejects. */
   async #supervise(): Promise<void> {
-    const { log, onFatal } = this.#options;
+    const { log } = this.#options;
     const { signal } = this.#stopping;
     while (!signal.aborted) {
       try {
@@ -250,31 +330,78 @@ export class ManagerPart {
         await this.#act();
       } catch (error) {
         if (signal.aborted) return;
-        log.error({ error }, "cannot stop this node's manager cleanly");
-        onFatal(error);
-        return;
+        log.error({ error }, "cannot update the files of this node's manager; retrying");
+        await this.#openSocket();
+        this.#markLater(backoffMs(RESTART, this.#failures++));
       }
     }
   }
 
   async #act(): Promise<void> {
-    const isManager = this.#role === Role.MANAGER;
-    if (this.#running === undefined) {
-      if (isManager) await this.#tryStart();
-      else await this.#options.files.settle(this.#role);
-      if (this.#running === undefined) await this.#openSocket();
-    } else if (this.#removed || !isManager) await this.#end(this.#running);
+    const { files } = this.#options;
+    const isManager = this.#role === Role.MANAGER && !this.#isRetired;
+    if (this.#running !== undefined) {
+      if (this.#removed || !isManager) await this.#end(this.#running);
+      else if (this.#fatal !== undefined) await this.#fail(this.#running, this.#fatal);
+      return;
+    }
+    if (!isManager) {
+      this.#setFailure(undefined);
+      await (this.#role === Role.MANAGER ? files.wipe(this.#role) : files.settle(this.#role));
+    } else if (await this.#mayStart()) await this.#tryStart();
+    if (this.manager === undefined) await this.#openSocket();
+  }
+
+  async #mayStart(): Promise<boolean> {
+    if (this.#failure === undefined) return true;
+    if (this.#failure instanceof PermanentError || this.#retry !== undefined) return false;
+    if (await this.#reserve.makeRoom()) return true;
+    this.#markLater(RESTART.firstMs);
+    return false;
+  }
+
+  #setFailure(error: Error | undefined): void {
+    if (error?.message === this.#failure?.message) return;
+    this.#failure = error;
+    if (error !== undefined)
+      this.#options.log.error({ error }, `fatal error; ${problemText(error)}`);
+    this.#options.onChange();
+  }
+
+  /** Stops the manager after a fatal error, and keeps its files. */
+  async #fail(running: Running, error: Error): Promise<void> {
+    this.#running = undefined;
+    this.#setFailure(error);
+    await this.#halt(running);
+    await this.#openSocket();
+    if (performance.now() - this.#startedAtMs > RESTART.maxMs) this.#failures = 0;
+    this.#markLater(backoffMs(RESTART, this.#failures++));
+  }
+
+  /** A stop that throws has still closed everything. After one that hangs, the log must not be opened again. */
+  async #halt(manager: Pick<Running, 'stop'>): Promise<void> {
+    const { log, onFatal } = this.#options;
+    const timeout = AbortSignal.timeout(STOP_TIMEOUT_MS);
+    try {
+      await abortable(manager.stop(), timeout);
+    } catch (error) {
+      if (error !== this.#fatal) log.warn({ error }, "cannot stop this node's manager cleanly");
+      if (!timeout.aborted) return;
+      this.#stopping.abort(error);
+      onFatal(error);
+      throw error;
+    }
   }
 
   /** Starts the manager, or schedules a retry. */
   async #tryStart(): Promise<void> {
     const { files, log } = this.#options;
+    this.#fatal = undefined;
     try {
       await files.settle(this.#role);
       const opened = await files.open();
       if (opened === undefined) throw new Error('the raft log has no member record');
       await this.start(opened);
-      this.#failures = 0;
       log.info({ node: this.#nodeId }, 'this node is now a manager');
       // The role may have changed during the start.
       this.#flag.set();
@@ -284,7 +411,9 @@ export class ManagerPart {
         this.#flag.set();
         return;
       }
-      log.error({ error }, 'cannot start as a manager after promotion; retrying');
+      if (this.#failure === undefined)
+        log.error({ error }, 'cannot start as a manager after promotion; retrying');
+      else this.#setFailure(this.#fatal ?? asError(error));
       this.#markLater(backoffMs(RESTART, this.#failures++));
     }
   }
@@ -292,11 +421,12 @@ export class ManagerPart {
   /** Stops the manager after a demotion or its removal from the raft group. */
   async #end(running: Running): Promise<void> {
     const { remotes, files, onChange, log } = this.#options;
-    const removed = this.#removed;
+    const removed = this.#removed && !this.#isRetired;
+    this.#failures = 0;
     this.#running = undefined;
     remotes.forget(this.#nodeId);
     onChange();
-    await running.stop();
+    await this.#halt(running);
     await files.wipe(this.#role);
     if (this.#role === Role.MANAGER && removed) await this.#untilWorker();
     if (this.#role === Role.WORKER) log.info({ node: this.#nodeId }, 'this node is now a worker');
@@ -334,8 +464,10 @@ export class ManagerPart {
   }
 
   #markLater(afterMs: number): void {
-    const { signal } = this.#stopping;
-    const marked = sleep(afterMs, undefined, { signal }).then(() => this.#flag.set());
-    marked.catch(() => undefined); // the node is stopping
+    clearTimeout(this.#retry);
+    this.#retry = setTimeout(() => {
+      this.#retry = undefined;
+      this.#flag.set();
+    }, afterMs);
   }
 }

@@ -8,6 +8,7 @@ import { hostPort } from '../../shared/kit/host-port.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import type { NodeState } from '../../shared/lanes/http.ts';
 import type { MeshStop } from '../../shared/lanes/mesh.ts';
+import { ADDRESS_LOST_PLUGIN, MANAGER_STOPPED_PLUGIN } from '../../shared/model/node-faults.ts';
 import type { StopReason } from '../../shared/model/node-status.ts';
 import type { Node as NodeObject } from '../../shared/wire/gen/objects.ts';
 import type { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
@@ -33,6 +34,7 @@ import type { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
 import type { Telemetry } from '../telemetry/thread.ts';
 import { Channel, type ChannelTarget } from '../rpc/client.ts';
+import { AddressWatch, type UsedAddress } from './address-watch.ts';
 import { StartAvailability } from './availability.ts';
 import { ClockBehindError, waitForClock } from './clock-wait.ts';
 import { removeContainerSockets } from './container-sockets/container-sockets.ts';
@@ -47,12 +49,13 @@ import { DockerApi } from './http/docker-api.ts';
 import { HttpThread } from './http/http-thread.ts';
 import { loadIdentity } from './identity-files.ts';
 import { headersOnRenewal, ManagerFiles, type OpenLog } from './manager-files.ts';
-import type { LocalManager } from './http/thread-calls.ts';
+import { type LocalManager, refusingManager } from './http/thread-calls.ts';
 import { untilUnlocked } from './locked-socket.ts';
 import { ManagerPart, type ManagerSettings } from './manager-part.ts';
 import type { MeshSettings } from '../mesh/node.ts';
 import type { NodeOffer } from './offer.ts';
 import { readPeers, writePeers } from './peers-file.ts';
+import { isRemovedAt, provesRemoval, recordRemoval, REMOVED, wasRemoved } from './removal.ts';
 import { lockStateDir, makeStateDir } from './state-lock.ts';
 import { loadTaskKey, taskKeyHeaders } from './task-key.ts';
 import { WorkerPart } from './worker-part.ts';
@@ -83,6 +86,9 @@ export type NodeOptions = {
   readonly manager: ManagerSettings;
   readonly env: Env;
   readonly log: Log;
+  /** The file with the flags of the packaged service, for messages. */
+  readonly optionsFile?: string;
+  /** Called if the process must exit. A fatal error of the manager only stops the manager. */
   readonly onFatal: (error: unknown) => void;
   /** Called if the node is locked. It starts once it receives the unlock key on its control socket. */
   readonly onLocked?: () => void;
@@ -110,6 +116,10 @@ export class Node {
   readonly #files: ManagerFiles;
   readonly #roles = new RoleWatch();
   readonly #availability: StartAvailability;
+  readonly #addresses: AddressWatch;
+  #isRemoved = false;
+  /** Resolves when a node that has learned of its removal has replaced its worker part. */
+  #retiring: Promise<void> | undefined;
   #isLocked = false;
   #whileLocked: LocalManager | undefined;
   #part: ManagerPart | undefined;
@@ -131,9 +141,20 @@ export class Node {
       hasExecutor: executor !== undefined,
       log,
     });
+    this.#addresses = new AddressWatch({
+      addresses: () => this.#usedAddresses(),
+      optionsFile: options.optionsFile,
+      onChange: () => this.#worker?.agent?.reconnect(),
+      log,
+    });
     const thread = (this.#http = new HttpThread({
       node: () => this.#state(),
-      manager: () => this.manager ?? this.#whileLocked,
+      manager: () => {
+        const problem = this.#part?.problem;
+        return problem === undefined
+          ? (this.manager ?? this.#whileLocked)
+          : refusingManager(problem);
+      },
       engineSockets: () => this.dockerApi?.engineSockets ?? [],
       log,
     }));
@@ -192,6 +213,11 @@ export class Node {
     return this.#part?.manager;
   }
 
+  /** Why this node has no manager, unless it is an ordinary worker. */
+  get problem(): string | undefined {
+    return this.#part?.problem;
+  }
+
   /** The controller threads: for counters, and for tests that kill them. */
   get controllers(): TaskThreads | undefined {
     return this.#worker?.controllers;
@@ -228,6 +254,18 @@ export class Node {
     };
   }
 
+  get #listenAddress(): UsedAddress {
+    return { host: this.#options.manager.listen.host, flag: '--listen-remote-api' };
+  }
+
+  #usedAddresses(): readonly UsedAddress[] {
+    const { manager, mesh } = this.#options;
+    const ofMesh = mesh === undefined ? [] : [{ host: mesh.listen.host, flag: '--listen-mesh' }];
+    if (this.#identity.identity.role !== Role.MANAGER) return ofMesh;
+    const advertised = { host: manager.advertise.host, flag: '--advertise-remote-api' };
+    return [this.#listenAddress, { ...advertised, mayBeForwarded: true }, ...ofMesh];
+  }
+
   readonly #stateChanged = (): void => {
     this.#http.nodeChanged();
     this.console?.roleChanged();
@@ -246,11 +284,14 @@ export class Node {
     if (this.#security === undefined && named !== undefined) {
       this.#security = await this.#join(named, expired);
     }
+    this.#isRemoved = this.#security !== undefined && wasRemoved(stateDir, this.nodeId);
     await this.#startManager();
+    await this.#components.start(this.#addresses);
     if (this.console !== undefined) await this.#components.start(this.console);
     if (this.manager !== undefined) await this.#availability.applyIfNew(this.manager, this.nodeId);
     const taskKey = await loadTaskKey(this.#keys);
-    await this.#startRenewer(taskKey);
+    if (this.#isRemoved) this.#announceRemoval();
+    else await this.#startRenewer(taskKey);
     // The expired certificate's key was reused, so replace it soon.
     if (expired !== undefined) this.#renewer?.force();
     await this.#startWorker(taskKey, isNewNode, await this.#startSockets());
@@ -331,7 +372,7 @@ export class Node {
     const { env, log, manager: settings, availability, onFatal } = this.#options;
     const isManager = this.#security === undefined || this.#identity.identity.role === Role.MANAGER;
     let opened: OpenLog | undefined;
-    if (isManager) {
+    if (isManager && !this.#isRemoved) {
       opened = await this.#files.open();
       if (opened === undefined) {
         const { security, ...bootstrapped } = await this.#files.found(env);
@@ -347,6 +388,8 @@ export class Node {
       joinAddress: this.#options.join?.address,
       settings,
       stoppedTasks: () => this.#worker?.reboot?.stoppedTasks() ?? [],
+      lostAddress: () => this.#addresses.problem,
+      explain: (error) => this.#addresses.explain(error, this.#listenAddress),
       httpListener: this.console?.describe,
       availability,
       env,
@@ -359,15 +402,18 @@ export class Node {
         this.#stateChanged();
       },
       onLeave: () => this.#options.onLeave?.(),
-      heldVolumes: async () => (await this.#worker?.volumes?.held()) ?? [],
+      heldVolumes: async () =>
+        this.#isRemoved ? [] : ((await this.#worker?.volumes?.held()) ?? []),
       onFatal,
     });
     this.#part = part;
     await this.#components.start({ name: 'manager', stop: () => part.stop() });
     if (opened === undefined) return;
     // A former member may have been demoted, which only its agent can learn, so it rejoins in the background.
-    const wasRemoved = opened.joins && (await this.#files.raftIdsHeld()).size > 0;
-    await (wasRemoved ? opened.log[Symbol.asyncDispose]() : part.start(opened));
+    const wasMember = opened.joins && (await this.#files.raftIdsHeld()).size > 0;
+    if (wasMember) await opened.log[Symbol.asyncDispose]();
+    else if (opened.joins || opened.bootstrapped !== undefined) await part.start(opened);
+    else await part.resume(opened);
   }
 
   /** Applies `--force-new-cluster`, if given. Closes the log if that is refused. */
@@ -400,7 +446,10 @@ export class Node {
 
   /** How to reach a manager: this node's own by its socket, others by their address. */
   #target(peer: Peer | undefined): ChannelTarget {
-    if (this.manager !== undefined) {
+    // The leader cannot reach a manager that has lost its address, but the node can still reach the leader.
+    const isCutOff =
+      this.#addresses.problem !== undefined && peer !== undefined && peer.nodeId !== this.nodeId;
+    if (this.manager !== undefined && !isCutOff) {
       return { to: 'socket', path: this.#options.manager.controlSocket };
     }
     return this.#remoteTarget(peer);
@@ -442,9 +491,13 @@ export class Node {
 
   /** A manager tries itself first, then another manager if there is one. */
   #approach(attempt: number): ChannelTarget {
-    const { env } = this.#options;
-    const other = this.#remotes.select(() => env.randBelow(1_000_000) / 1_000_000, this.nodeId);
+    const other = this.#otherManager();
     return attempt === 1 || other === undefined ? this.#target(other) : this.#remoteTarget(other);
+  }
+
+  #otherManager(): Peer | undefined {
+    const { env } = this.#options;
+    return this.#remotes.select(() => env.randBelow(1_000_000) / 1_000_000, this.nodeId);
   }
 
   async #startSockets(): Promise<NodeSockets> {
@@ -471,6 +524,14 @@ export class Node {
       joinAddress: this.#options.join?.address,
       taskKey,
       isNewNode,
+      isRemoved: this.#isRemoved,
+      faults: () =>
+        [
+          { type: MANAGER_STOPPED_PLUGIN, name: this.problem ?? '' },
+          { type: ADDRESS_LOST_PLUGIN, name: this.#addresses.problem ?? '' },
+        ].filter(({ name }) => name !== ''),
+      onNoSession: (error) =>
+        void this.#checkRemoval(error, () => this.#startWorker(taskKey, false, sockets)),
       connect: (peer) => new Channel(this.#target(peer)),
       ownManager: () => this.manager && this.#options.manager.controlSocket,
       onNode: (node) => this.#onNode(node),
@@ -480,6 +541,36 @@ export class Node {
     });
     this.#worker = worker;
     await this.#components.start(worker);
+  }
+
+  /** A manager that was removed while it was away does not have that in its own store, so it asks another. */
+  async #checkRemoval(reason: Error, startWorker: () => Promise<void>): Promise<void> {
+    const other = this.manager && this.#otherManager();
+    const isRemoved =
+      provesRemoval(reason, this.nodeId) ||
+      (other !== undefined && (await isRemovedAt(this.#remoteTarget(other), this.nodeId)));
+    if (isRemoved) this.#retiring ??= this.#retire(startWorker).catch(this.#options.onFatal);
+  }
+
+  /** Replaces the worker part with one that has no listeners and no secrets, and only stops the tasks. */
+  async #retire(startWorker: () => Promise<void>): Promise<void> {
+    const { stateDir, log } = this.#options;
+    this.#isRemoved = true;
+    this.#announceRemoval();
+    if (this.#worker?.mesh !== undefined) this.#worker.mesh.stopReason = 'leave';
+    await Promise.all([this.#worker?.stop(), this.#renewer?.stop()]);
+    await recordRemoval(stateDir, this.nodeId, log);
+    await startWorker();
+  }
+
+  #announceRemoval(): void {
+    this.#options.log.warn({}, REMOVED);
+    this.#part?.retire();
+  }
+
+  /** Waits for a removal in progress, and keeps a later one from replacing the worker part during a stop. */
+  #settleRemoval(): Promise<void> {
+    return (this.#retiring ??= Promise.resolve());
   }
 
   /** Renews the certificate if the cluster requests a rotation or another role. */
@@ -505,6 +596,7 @@ export class Node {
 
   /** Reports the reason to the leader, then stops. The node's tasks keep running. */
   async stopFor(reason: StopReason): Promise<void> {
+    await this.#settleRemoval();
     await this.#http.drain();
     await this.#worker?.agent?.announceStop(reason);
     await this.#stopGracefully(reason);
@@ -512,6 +604,7 @@ export class Node {
 
   /** Stops this node's tasks, then the node. */
   async leave(): Promise<void> {
+    await this.#settleRemoval();
     await this.#worker?.agent?.leave(LEAVE_TIMEOUT_MS);
     await this.#stopGracefully('leave');
   }
@@ -542,6 +635,7 @@ export class Node {
   /** Stops the node. Its tasks keep running if their runtime allows it. */
   async stop(): Promise<void> {
     this.#stopping.abort();
+    await this.#settleRemoval();
     const lock = this.#lock;
     this.#lock = undefined;
     await using parts = new AsyncDisposableStack();

@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import { readText, writeFileAtomic } from '../../shared/host/files.ts';
 import { Peer } from '../../shared/wire/gen/types.ts';
+import type { Log } from '../log.ts';
 
+const RETRY_MS = 5000;
 const FILE = 'state.json';
 const Peers = v.array(v.object({ node_id: v.string(), addr: v.string() }));
 
@@ -28,4 +30,41 @@ export async function writePeers(stateDir: string, peers: readonly Peer[]): Prom
     .map((peer) => ({ node_id: peer.nodeId, addr: peer.addr }))
     .toSorted((a, b) => (a.node_id < b.node_id ? -1 : Number(a.node_id > b.node_id)));
   await writeFileAtomic(path, JSON.stringify(rows));
+}
+
+/** Keeps the file up to date for a running node, which continues if it cannot be written. */
+export class PeersFile {
+  readonly #stateDir: string;
+  readonly #log: Log;
+  #writing = Promise.resolve();
+  #retry: NodeJS.Timeout | undefined;
+  #peers: readonly Peer[] = [];
+
+  constructor(stateDir: string, log: Log) {
+    this.#stateDir = stateDir;
+    this.#log = log;
+  }
+
+  /** Resolves after one attempt. A failed write is logged once and retried. */
+  save(peers: readonly Peer[]): Promise<void> {
+    this.#peers = peers;
+    return (this.#writing = this.#writing.then(() => this.#write()));
+  }
+
+  async close(): Promise<void> {
+    await this.#writing;
+    clearTimeout(this.#retry);
+  }
+
+  async #write(): Promise<void> {
+    clearTimeout(this.#retry);
+    try {
+      await writePeers(this.#stateDir, this.#peers);
+      this.#retry = undefined;
+    } catch (error) {
+      if (this.#retry === undefined)
+        this.#log.warn({ error }, "cannot save the managers' addresses; retrying");
+      this.#retry = setTimeout(() => void this.save(this.#peers), RETRY_MS).unref();
+    }
+  }
 }

@@ -1,7 +1,7 @@
 /** What a node does and logs when it starts again, and when its managers or its clock fail it. */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -52,6 +52,57 @@ test('[NODE31] [NODE30] a worker logs the loss and return of its manager, and it
   await logged(/was removed.*must join again/);
   await worker.forget();
   assert.ok(!existsSync(file));
+});
+
+test('[NODE43] a manager that was removed while it was away serves nothing, and its host can join again', async (t) => {
+  const { cluster, manager } = await setUp(t);
+  const mesh = { publish: [], listen: { host: '127.0.0.1', port: 0 } };
+  const joins = await cluster.joinWith('manager', manager);
+  await cluster.start('second', joins);
+  const { nodeId } = await cluster.start('gone', joins, 0, { mesh });
+  await cluster.becomes('gone', NodeRole.MANAGER);
+  await cluster.stop('gone');
+  await cluster.want('gone', NodeRole.WORKER);
+  await until('it is removed', TIMEOUT_MS, () =>
+    cluster.ask((control) => control.RemoveNode({ nodeId, force: true }, CALL)),
+  );
+  const path = (name: string): string => join(cluster.stateDir('gone'), name);
+  await writeFile(path('worker/edge.bin'), 'keys');
+  const back = await cluster.start('gone', undefined, 0, { mesh });
+  const files = ['raft', 'worker/edge.bin', 'worker/mesh.bin'].map(path);
+  await until(
+    'its keys are deleted',
+    TIMEOUT_MS,
+    () => back.mesh === undefined && !files.some((file) => existsSync(file)),
+  );
+  await cluster.stop('gone');
+  const again = await cluster.start('gone', undefined, 0, { mesh });
+  assert.deepEqual([again.mesh, again.manager], [undefined, undefined]);
+  await until('it explains, and leaves', TIMEOUT_MS, async () => {
+    using channel = new Channel({ to: 'socket', path: cluster.socket('gone') });
+    await assert.rejects(channel.service('Control').ListNodes({}, CALL), /was removed/);
+    return await channel.service('Operations').Leave({}, CALL);
+  });
+  await cluster.left.get('gone');
+  await (
+    await cluster.start('gone', await cluster.joinWith('worker', manager))
+  ).ready;
+});
+
+test('[NODE44] a manager does not start on an address that its host has lost', async (t) => {
+  const { cluster } = await setUp(t);
+  await cluster.stop('manager');
+  const listen = { host: '203.0.113.77', port: 0 };
+  const manager = {
+    listen,
+    advertise: listen,
+    controlSocket: cluster.socket('manager'),
+    tickMs: 50,
+  };
+  await assert.rejects(
+    cluster.start('manager', undefined, 0, { manager, optionsFile: '/etc/flags' }),
+    /this host no longer has that address.*--listen-remote-api.*\/etc\/flags/,
+  );
 });
 
 test('[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped', async (t) => {

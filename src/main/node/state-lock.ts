@@ -9,7 +9,7 @@ import net from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { codeOf } from '../../shared/kit/why.ts';
+import { codeOf, isDiskFull } from '../../shared/kit/why.ts';
 import { diskError } from '../kit/disk-error.ts';
 import type { Log } from '../log.ts';
 
@@ -87,6 +87,10 @@ export async function lockStateDir(stateDir: string, log: Log): Promise<AsyncDis
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
       server.listen({ path: within(mine) }, resolve);
+    }).catch((error: unknown) => {
+      // A node must serve on a full disk too. It still gives way to a process that has the lock.
+      if (!isDiskFull(error)) throw error;
+      log.warn({}, `cannot lock ${stateDir}: the disk is full; do not start a second node on it`);
     });
     server.unref();
     const others = (await readdir(stateDir)).filter((name) => name.startsWith(PREFIX));

@@ -9,9 +9,9 @@ import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import { IMAGE_STORE } from '../../shared/model/stored-images.ts';
 import type { ExecutorChoice } from '../../shared/lanes/tasks.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
-import { type Peer, TaskState } from '../../shared/wire/gen/types.ts';
+import { type Peer, type PluginDescription, TaskState } from '../../shared/wire/gen/types.ts';
 import { nodeAccess } from '../exec/node.ts';
-import { Agent, type AgentControllers } from '../agent/agent.ts';
+import { Agent, type AgentControllers, type AgentOptions } from '../agent/agent.ts';
 import type { Remotes } from '../agent/core/remotes.ts';
 import { Dependencies } from '../agent/dependencies.ts';
 import { noControllers } from '../agent/no-controllers.ts';
@@ -44,7 +44,7 @@ import { readExecutorHistory } from './executor/record.ts';
 import { MeshFile } from '../mesh/mesh-file.ts';
 import { type MeshSettings, NodeMesh } from '../mesh/node.ts';
 import { type NodeOffer, withOffer, withRefusals } from './offer.ts';
-import { writePeers } from './peers-file.ts';
+import { PeersFile } from './peers-file.ts';
 import { Reboot } from '../agent/reboot.ts';
 import { readBootId, ResumeFile } from '../agent/resume-file.ts';
 import { REAL_TURNS } from '../kit/turns.ts';
@@ -66,6 +66,12 @@ export type WorkerOptions = {
   /** Encrypts the task database and the mesh file. */
   readonly taskKey: Uint8Array;
   readonly isNewNode: boolean;
+  /** The cluster has removed the node: it stops its tasks, listens nowhere and calls no manager. */
+  readonly isRemoved: boolean;
+  /** Added to the node's description. */
+  readonly faults: () => readonly PluginDescription[];
+  /** A session could not be opened. */
+  readonly onNoSession: (error: Error) => void;
   readonly env: Env;
   readonly log: Log;
   readonly connect: (peer: Peer | undefined) => Channel;
@@ -122,7 +128,7 @@ export class WorkerPart implements Component {
   async start(): Promise<void> {
     await using onFailure = new AsyncDisposableStack();
     onFailure.use(this.#components);
-    const { stateDir, taskKey, log } = this.#options;
+    const { stateDir, taskKey, isRemoved, log } = this.#options;
     const history = await readExecutorHistory(stateDir);
     const database = await TaskDatabase.open(this.#directory, taskKey, log);
     await this.#components.start({
@@ -134,15 +140,19 @@ export class WorkerPart implements Component {
     const runsContainers = executor?.kind === 'docker';
     if (runsContainers) this.#transferSocket = transferSocketIn(this.#directory);
     await this.#openReboot(database);
-    await this.#startMesh(runsContainers);
+    if (!isRemoved) await this.#startMesh(runsContainers);
     if (runsContainers) this.mesh?.restoreNames(database.all());
     if (executor && executor.kind !== 'simulated') await this.#startRecords(executor, database);
     if (executor === undefined) await this.#serveDisks();
-    const controllers = await this.#startControllers(executor, database);
+    const controllers = await this.#startControllers(
+      executor && { ...executor, isRemoved },
+      database,
+    );
     await this.#watchDisks();
-    await this.#startLinks();
+    if (!isRemoved) await this.#startLinks();
     await this.#startAgent(database, this.mesh?.guard(controllers) ?? controllers);
-    this.reboot?.start();
+    if (isRemoved) this.reboot?.cancel();
+    else this.reboot?.start();
     onFailure.move();
   }
 
@@ -424,9 +434,31 @@ export class WorkerPart implements Component {
     });
   }
 
+  #sessionEvents(): NonNullable<AgentOptions['sessions']> {
+    const { security, env, log, onNoSession } = this.#options;
+    const connection = new ConnectionLog({
+      log,
+      nowMs: env.nowMs,
+      identity: () => security.identity,
+    });
+    let isOpen = false;
+    return {
+      opened: (address) => {
+        isOpen = true;
+        connection.opened(address);
+      },
+      failed: (address, error) => {
+        connection.failed(address, error);
+        if (!isOpen) onNoSession(error);
+        isOpen = false;
+      },
+    };
+  }
+
   async #startAgent(database: TaskDatabase, controllers: AgentControllers): Promise<void> {
     const { stateDir, hostname, security, remotes, joinAddress, env, log } = this.#options;
-    const { connect, onNode, onRootCa, onReady } = this.#options;
+    const { connect, onNode, onRootCa, onReady, isRemoved } = this.#options;
+    const peersFile = new PeersFile(stateDir, log);
     const agent = new Agent({
       env,
       log,
@@ -436,13 +468,13 @@ export class WorkerPart implements Component {
       remotes,
       joinAddress,
       hostname,
-      plugins: () => this.#disks?.plugins ?? [],
+      plugins: () => [...(this.#disks?.plugins ?? []), ...this.#options.faults()],
       tlsInfo: () => security.identity.tlsInfo,
       connect,
-      sessions: new ConnectionLog({ log, nowMs: env.nowMs, identity: () => security.identity }),
+      sessions: this.#sessionEvents(),
       onRemotes: (peers) => {
         this.managersChanged();
-        return writePeers(stateDir, peers);
+        return peersFile.save(peers);
       },
       beside: async (channel, signal) => {
         if (channel.address === joinAddress) this.#usedJoinAddress = joinAddress;
@@ -463,10 +495,14 @@ export class WorkerPart implements Component {
     let running: Promise<void> | undefined;
     await this.#components.start({
       name: 'agent',
-      start: () => void (running = agent.run()),
+      start: async () => {
+        if (isRemoved) await agent.retire();
+        else running = agent.run();
+      },
       stop: async () => {
         agent.stop();
         await running;
+        await peersFile.close();
       },
       onStatuses: (updates) => agent.statuses(updates),
       onRemoved: (ids) => agent.removed(ids),

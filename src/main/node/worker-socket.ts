@@ -15,14 +15,8 @@ export const NOT_A_MANAGER =
   'this node is not a manager: workers cannot view or change cluster state. Run the ' +
   'command on a manager, or promote this node with "skein node promote" on a manager';
 
-const refuse = (): never => {
-  throw new RpcError(Code.FAILED_PRECONDITION, NOT_A_MANAGER);
-};
-
-function refusing(name: keyof typeof SERVICES): Implementation {
-  const methods = Object.keys(SERVICES[name]).map((method) => [method, refuse]);
-  return implement(name, Object.fromEntries(methods));
-}
+const STILL_A_MEMBER =
+  'cannot remove this node from the cluster: it is a manager, though stopped; demote it first, or use --force';
 
 export type WorkerSocketOptions = {
   readonly path: string;
@@ -30,13 +24,24 @@ export type WorkerSocketOptions = {
   readonly log: Log;
   /** Somebody on this machine wants the node to leave the cluster. */
   readonly onLeave: () => void;
+  /** The message of a refusal, if the node is not an ordinary worker. */
+  readonly refusal?: () => string | undefined;
+  /** Whether the node still counts toward the quorum, though its manager has stopped. */
+  readonly isMember?: () => boolean;
   /** The volumes whose only data this node has. */
   readonly heldVolumes?: (() => Promise<readonly string[]>) | undefined;
 };
 
 /** @throws when another process answers there, or this one may not make a socket there */
 export async function listenAsWorker(options: WorkerSocketOptions): Promise<AsyncDisposable> {
-  const { path, security, log, onLeave, heldVolumes } = options;
+  const { path, security, log, onLeave, heldVolumes, refusal, isMember } = options;
+  const refuse = (): never => {
+    throw new RpcError(Code.FAILED_PRECONDITION, refusal?.() ?? NOT_A_MANAGER);
+  };
+  const refusing = (name: keyof typeof SERVICES): Implementation => {
+    const methods = Object.keys(SERVICES[name]).map((method) => [method, refuse]);
+    return implement(name, Object.fromEntries(methods));
+  };
   const listener = await listenSocket({
     path,
     credentials: security.credentials,
@@ -57,6 +62,8 @@ export async function listenAsWorker(options: WorkerSocketOptions): Promise<Asyn
       refusing('Mounts'),
       implement('Operations', {
         Leave: async ({ force }) => {
+          if (!force && isMember?.() === true)
+            throw new RpcError(Code.FAILED_PRECONDITION, STILL_A_MEMBER);
           const held = force ? [] : ((await heldVolumes?.()) ?? []);
           if (held.length > 0) {
             const text = `cannot remove this node from the cluster: ${heldText(held)}`;

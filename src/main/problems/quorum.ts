@@ -6,6 +6,7 @@ import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { NodeRole, RaftMemberStatusReachability } from '../../shared/wire/gen/types.ts';
 import { ask, ASK_TIMEOUT_MS } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
+import { whyManagerStopped } from './node-faults.ts';
 import { isDown } from './nodes.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 
@@ -91,7 +92,7 @@ export class QuorumSource implements ProblemSource {
   }
 }
 
-/** Managers that raft does not reach. One that is down has that problem instead. */
+/** Managers that raft does not reach. One that is down or reports its stop has that problem instead. */
 export function unreachableManagers(context: ProblemsContext): ProblemSource {
   let sinceById = new Map<string, number>();
   const read = async (): Promise<SourceReport> => {
@@ -101,6 +102,7 @@ export function unreachableManagers(context: ProblemsContext): ProblemSource {
       (node) =>
         node.managerStatus?.reachability === RaftMemberStatusReachability.UNREACHABLE &&
         !isDown(node) &&
+        whyManagerStopped(node) === undefined &&
         !isRestarting(node),
     );
     const nowMs = context.nowMs();

@@ -7,6 +7,7 @@ import { Hosts } from './hosts.ts';
 import { failingLogins, mixedImages } from './images.ts';
 import { closedListeners, unreachableRoutes } from './entry-nodes.ts';
 import { storedImages } from './stored-images.ts';
+import { nodeFaults } from './node-faults.ts';
 import { DownNodes } from './nodes.ts';
 import { brokenPaths } from './paths.ts';
 import { Ports } from './ports.ts';
@@ -24,6 +25,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   failingLogins(context),
   new DownNodes(context),
   brokenPaths(context),
+  nodeFaults(context),
   new Certificates(context, hosts.agreedMs),
   new RouteCertificates(context, hosts.agreedMs),
   hosts,

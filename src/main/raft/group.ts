@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ManagerReport } from '../../shared/wire/gen/operations.ts';
 import { type JoinResponse, RaftMember } from '../../shared/wire/gen/raft.ts';
 import { type Message, MessageType } from '../../shared/wire/gen/raftpb.ts';
+import { PermanentError } from '../kit/permanent-error.ts';
 import { Channel } from '../rpc/client.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Credentials } from '../rpc/listener.ts';
@@ -162,7 +163,7 @@ export class RaftGroup {
     if (!this.#isReplayed || this.#isOutdated || message.type !== MessageType.MsgHeartbeat) return;
     this.#isOutdated = true;
     const cause = 'its state directory is a copy from before the other managers joined';
-    this.#options.onFatal(new Error(`cannot run this manager: ${cause}; ${JOIN_AGAIN}`));
+    this.#options.onFatal(new PermanentError(`cannot run this manager: ${cause}; ${JOIN_AGAIN}`));
   }
 
   /** This member's view of the log and group; zeros for what has not started yet. */
@@ -334,8 +335,7 @@ export class RaftGroup {
 
   async stop(): Promise<void> {
     this.giveUp();
-    await this.driver.stop();
-    this.#transport.stop();
+    await this.driver.stop().finally(() => this.#transport.stop());
   }
 
   /** Reconnects to peers after this node's certificate has changed. */

@@ -21,6 +21,8 @@ import type { NodeVolume, VolumeRequest } from './volumes.ts';
 export type ExecutorChoice = ExecutorSettings & {
   /** Tasks that the node does not run. */
   readonly refused?: readonly Refusable[];
+  /** The cluster has removed the node, so the files of its tasks' secrets and configs are deleted. */
+  readonly isRemoved?: boolean;
 };
 
 type ExecutorSettings =

@@ -39,6 +39,7 @@ export const PROBLEM_CODES = [
   'data-left-behind',
   'node-down',
   'node-unreachable',
+  'address',
   'disk-low',
   'clock',
   'log-store',

@@ -133,7 +133,7 @@ export class Mesh {
     this.#ports.close();
     this.#dialler.end();
     this.#nameServer.close();
-    this.#tunnels.close();
+    await this.#tunnels.close(this.#stopReason === 'leave');
     this.#peers.end();
     (await this.#server)?.close();
     await this.#virtualIps.close(this.#stopReason === 'leave');

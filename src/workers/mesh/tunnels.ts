@@ -51,8 +51,9 @@ export class Tunnels {
     void this.#wireGuard.setKeys(keys);
   }
 
-  close(): void {
+  async close(isLeaving: boolean): Promise<void> {
     this.#wireGuard.close();
+    if (isLeaving) await this.#wireGuard.forget();
   }
 
   merge(message: Uint8Array, isRestored: boolean): void {

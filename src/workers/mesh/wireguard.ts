@@ -63,6 +63,19 @@ export class WireGuard {
     for (const timer of this.#timers) clearInterval(timer);
   }
 
+  /** Removes the interface, which has the node's private key, unless it is another worker's. Never rejects. */
+  async forget(): Promise<void> {
+    const [keys, device] = [this.#keys, this.#device];
+    this.#keys = undefined;
+    await this.#settled;
+    if (device === undefined || this.#options.table.own?.publicKey !== keys?.publicKey) return;
+    try {
+      if (device.hasNamespace() && (await device.exists())) await device.remove();
+    } catch (error) {
+      if (device.hasNamespace()) this.#options.onProblem(whyOf(error));
+    }
+  }
+
   async #updateAfter(earlier: Promise<void>): Promise<void> {
     await earlier;
     const mustCheck = this.#mustCheck;

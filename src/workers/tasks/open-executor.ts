@@ -9,6 +9,7 @@ import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import type { AskForSocket, EndingAmong, Executor } from './executors/executor.ts';
 import { processExecutor } from './executors/process/executor.ts';
 import { refusing } from './executors/refusing.ts';
+import { TaskFiles } from './executors/task-files.ts';
 import type { Names } from './names.ts';
 import { simulatedExecutor, type Clock } from './executors/simulated/executor.ts';
 
@@ -30,8 +31,13 @@ export function openVolumeKeeper({ executor }: TaskThreadData, onChange: () => v
   return new VolumeKeeper(engineClient({ socketPath }), markersDir, onChange);
 }
 
-export const openExecutor = (data: TaskThreadData, parts: ExecutorParts): Executor =>
-  refusing(chosenExecutor(data, parts), data.executor.refused ?? []);
+export function openExecutor(data: TaskThreadData, parts: ExecutorParts): Executor {
+  if (data.executor.isRemoved === true) {
+    const files = new TaskFiles(data.nodeId);
+    for (const taskId of files.taskIds()) files.wipe(taskId);
+  }
+  return refusing(chosenExecutor(data, parts), data.executor.refused ?? []);
+}
 
 function chosenExecutor(
   data: TaskThreadData,

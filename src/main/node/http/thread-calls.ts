@@ -14,6 +14,12 @@ export type LocalManager = {
   readonly storeIndex: (signal: AbortSignal, shared: SharedStoreIndex) => Promise<number>;
 };
 
+/** Takes the place of a manager that has stopped, and answers every call with the reason. */
+export function refusingManager(reason: string): LocalManager {
+  const refuse = (): Promise<never> => Promise.reject(new RpcError(Code.UNAVAILABLE, reason));
+  return { call: refuse, storeIndex: refuse };
+}
+
 export function threadCalls(
   lane: Sender<ReplyMessage>,
   localManager: () => LocalManager | undefined,

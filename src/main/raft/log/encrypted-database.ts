@@ -1,6 +1,8 @@
 /** An encrypted database with synced transactions, for the raft log and a node's tasks. */
+import { dirname } from 'node:path';
 import { open, type Database as Table, type Key, type RootDatabase } from 'lmdb';
 import { diskError } from '../../kit/disk-error.ts';
+import { hasRoom } from '../../kit/disk-room.ts';
 import type { Cipher } from './cipher.ts';
 
 /** The approximate size of one short transaction. */
@@ -20,8 +22,10 @@ const TABLES_MAX = 4;
 export class EncryptedDatabase implements AsyncDisposable {
   readonly #root: RootDatabase<Buffer, string>;
   readonly #cipher: Cipher;
+  readonly #path: string;
 
   constructor(path: string, cipher: Cipher) {
+    this.#path = path;
     this.#cipher = cipher;
     try {
       this.#root = open<Buffer, string>({
@@ -58,12 +62,19 @@ export class EncryptedDatabase implements AsyncDisposable {
 
   /** Commits the changes that `puts` makes as one transaction; resolves when it is durable. */
   async write(puts: () => void): Promise<void> {
+    this.#requireRoom();
     await this.#root.batch(puts).catch(failed);
   }
 
   /** Runs `run` in its own transaction, which sees all earlier writes. Resolves when durable. */
-  transaction<T>(run: () => T): Promise<T> {
-    return this.#root.transaction(run).catch(failed);
+  async transaction<T>(run: () => T): Promise<T> {
+    this.#requireRoom();
+    return await this.#root.transaction(run).catch(failed);
+  }
+
+  /** Keeps lmdb from a failing page write: its message can overflow its buffer, and it prints to the daemon log. */
+  #requireRoom(): void {
+    if (!hasRoom(dirname(this.#path), SHORT.bytes)) throw diskError(this.#path, 'ENOSPC');
   }
 
   /** Like `write`, but synchronous. */

@@ -12,6 +12,7 @@ import {
   readSync,
   renameSync,
   statSync,
+  truncateSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { timestampOf } from '../../model/time.ts';
@@ -57,7 +58,13 @@ export class Journal {
       at += head.length + line.length + 1;
       bytes[at - 1] = 0x0a;
     }
-    appendFileSync(this.#newer, bytes, { mode: 0o600 });
+    try {
+      appendFileSync(this.#newer, bytes, { mode: 0o600 });
+    } catch (error) {
+      // A full disk may have taken a part of a line.
+      if (existsSync(this.#newer)) truncateSync(this.#newer, this.#sizeBytes);
+      throw error;
+    }
     this.#sizeBytes += bytes.length;
     if (this.#sizeBytes > this.#fileBytesMax) {
       renameSync(this.#newer, this.#older);

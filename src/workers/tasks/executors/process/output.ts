@@ -18,9 +18,11 @@ import {
   type FSWatcher,
 } from 'node:fs';
 import { join } from 'node:path';
+import { isDiskFull } from '../../../../shared/kit/why.ts';
 import type { LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { Journal } from '../../../../shared/host/tasks/process-journal.ts';
 
+const DISK_FULL_MS = 5000;
 /** A fully read file is truncated at this size. */
 const CUT_BYTES = 1 << 20;
 /** At this size a file is truncated even with unread output, and the loss is logged. */
@@ -50,6 +52,8 @@ type Taken = { readonly lines: number; readonly isBehind: boolean };
 export class Output {
   readonly #directory: string;
   readonly #journal: Journal;
+  /** Offsets that a full disk did not take. */
+  readonly #unsaved: Partial<Record<Stream, number | undefined>> = {};
   #watcher: FSWatcher | undefined;
   #timer: NodeJS.Timeout | undefined;
 
@@ -132,6 +136,11 @@ export class Output {
       const after = this.#cutFile(file, stream, from + usedBytes);
       if (after !== before) this.#remember(stream, after);
       return { lines: lines.length, isBehind: isBehind || lines.length === TURN.lines };
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      // The lines stay in the process's file until there is space.
+      if (this.#watcher !== undefined) this.#soon(DISK_FULL_MS);
+      return { lines: 0, isBehind: false };
     } finally {
       closeSync(file);
     }
@@ -163,11 +172,13 @@ export class Output {
 
   #position(stream: Stream): number {
     const path = `${this.#path(stream)}.read`;
-    return existsSync(path) ? Number(readFileSync(path, 'utf8')) : 0;
+    return this.#unsaved[stream] ?? (existsSync(path) ? Number(readFileSync(path, 'utf8')) : 0);
   }
 
   #remember(stream: Stream, position: number): void {
+    this.#unsaved[stream] = position;
     writeFileSync(`${this.#path(stream)}.read`, String(position), { mode: 0o600 });
+    this.#unsaved[stream] = undefined;
   }
 }
 

@@ -1,0 +1,10 @@
+/** Faults that a running node reports in the plugin list of its description. A plugin's name is the message. */
+import type { NodeDescription } from '../wire/gen/types.ts';
+
+export const MANAGER_STOPPED_PLUGIN = 'ManagerStopped';
+export const ADDRESS_LOST_PLUGIN = 'AddressLost';
+
+export const faultOf = (
+  description: NodeDescription | undefined,
+  plugin: string,
+): string | undefined => description?.engine?.plugins.find(({ type }) => type === plugin)?.name;
