@@ -259,7 +259,8 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: `${SERVICES}/core/tasks.ts`,
     changes: [
       {
-        right: 'return state === TaskState.COMPLETE || state === TaskState.FAILED;',
+        right:
+          'return state === TaskState.COMPLETE || (state === TaskState.FAILED && !wasInterrupted(row));',
         wrong: 'return state === TaskState.COMPLETE;',
       },
     ],
