@@ -1,5 +1,6 @@
 /** Virtual IPs in the real kernel: two hosts, each with a Docker Engine and a Skein worker, on an internal network. */
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
 import { after, before, describe, test } from 'node:test';
 import type { Service } from '../../src/shared/wire/gen/objects.ts';
 import { EndpointSpecResolutionMode } from '../../src/shared/wire/gen/specs.ts';
@@ -47,6 +48,24 @@ const inNamespace = ({ namespace }: Host, ...command: readonly string[]): string
 
 const tables = (host: Host): string[] =>
   inNamespace(host, 'nft', 'list', 'tables').match(/skein_vip_\w+/g) ?? [];
+
+/** The processes other than the worker that have its DNS socket. */
+function standbys(host: Host): { name: string; pid: number }[] {
+  const users = inNamespace(host, 'ss', '-Hulpn', 'sport = 53').matchAll(/"([^"]+)",pid=(\d+)/g);
+  return Array.from(users, ([, name = '', pid]) => ({ name, pid: Number(pid) })).filter(
+    ({ pid }) => pid !== host.worker.pid,
+  );
+}
+
+const onlyShellWaits = (host: Host): Promise<boolean> =>
+  until(
+    'the standby DNS server has ended',
+    TIMEOUT_MS,
+    async () =>
+      standbys(host)
+        .map(({ name }) => name)
+        .join() === 'bash',
+  );
 
 describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
   let lab: Lab;
@@ -151,11 +170,41 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
   });
 
-  test('the virtual IP works while the worker is dead, and after it starts without a manager', async () => {
+  const resolvesWeb = (): Promise<boolean> =>
+    until('the name resolves', TIMEOUT_MS, async () => (await resolve('web'))[0] === virtualIp);
+
+  test('[NAM10] names resolve while the worker hangs', async () => {
+    a.worker.freeze();
+    await resolvesWeb().finally(() => a.worker.thaw());
+    await onlyShellWaits(a);
+  });
+
+  test("[VIP20] without the rules, the virtual IP does not lead to the host's own port", async () => {
+    const [program = '', ...flags] = a.namespace.prefix;
+    using _ = spawn(program, [...flags, process.execPath, '-e', SERVER], {
+      env: { ...process.env, NODE: 'host' },
+    });
+    await until('the host listens', TIMEOUT_MS, async () =>
+      inNamespace(a, 'ss', '-Htln').includes(':80 '),
+    );
+    a.worker.freeze();
+    try {
+      inNamespace(a, 'nft', 'delete', 'table', 'ip', tables(a)[0] ?? '');
+      const command = `nc -w1 ${virtualIp} 80 2>/dev/null; true`;
+      assert.notEqual(await a.engine.inside(containers.client, 'sh', '-c', command), 'host');
+    } finally {
+      a.worker.thaw();
+    }
+    await until('the table is back', TIMEOUT_MS, async () => tables(a).length === 1);
+  });
+
+  test('[NAM10] [NAM11] the virtual IP and its name work while the worker is dead, and after it starts without a manager', async () => {
     await lab.endManager('SIGTERM');
     await a.worker.stop();
     assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+    await resolvesWeb();
     a.worker.start();
+    await onlyShellWaits(a);
     await until('the worker answers DNS', TIMEOUT_MS, async () => {
       return (await resolve('web'))[0] === virtualIp;
     });
@@ -174,9 +223,24 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     assert.equal((await lab.skein(...update)).code, 0);
     await until('host b has no rules', TIMEOUT_MS, async () => tables(b).length === 0);
     assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
+    assert.equal(inNamespace(b, 'ip', 'xfrm', 'policy').trim(), '');
+    await until('host b has no standby', TIMEOUT_MS, async () => standbys(b).length === 0);
     await until('both flows reach host a', TIMEOUT_MS, async () => {
       // Each attempt refreshes the conntrack entries, so they never expire by themselves.
       return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';
     });
+  });
+
+  test("[DOC90] Docker's lost firewall rules are a problem until it restarts", async () => {
+    const isListed = async (): Promise<boolean> =>
+      (await lab.skein('problems')).stdout.includes('restart Docker on a');
+    assert.equal(await isListed(), false);
+    await a.worker.kill();
+    inNamespace(a, 'iptables', '-F');
+    a.worker.start();
+    await until('the problem is listed', TIMEOUT_MS, isListed);
+    await a.engine.restart();
+    await lab.swarm.readyNode('a', TIMEOUT_MS);
+    await until('the problem is gone', TIMEOUT_MS, async () => !(await isListed()));
   });
 });

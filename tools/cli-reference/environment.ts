@@ -21,7 +21,7 @@ export const VARIABLES: Readonly<Record<string, string>> = {
   SKEIN_LISTEN_HTTPS: 'Default for `--listen-https`, also for the manager of `skein up`',
   SKEIN_DEBUG: 'If set, errors are followed by a stack trace',
   SKEIN_HOLD_ON_RESTART:
-    'Set to `0` on a node to refuse connections to published ports while it restarts, instead of holding them. See [Published ports](published-ports.md)',
+    'Set to `0` on a node to refuse connections to published ports while it restarts, instead of holding them, and to start no standby DNS server. See [Published ports](published-ports.md)',
   SKEIN_DEFAULT_ACME:
     "Set to `0` on managers so that they order no certificates from Let's Encrypt. See [HTTPS](https.md)",
   SKEIN_CONTAINER_SOCKETS:

@@ -6,8 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../shared/kit/abortable.ts';
 import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
 import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
-import { namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
+import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
+import { gatesOf, namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
 import { printable } from '../../shared/restic/output.ts';
 import {
   MESH_PLUGIN,
@@ -47,6 +47,7 @@ export type MeshSettings = {
 export type NodeMeshOptions = {
   readonly settings: MeshSettings;
   readonly runsContainers?: boolean;
+  readonly directory?: string;
   readonly transferSocket?: string | undefined;
   readonly security: SecurityContext;
   /** Keeps the leader's tables across restarts; closed when the mesh stops. */
@@ -91,6 +92,7 @@ export class NodeMesh {
     this.#thread = new MeshThread({
       ...settings,
       runsContainers: options.runsContainers ?? false,
+      directory: options.directory,
       transferSocket: options.transferSocket,
       identity: () => security.identity,
       log,
@@ -119,22 +121,23 @@ export class NodeMesh {
     await Promise.all([this.#thread.stop(this.stopReason), this.#options.file.close()]);
   }
 
-  /**
-   * Restores the names of the containers that ran before a restart. Their controllers find them one by one, and the
-   * DNS server starts with the first: it would not know the others, neither as clients nor as names (MSH16).
-   */
+  /** Serves the names of the containers that ran before a restart, without waiting for their controllers (NAM11). */
   restoreNames(stored: Iterable<StoredTask>): void {
+    const gates = new Map<string, Gate>();
     const tasks = Array.from(stored, ({ bytes }) => Task.decode(bytes)).flatMap(
       (task): NamedTask | [] => {
         const { state } = task.status;
         const places = namedAttachments(task, reportedIdentity(task, undefined));
         if (state < TaskState.STARTING || state > TaskState.RUNNING || places.length === 0)
           return [];
+        for (const gate of gatesOf(task)) gates.set(gate.networkId, gate);
         const isHealthy = state === TaskState.RUNNING && task.desiredState <= TaskState.RUNNING;
         return { taskId: task.id, places, isHealthy };
       },
     );
-    if (tasks.length > 0) this.named(tasks);
+    if (tasks.length === 0) return;
+    this.named(tasks);
+    this.#thread.restoreGates([...gates.values()]);
   }
 
   opened(tasks: readonly OpenTask[]): void {

@@ -14,7 +14,7 @@ import {
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
+import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
 import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
@@ -76,6 +76,7 @@ export class MeshThread {
     this.#tables = options.tables ?? new MeshTables();
     const data: MeshThreadData = {
       holdsOnRestart,
+      directory: options.directory,
       runsContainers,
       publish,
       listen,
@@ -170,6 +171,10 @@ export class MeshThread {
   named(tasks: readonly NamedTask[]): void {
     for (const task of tasks) this.#named.set(task.taskId, task);
     this.#send({ t: 'names', tasks });
+  }
+
+  restoreGates(gates: readonly Gate[]): void {
+    this.#send({ t: 'restoredGates', gates });
   }
 
   /** All tasks of other nodes that have the same engine. */

@@ -212,7 +212,15 @@ export class WorkerPart implements Component {
     if (settings === undefined) return;
     const file = await MeshFile.open({ directory: this.#directory, key, isNewNode, log });
     const transferSocket = this.#transferSocket;
-    const mesh = new NodeMesh({ runsContainers, transferSocket, settings, security, file, log });
+    const mesh = new NodeMesh({
+      directory: this.#directory,
+      runsContainers,
+      transferSocket,
+      settings,
+      security,
+      file,
+      log,
+    });
     await this.#components.start({
       name: 'mesh',
       start: () =>

@@ -4,6 +4,7 @@ import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { Certificates } from './certificates.ts';
 import type { ProblemsContext } from './context.ts';
 import { Hosts } from './hosts.ts';
+import { lostDockerRules } from './docker-firewall.ts';
 import { failingLogins, mixedImages } from './images.ts';
 import { closedListeners, unreachableRoutes } from './entry-nodes.ts';
 import { storedImages } from './stored-images.ts';
@@ -30,6 +31,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   new RouteCertificates(context, hosts.agreedMs),
   hosts,
   failingNftables(context),
+  lostDockerRules(context),
   unusablePrograms(context),
   new VolumeProblems(context),
   leftAnonymousVolumes(context),

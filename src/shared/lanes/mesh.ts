@@ -9,7 +9,7 @@ import type { IdentityMessage } from './common.ts';
 import type { GatewayCalls, SuspectMessage, TaskAddress, ToGateway } from './edge.ts';
 import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
-import type { Bridge, NamedTask } from '../model/named-tasks.ts';
+import type { Bridge, Gate, NamedTask } from '../model/named-tasks.ts';
 import type { EdgeNode } from '../wire/gen/edge.ts';
 import type { SilentPath } from '../wire/gen/routes.ts';
 
@@ -52,6 +52,8 @@ export type MeshThreadData = {
   readonly listen: { readonly host: string; readonly port: number };
   /** Whether nftables rules make clients wait while the node restarts. */
   readonly holdsOnRestart?: boolean;
+  /** The worker's part of the state directory. Without it, DNS stops with the node. */
+  readonly directory?: string | undefined;
   /** Whether the node's executor is Docker. */
   readonly runsContainers?: boolean;
   /** Where the volumes thread accepts transfers. */
@@ -92,6 +94,8 @@ export type ToMesh =
   | { readonly t: 'routedNodes'; readonly nodes: readonly EdgeNode[] }
   /** Tasks of this node on bridges of its engine: new ones, and those that became healthy. */
   | { readonly t: 'names'; readonly tasks: readonly NamedTask[] }
+  /** The networks of the tasks that ran before the node's start. Their bridges may be gone. */
+  | { readonly t: 'restoredGates'; readonly gates: readonly Gate[] }
   /** All tasks of other nodes that have the same engine. */
   | { readonly t: 'neighbours'; readonly tasks: readonly NamedTask[] }
   /**

@@ -32,6 +32,12 @@ export const NFTABLES_ERROR_PLUGIN = 'NftablesError';
 export const nftablesErrorOf = ({ description }: Pick<Node, 'description'>): string | undefined =>
   description?.engine?.plugins.find(({ type }) => type === NFTABLES_ERROR_PLUGIN)?.name;
 
+/** The plugin of a Skein worker whose Docker Engine has lost its own firewall rules. */
+export const LOST_DOCKER_RULES_PLUGIN = { type: 'DockerFirewall', name: 'missing' } as const;
+
+export const hasLostDockerRules = ({ description }: Pick<Node, 'description'>): boolean =>
+  description?.engine?.plugins.some(({ type }) => type === LOST_DOCKER_RULES_PLUGIN.type) ?? false;
+
 type Described = Pick<Node, 'description' | 'status'>;
 
 /** Whether a node is a stock Docker Engine, as far as it has described itself. */

@@ -1,5 +1,5 @@
 /** Under which names, and at which addresses, a task is found in the networks of the cluster. */
-import type { NamedAttachment } from './named-tasks.ts';
+import type { Gate, NamedAttachment } from './named-tasks.ts';
 import { TemplateError } from '../template/error.ts';
 import type { NetworkAttachment, Node, Task } from '../wire/gen/objects.ts';
 import { taskName } from './names.ts';
@@ -87,3 +87,12 @@ export function namedAttachments(task: Task, identity: ContainerIdentity): Named
 
 export const isInternal = ({ network }: NetworkAttachment): boolean =>
   network?.spec.internal === true;
+
+/** The IPv4 gateway of each of the task's networks. */
+export const gatesOf = ({ networks }: Task): Gate[] =>
+  networks.flatMap(({ network }) => {
+    const config = network?.ipam?.configs.find(({ gateway }) => gateway.includes('.'));
+    if (network?.spec.ingress !== false || config === undefined) return [];
+    const [gateway = ''] = config.gateway.split('/');
+    return { networkId: network.id, gateway, subnet: config.subnet };
+  });

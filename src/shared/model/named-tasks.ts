@@ -36,3 +36,6 @@ export type Bridge = {
   /** The bridge's interface; empty if this process cannot configure it. */
   readonly device: string;
 };
+
+/** Where a network's containers send their DNS queries. */
+export type Gate = Pick<Bridge, 'networkId' | 'gateway' | 'subnet'>;

@@ -44,6 +44,7 @@ export const PROBLEM_CODES = [
   'clock',
   'log-store',
   'nftables',
+  'docker-firewall',
   'program',
   'quorum',
   'certificate',

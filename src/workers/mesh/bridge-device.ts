@@ -1,18 +1,19 @@
 /** What virtual IPs need from the kernel besides nftables: addresses on the bridge, hairpin ports and conntrack. */
 import { readFile, writeFile } from 'node:fs/promises';
+import { crc32 } from 'node:zlib';
 import { run } from '../../shared/host/run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
 const LIMITS = { timeoutMs: 60_000 };
 
-/** Runs `ip` commands. An address or port that has gone in the meantime is not an error. */
+/** Runs `ip` commands. An address, port or policy that has gone in the meantime is not an error. */
 async function ipBatch(lines: readonly string[]): Promise<void> {
   if (lines.length === 0) return;
   try {
     await run('ip', ['-force', '-batch', '-'], { ...LIMITS, input: `${lines.join('\n')}\n` });
   } catch (error) {
     const harmless =
-      /^Command failed -|Address not found|Cannot assign|Cannot find device|No such d/;
+      /^Command failed -|Address not found|Cannot assign|Cannot find device|No such [df]/;
     const messages = whyOf(error).split('\n');
     if (!messages.every((line) => harmless.test(line))) throw error;
   }
@@ -28,7 +29,44 @@ export type Flow = {
   readonly task: string;
 };
 
+/** The upper byte of the priority of Skein's IPsec policies. The rest identifies their owner. */
+const POLICY_TAG = 0x73;
+const BLOCKED_PROTOCOLS = [6, 17];
+
+const selectors = (addresses: ReadonlySet<string>): string[] =>
+  [...addresses].flatMap((address) =>
+    BLOCKED_PROTOCOLS.map((protocol) => `dst ${address}/32 proto ${protocol} dir in`),
+  );
+
 export const kernel = {
+  /**
+   * Makes these the owner's addresses at which the host accepts no TCP or UDP. It uses IPsec policies, because a firewall
+   * reload does not delete them. They do not apply to packets that the host forwards.
+   *
+   * @param open addresses that must not stay blocked by the policies of a bridge that is gone
+   */
+  async blockInput(
+    owner: string,
+    addresses: ReadonlySet<string>,
+    open: readonly string[] = [],
+  ): Promise<void> {
+    const priority = (POLICY_TAG << 24) | (crc32(owner) >>> 8);
+    const text = await run('ip', ['-o', 'xfrm', 'policy', 'list', 'dir', 'in'], LIMITS);
+    const present = new Set<string>();
+    for (const [, address = '', found] of text.matchAll(
+      / dst ([\d.]+)\/32 .* block priority (\d+)/g,
+    )) {
+      const isLeftOver = Number(found) >>> 24 === POLICY_TAG && open.includes(address);
+      if (Number(found) === priority || isLeftOver) present.add(address);
+    }
+    await ipBatch([
+      ...selectors(addresses.difference(present)).map(
+        (one) => `xfrm policy update ${one} action block priority ${priority}`,
+      ),
+      ...selectors(present.difference(addresses)).map((one) => `xfrm policy delete ${one}`),
+    ]);
+  },
+
   async devices(): Promise<ReadonlySet<string>> {
     const text = await readFile('/proc/net/dev', 'utf8');
     return new Set(Array.from(text.matchAll(/^\s*([^\s:]+):/gm), ([, name = '']) => name));

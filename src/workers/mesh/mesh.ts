@@ -14,7 +14,8 @@ import {
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
+import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
+import { tunnelName } from '../../shared/model/tunnels.ts';
 import type { EdgeNode } from '../../shared/wire/gen/edge.ts';
 import { RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { kernel } from './bridge-device.ts';
@@ -22,7 +23,7 @@ import { NameTable } from './core/name-table.ts';
 import { Backends } from '../../shared/host/peers/core/backends.ts';
 import { Dialler } from '../../shared/host/peers/dial.ts';
 import { HostRules } from './host-rules.ts';
-import { NameServer } from './names.ts';
+import { NameServer, runningGates } from './names.ts';
 import { Nftables } from '../../shared/host/nftables.ts';
 import { PeerRequests } from '../../shared/host/peers/peer-requests.ts';
 import { PeerServer, type ShownIdentity } from '../../shared/host/peers/peer-server.ts';
@@ -31,11 +32,14 @@ import { type HostLimits, hostLimits } from '../../shared/host/peers/port-limits
 import { meshPaths, type PeerPath } from './core/peer-paths.ts';
 import { PeerHealth } from './peer-health.ts';
 import { PublishedPorts } from './published-ports.ts';
+import { DnsStandby } from './standby.ts';
 import { Tunnels } from './tunnels.ts';
 import { VirtualIps } from './virtual-ips.ts';
 
 /** Time for TCP handshakes in progress to complete before the listeners close. */
 const HANDSHAKE_MS = 200;
+const NO_STANDBY =
+  'cannot prepare the standby DNS server; names may not resolve while this node is down';
 
 export class Mesh {
   readonly #data: MeshThreadData;
@@ -81,6 +85,7 @@ export class Mesh {
   #neighbours: readonly NamedTask[] = [];
   readonly #ports: PublishedPorts;
   readonly #rules: HostRules;
+  readonly #standby: DnsStandby | undefined;
   #nodeId = '';
   #identity: PeerIdentity | undefined;
   #server: Promise<PeerServer | undefined> | undefined;
@@ -111,6 +116,15 @@ export class Mesh {
       lane,
       onChange: () => this.#rules.portsChanged(),
     });
+    if (data.holdsOnRestart === true && data.directory !== undefined) {
+      this.#standby = new DnsStandby({
+        directory: data.directory,
+        table: this.#names,
+        sockets: () => this.#nameServer.sockets(),
+        onProblem: (problem) => lane.send(logMessage('warn', NO_STANDBY, { problem })),
+      });
+      this.#nameServer.onChange = () => this.#standby?.changed();
+    }
     const networks = (): ReadonlySet<string> => this.#names.networks();
     this.#rules = new HostRules({
       data,
@@ -132,6 +146,7 @@ export class Mesh {
     await this.#rules.close(this.#stopReason);
     this.#ports.close();
     this.#dialler.end();
+    this.#standby?.close((this.#stopReason ?? 'restart') === 'restart');
     this.#nameServer.close();
     await this.#tunnels.close(this.#stopReason === 'leave');
     this.#peers.end();
@@ -181,6 +196,12 @@ export class Mesh {
         this.#virtualIps.setTasks(message.tasks);
         this.#nameServer.changed();
         break;
+      case 'restoredGates':
+        this.#restoreGates(message.gates).catch((error: unknown) => {
+          const text = 'cannot answer DNS queries before the containers have been found';
+          this.#lane.send(logMessage('warn', text, { error: String(error) }));
+        });
+        break;
       case 'neighbours':
         this.#neighbours = message.tasks;
         this.#virtualIps.setNeighbours(message.tasks);
@@ -220,9 +241,24 @@ export class Mesh {
   async #drain(taskIds: readonly string[], waitMs: number): Promise<void> {
     this.#virtualIps.drain(taskIds);
     for (const id of taskIds) this.#names.drain(id);
+    this.#standby?.changed();
     for (const id of taskIds) this.#backends.drain(id);
     for (const id of taskIds) this.#dialler.leave(id);
     if (waitMs > 0) await this.#dialler.answered(taskIds, waitMs);
+  }
+
+  /** All tunnels come first: a container asks one gateway for the names of all its networks. */
+  async #restoreGates(stored: readonly Gate[]): Promise<void> {
+    const devices = await kernel.devices();
+    const gates = runningGates(stored);
+    for (const { networkId } of gates) {
+      if (devices.has(tunnelName(networkId))) this.#tunnels.join(networkId, tunnelName(networkId));
+    }
+    this.#othersChanged();
+    await this.#virtualIps.problem;
+    // After a failure, `#bridge` tries again and reports the cause.
+    await Promise.all(gates.map((gate) => this.#nameServer.serve(gate)));
+    this.#nameServer.changed();
   }
 
   async #bridge(bridge: Bridge): Promise<string> {

@@ -2,9 +2,10 @@
  * The worker's DNS server. It listens on port 53 of the gateway of each cluster network's bridge, where
  * Docker Engine sends the queries that it cannot answer itself (SPEC.md, NAM rules).
  */
-import { createSocket } from 'node:dgram';
+import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { createServer, type Socket } from 'node:net';
-import type { Bridge } from '../../shared/model/named-tasks.ts';
+import { networkInterfaces } from 'node:os';
+import type { Gate } from '../../shared/model/named-tasks.ts';
 import { contains, parseAddress, parseSubnet } from '../../shared/model/addresses.ts';
 import { SEARCH_DOMAIN } from '../../shared/model/named-places.ts';
 import type { DnsClient, NameTable } from './core/name-table.ts';
@@ -29,16 +30,20 @@ const MAX_HELD = 10_000;
 const MAX_CLIENTS = 256;
 const SEARCH_SUFFIX = `.${SEARCH_DOMAIN}`;
 
-/** Where a network's containers send their queries. */
-type Gate = Pick<Bridge, 'networkId' | 'gateway' | 'subnet'>;
+type Descriptors = Readonly<Record<Transport, number>>;
+export type GateSockets = { readonly gate: Gate; readonly fds: Descriptors };
 type Origin = { readonly gate: Gate; readonly from: string; readonly transport: Transport };
-type Served = { close(): void };
+type Listener = { readonly fd: number; close(): void };
+type Served = { readonly sockets: GateSockets; close(): void };
 
 export class NameServer {
+  /** Called when the names or the sockets may have changed. */
+  onChange: (() => void) | undefined;
   readonly #table: NameTable;
   readonly #forwarder: DnsForwarder;
   /** By network: the listeners on its gateway, or the error. */
   readonly #served = new Map<string, Promise<Served | string>>();
+  readonly #sockets = new Map<string, GateSockets>();
   #waiting = new Set<() => void>();
   #turn = 0;
 
@@ -47,13 +52,21 @@ export class NameServer {
     this.#table = table;
   }
 
-  /** Serves DNS on the bridge. Resolves with the error message, or with '' on success. */
-  async serve(gate: Gate): Promise<string> {
+  /**
+   * Serves DNS on the bridge. Resolves with the error message, or with '' on success.
+   *
+   * @param fds sockets that are bound already
+   */
+  async serve(gate: Gate, fds?: Descriptors): Promise<string> {
     const { networkId } = gate;
-    const serving = this.#served.get(networkId) ?? this.#listen(gate);
+    const serving = this.#served.get(networkId) ?? this.#listen(gate, fds);
     this.#served.set(networkId, serving);
     const result = await serving;
-    if (typeof result !== 'string') return '';
+    if (typeof result !== 'string') {
+      if (this.#served.get(networkId) === serving) this.#sockets.set(networkId, result.sockets);
+      this.onChange?.();
+      return '';
+    }
     // Retry for the next container.
     this.#served.delete(networkId);
     return result;
@@ -65,25 +78,35 @@ export class NameServer {
     this.#waiting = new Set();
     for (const go of waiting) go();
     const used = this.#table.networks();
-    for (const [networkId, serving] of this.#served) {
-      if (used.has(networkId)) continue;
-      this.#served.delete(networkId);
-      void serving.then(close);
-    }
+    for (const networkId of this.#served.keys()) if (!used.has(networkId)) this.stop(networkId);
+    this.onChange?.();
+  }
+
+  /** An entry is the same object for as long as its sockets are open. */
+  sockets(): readonly GateSockets[] {
+    return [...this.#sockets.values()];
+  }
+
+  stop(networkId: string): void {
+    void this.#served.get(networkId)?.then(close);
+    this.#served.delete(networkId);
+    this.#sockets.delete(networkId);
   }
 
   close(): void {
-    for (const serving of this.#served.values()) void serving.then(close);
-    this.#served.clear();
+    for (const networkId of this.#served.keys()) this.stop(networkId);
     for (const go of this.#waiting) go();
   }
 
-  async #listen(gate: Gate): Promise<Served | string> {
+  async #listen(gate: Gate, fds: Descriptors | undefined): Promise<Served | string> {
     try {
-      const datagrams = await this.#listenUdp(gate);
+      const datagrams = await this.#listenUdp(gate, fds?.udp);
       try {
-        const streams = await this.#listenTcp(gate);
-        return { close: () => [datagrams, streams].forEach((one) => one.close()) };
+        const streams = await this.#listenTcp(gate, fds?.tcp);
+        return {
+          sockets: { gate, fds: { udp: datagrams.fd, tcp: streams.fd } },
+          close: () => [datagrams, streams].forEach((one) => one.close()),
+        };
       } catch (error) {
         datagrams.close();
         throw error;
@@ -93,13 +116,13 @@ export class NameServer {
     }
   }
 
-  async #listenUdp(gate: Gate): Promise<Served> {
+  async #listenUdp(gate: Gate, fd: number | undefined): Promise<Listener> {
     const address = gate.gateway;
     // Workers of one engine share its bridges, and have the same records.
     const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4', reusePort: true });
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     socket.once('error', reject);
-    socket.bind({ address, port: PORT }, resolve);
+    socket.bind(fd === undefined ? { address, port: PORT } : { fd }, resolve);
     await promise;
     socket.off('error', reject);
     socket.on('error', () => undefined);
@@ -111,6 +134,7 @@ export class NameServer {
       });
     });
     return {
+      fd: descriptorOf(socket),
       close: () => {
         isOpen = false;
         socket.close();
@@ -119,16 +143,19 @@ export class NameServer {
   }
 
   /** For answers that are too long for a datagram. */
-  async #listenTcp(gate: Gate): Promise<Served> {
+  async #listenTcp(gate: Gate, fd: number | undefined): Promise<Listener> {
     const server = createServer((client) => this.#converse(client, gate));
     server.maxConnections = MAX_CLIENTS;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     server.once('error', reject);
-    server.listen({ host: gate.gateway, port: PORT, reusePort: true }, resolve);
+    server.listen(
+      fd === undefined ? { host: gate.gateway, port: PORT, reusePort: true } : { fd },
+      resolve,
+    );
     await promise;
     server.off('error', reject);
     server.on('error', () => undefined);
-    return server;
+    return { fd: Number(Reflect.get(server, '_handle')?.fd), close: () => server.close() };
   }
 
   #converse(client: Socket, gate: Gate): void {
@@ -219,6 +246,22 @@ export class NameServer {
       this.#waiting.add(go);
     });
   }
+}
+
+/** The gates whose address is on an interface of this host that is up. */
+export function runningGates(gates: readonly Gate[]): readonly Gate[] {
+  const own = new Set(
+    Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ cidr }) => cidr)),
+  );
+  return gates.filter(({ gateway, subnet }) => own.has(subnet.replace(/^[^/]*/, gateway)));
+}
+
+/** Node has no public way to get it. */
+function descriptorOf(socket: UdpSocket): number {
+  const key = Object.getOwnPropertySymbols(socket).find(
+    (one) => one.description === 'state symbol',
+  );
+  return Number(key && Reflect.get(socket, key)?.handle?.fd);
 }
 
 const close = (served: Served | string): void => {

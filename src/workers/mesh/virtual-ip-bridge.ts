@@ -44,7 +44,7 @@ export class VirtualIpBridge {
   #isQueued = false;
   #retry: NodeJS.Timeout | undefined;
   #isClosed = false;
-  readonly #problems = { rules: '', bridge: '', flows: '' };
+  readonly #problems = { rules: '', bridge: '', flows: '', policies: '' };
 
   /** @param target undefined leaves the kernel as it is */
   constructor(device: string, parts: BridgeParts, target: () => Target | undefined) {
@@ -91,6 +91,7 @@ export class VirtualIpBridge {
     } catch (error) {
       if (!isDeviceMissing(error)) this.#report('bridge', whyOf(error));
     }
+    await this.#blockInput(new Set());
     await table.remove();
   }
 
@@ -127,7 +128,7 @@ export class VirtualIpBridge {
     // The rules come first: without them, the host's own ports would answer at a new address.
     if (!(await this.#table.write())) return;
     if (!this.#isAdopted) await this.#setAddresses(plan, before);
-    if (before === undefined) await this.#deleteFlows('udp', plan, true);
+    if (before === undefined) await this.#deleteUntranslatedFlows(plan);
     else if (hasLostBackend(before, plan)) await this.#deleteFlows('udp', plan);
     // Only when a task is gone or out of reach: one that is draining still answers a SYN.
     const keepsAll =
@@ -181,12 +182,23 @@ export class VirtualIpBridge {
       wanted.difference(present),
       present.difference(wanted),
     );
+    await this.#blockInput(new Set(plan.backends.keys()));
     this.#addresses = wanted;
   }
 
-  /** NAT is decided by a flow's first packet, so a UDP flow that began without the rules would never get it. */
-  async #deleteUntranslatedFlows(): Promise<void> {
-    if (this.#applied !== undefined) await this.#deleteFlows('udp', this.#applied, true);
+  /** Virtual IPs also work on a kernel that cannot do this. */
+  async #blockInput(addresses: ReadonlySet<string>): Promise<void> {
+    const blocking = this.#parts.kernel.blockInput(virtualIpTableName(this.device), addresses, [
+      ...this.#attachments,
+    ]);
+    this.#report('policies', await blocking.then(() => '', whyOf));
+  }
+
+  /** NAT is decided by a flow's first packet, so a flow that began without the rules would never get it. */
+  async #deleteUntranslatedFlows(plan = this.#applied): Promise<void> {
+    if (plan === undefined) return;
+    await this.#deleteFlows('udp', plan, true);
+    await this.#deleteFlows('tcp', plan, true);
   }
 
   /** Conntrack would keep sending a UDP flow, or the retries of an unanswered SYN, to a task that has left. */
@@ -224,6 +236,8 @@ const PROBLEM_TEXTS = {
   rules: 'cannot write the nftables rules for virtual IPs; retrying',
   bridge: 'cannot set up virtual IPs on the bridge; retrying',
   flows: 'cannot delete conntrack entries; UDP flows to a virtual IP stay with a stopped task',
+  policies:
+    "cannot set IPsec policies; after a firewall reload, virtual IPs briefly lead to this host's own ports",
 } as const;
 
 const isDeviceMissing = (error: unknown): boolean =>

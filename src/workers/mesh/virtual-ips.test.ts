@@ -70,6 +70,7 @@ class FakeKernel implements Kernel {
   };
   devices = async () => this.links;
   addresses = async () => new Set(this.present);
+  blockInput = async () => undefined;
   enableHairpin = async () => undefined;
   movableFlows = async (protocol: string, withUntranslated: boolean) =>
     this.flows.filter(
@@ -178,10 +179,15 @@ test('[VIP2] a local task leaves without the leader, and its flows are deleted',
   assert.deepEqual(kernel.flows, [flow('10.0.0.20'), foreign]);
 });
 
-test('[VIP8] a UDP flow that began while the rules were missing is deleted when they are back', async (t) => {
+test('[VIP8] a flow that began while the rules were missing is deleted when they are back', async (t) => {
   const { kernel, virtualIps } = await serving(t);
   const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '192.0.2.9' };
-  kernel.flows = [flow('10.0.0.2'), flow('10.0.0.20'), foreign];
+  kernel.flows = [
+    flow('10.0.0.2'),
+    { ...flow('10.0.0.2'), protocol: 'tcp' },
+    flow('10.0.0.20'),
+    foreign,
+  ];
   kernel.batches = [];
   t.mock.timers.tick(3000);
   while (kernel.batches.length === 0) await nextTurn();

@@ -263,7 +263,9 @@ export class VirtualIps {
       }
       const kept = new Set([...devices].map(virtualIpTableName));
       for (const name of tables) {
-        if (name.startsWith('ip skein_vip_') && !kept.has(name)) await nftables.delete(name);
+        if (!name.startsWith('ip skein_vip_') || kept.has(name)) continue;
+        await nftables.delete(name);
+        await kernel.blockInput(name, new Set());
       }
     } catch (error) {
       warn('cannot delete the nftables tables of removed networks', { problem: whyOf(error) });

@@ -23,6 +23,12 @@ const AWAY = new Set([
   'ERR_STREAM_PREMATURE_CLOSE',
 ]);
 
+/** What iptables and nft print when one of the engine's own chains is missing. */
+const MISSING_CHAIN =
+  /ip6?tables failed.* DOCKER.*(?:No chain\/target|does not exist|Couldn't load target|No such file)|No such file.* docker-bridges /s;
+const LOST_RULES =
+  "Docker's firewall rules are missing, as after a firewall reload; restart Docker on that host";
+
 /** @throws CancelledError; TemporaryError if the engine is unreachable; EngineError for an error response */
 export async function call<T>(make: () => Promise<T>, cancellation?: Cancellation): Promise<T> {
   const cancelled = (): boolean => cancellation?.cancelled ?? false;
@@ -61,6 +67,7 @@ function engineError(error: unknown): unknown {
   const { code, statusCode } = fields(error);
   if (statusCode !== undefined) {
     const text = error.message.replace(/^\(HTTP code \d+\) [^-]*- /, '').trim();
+    if (MISSING_CHAIN.test(text)) return new EngineError(`${LOST_RULES} (${text})`, statusCode);
     return /removal of container \w+ is already in progress/.test(text)
       ? new TemporaryError(text)
       : new EngineError(text, statusCode);

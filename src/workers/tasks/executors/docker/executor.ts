@@ -9,6 +9,7 @@ import {
 } from '../../../../shared/model/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
+import { LOST_DOCKER_RULES_PLUGIN } from '../../../../shared/model/engines.ts';
 import { HOST_ACCESS_LABEL } from '../../../../shared/model/host-access.ts';
 import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
 import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
@@ -127,6 +128,7 @@ class DockerExecutor implements Executor {
     const info: EngineInfo = await call(() => this.#parts.docker.info());
     const platform = { architecture: info.Architecture, os: info.OSType };
     const { docker, networks } = this.#parts;
+    const areRulesLost = networks.rules.areLost(info.Containers > 0);
     // Cloned hosts have the same engine ID.
     const host = ((await hasBridgesHere(docker)) ? machineId() : undefined) ?? info.ID;
     const tunnels = (await networks.canTunnel()) ? await tunnelPlugins() : [];
@@ -152,6 +154,7 @@ class DockerExecutor implements Executor {
           ...tunnels,
           ...subnets,
           ...offer,
+          ...((await areRulesLost) ? [LOST_DOCKER_RULES_PLUGIN] : []),
           ...(this.#options.askForImageEndpoint === undefined ? [] : [IMAGE_ENDPOINT_PLUGIN]),
         ],
       },
@@ -210,6 +213,7 @@ type EngineInfo = HostInfo & {
   readonly Name: string;
   readonly Architecture: string;
   readonly OSType: string;
+  readonly Containers: number;
   readonly MemTotal: number;
   readonly Labels: readonly string[] | null;
   readonly Plugins: Readonly<Record<string, readonly string[] | null>>;

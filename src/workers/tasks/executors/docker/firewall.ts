@@ -27,6 +27,9 @@ async function iptables(...words: readonly string[]): Promise<string | undefined
   }
 }
 
+/** The output of `iptables -V`, which is read again only when the input chain has changed. */
+let known: { readonly chain: string; readonly version: string | undefined } | undefined;
+
 /** Resolves with why the firewall may still drop the queries, or with an empty string. */
 export async function letIn(...doors: readonly Door[]): Promise<string> {
   const chain = await iptables('-S', 'INPUT');
@@ -39,9 +42,10 @@ export async function letIn(...doors: readonly Door[]): Promise<string> {
       return `iptables refused a rule; allow TCP and UDP port 53 from ${door.subnet} to ${door.gateway}`;
     }
   }
-  const version = chain === undefined ? undefined : await iptables('-V');
+  if (chain !== known?.chain || known?.version === undefined)
+    known = chain === undefined ? undefined : { chain, version: await iptables('-V') };
   try {
-    await openNftables(doors, version?.includes('nf_tables') === true);
+    await openNftables(doors, known?.version?.includes('nf_tables') === true);
     return '';
   } catch (error) {
     return `${whyOf(error)}; add to the input chain: ${doors.map(nftRuleText).join('; ')}`;

@@ -15,6 +15,7 @@ import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { call, callOptional, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { DnsFirewall } from './dns-firewall.ts';
 import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';
+import { EngineRules, rulesHostOf } from './engine-rules.ts';
 import type { EngineEvents } from './events.ts';
 import { HostNetworks } from './host-networks.ts';
 import { type InspectedNetwork as Inspected, KnownNetworks } from './known-networks.ts';
@@ -54,6 +55,7 @@ const isForMesh = ({ Labels }: Inspected): boolean => Labels?.[NAMES_LABEL] === 
 export class EngineNetworks {
   readonly host: HostNetworks;
   readonly known: KnownNetworks;
+  readonly rules: EngineRules;
   readonly #parts: NetworkParts;
   readonly #firewall: DnsFirewall;
   /** Bridges that are being created, so that two tasks do not both create one. */
@@ -72,6 +74,9 @@ export class EngineNetworks {
     this.#parts = parts;
     this.host = new HostNetworks(parts.docker);
     this.known = new KnownNetworks(parts.docker, parts.events);
+    this.rules = new EngineRules(rulesHostOf(parts.docker), (problem) =>
+      parts.log.warn({ problem }, "cannot check Docker's firewall rules"),
+    );
     this.#firewall = new DnsFirewall({ log: parts.log, hasInterface });
   }
 
@@ -258,6 +263,7 @@ export class EngineNetworks {
     try {
       await call(() => this.#parts.docker.createNetwork(settings), cancellation);
     } catch (error) {
+      this.rules.suspect();
       // Another worker has created the bridge, or is creating it: the subnet is reserved before the name.
       if (!(error instanceof EngineError)) throw error;
       const isAtIt = error.message.includes('overlaps') && (await this.#appears(attachment));

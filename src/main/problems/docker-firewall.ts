@@ -1,0 +1,37 @@
+/** Nodes whose Docker Engine has lost its own firewall rules. */
+import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
+import { hasLostDockerRules } from '../../shared/model/engines.ts';
+import type { Node } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import type { ProblemsContext } from './context.ts';
+import type { Found, ProblemSource, SourceReport } from './source.ts';
+
+const isAffected = (node: Node): boolean =>
+  node.status.state === NodeStatusState.READY && hasLostDockerRules(node);
+
+const problemOf = (node: Node): Found => ({
+  code: 'docker-firewall',
+  kind: 'node',
+  objectId: node.id,
+  name: nodeName(node),
+  reason:
+    "Docker's firewall rules are missing, as after a firewall reload, so its containers may reach nothing outside " +
+    `and its networks may not be isolated; restart Docker on ${nodeName(node)}`,
+  command: skeinCommand('node', 'ps', nodeName(node)),
+});
+
+export function lostDockerRules({ store }: Pick<ProblemsContext, 'store'>): ProblemSource {
+  let report: SourceReport | undefined;
+  return {
+    subject: "Docker's firewall rules",
+    onChanges: (changes) => {
+      const hasAny = report?.found.length !== 0;
+      if (changes.some((change) => change.kind === 'node' && (hasAny || isAffected(change.object))))
+        report = undefined;
+    },
+    read: () =>
+      (report ??= store.view((view) => ({
+        found: [...view.nodes.all()].filter(isAffected).map(problemOf),
+      }))),
+  };
+}

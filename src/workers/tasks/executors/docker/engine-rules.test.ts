@@ -1,0 +1,72 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { call } from '../../../../shared/host/docker/calls.ts';
+import { writesRules } from './engine-process.ts';
+import { EngineRules, type RulesHost } from './engine-rules.ts';
+
+const FILTER =
+  '*filter\n:DOCKER - [0:0]\n-A FORWARD -j DOCKER-USER\n-A FORWARD -i br-1 -j ACCEPT\nCOMMIT\n';
+const NAT =
+  '*nat\n:DOCKER - [0:0]\n-A POSTROUTING -s 10.0.1.0/24 ! -o br-1 -j MASQUERADE\nCOMMIT\n';
+const flushed = (table: string): string => table.replaceAll(/^-A.*\n/gm, '');
+
+const rulesWith = (listings: Record<string, string>, host: Partial<RulesHost> = {}): EngineRules =>
+  new EngineRules(
+    {
+      bridges: async () => [{ device: 'br-1', isMasqueraded: true }],
+      writesRules: async () => true,
+      list: async (command) => listings[command],
+      pause: async () => undefined,
+      ...host,
+    },
+    assert.fail,
+  );
+
+test('[DOC90] flushed or outdated rules are lost until they are back', async () => {
+  const outdated = (FILTER + NAT).replaceAll('br-1', 'br-10');
+  for (const listing of ['', flushed(FILTER) + NAT, FILTER + flushed(NAT), outdated]) {
+    const listings = { 'iptables-save': listing };
+    const rules = rulesWith(listings);
+    assert.equal(await rules.areLost(false), true, listing);
+    listings['iptables-save'] = FILTER + NAT;
+    assert.equal(await rules.areLost(false), false);
+    listings['iptables-save'] = listing;
+    assert.equal(await rules.areLost(false), false, 'an unused engine is not checked');
+    rules.suspect();
+    assert.equal(await rules.areLost(false), true);
+  }
+});
+
+test('[DOC90] rules that are elsewhere, unwanted, unreadable or briefly missing are not lost', async () => {
+  const empty = { 'iptables-save': '' };
+  const reloading = { ...empty };
+  for (const rules of [
+    rulesWith({ ...empty, 'iptables-legacy-save': NAT + FILTER }),
+    rulesWith({ ...empty, 'nft list chains ip': 'table ip docker-bridges {\n}\n' }),
+    rulesWith({ 'nft list chains ip': '' }),
+    rulesWith({ 'iptables-save': "# Table `filter' is incompatible, use 'nft' tool.\n" }),
+    rulesWith(empty, { writesRules: async () => false }),
+    rulesWith(empty, { bridges: async () => [] }),
+    rulesWith(reloading, { pause: async () => void (reloading['iptables-save'] = FILTER + NAT) }),
+  ])
+    assert.equal(await rules.areLost(true), false);
+});
+
+test("[DOC90] a flag or the configuration file turns the engine's rules off", async () => {
+  const files: Record<string, string> = { '/off.json': '{ "iptables" : false }' };
+  const writes = (...flags: string[]) =>
+    writesRules(['dockerd', ...flags], async (path) => files[path] ?? '');
+  assert.equal(await writes('--ip6tables=false'), true);
+  assert.equal(await writes('--iptables=false'), false);
+  assert.equal(await writes('--config-file', '/off.json'), false);
+  assert.equal(await writes('--config-file=/off.json'), false);
+  files['/etc/docker/daemon.json'] = '{"iptables":false}';
+  assert.equal(await writes(), false);
+});
+
+test("[DOC90] the engine's error about a missing chain names the cause", async () => {
+  const message =
+    'iptables failed: iptables --wait -t nat -I DOCKER -i br-1 -j RETURN: iptables: No chain/target/match by that name.';
+  const failing = () => Promise.reject(Object.assign(new Error(message), { statusCode: 500 }));
+  await assert.rejects(call(failing), /restart Docker on that host.*No chain/);
+});
