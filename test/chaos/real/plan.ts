@@ -98,8 +98,8 @@ function pickStep(dice: Dice, chosen: readonly [string, Operation][]): string {
     );
     const [name, { isInstant }] = pickWeighted(dice, allowed);
     const delay = chosen.length === 0 ? 0 : dice.between(1, 8);
-    // Shorter than a node takes to be down, about as long, and long enough to need an explanation.
-    const lasts = isInstant ? '' : `:${dice.pick([3, 12, 30, 35])}`;
+    // Either it ends about when the leader notices it, or it lasts long enough to need an explanation.
+    const lasts = isInstant ? '' : `:${dice.pick([8, 25, 30, 35])}`;
     parts.push(`${name}@${dice.pick([...TARGETS, 'leader'])}:${delay}${lasts}`);
   }
   return parts.join('+');
