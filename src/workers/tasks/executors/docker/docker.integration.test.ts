@@ -620,7 +620,8 @@ describe('docker', { skip: skip ?? false }, () => {
     await assert.rejects(controller.prepare(go()), TemporaryError);
     await ownEngine().launch();
     const end = await endOf(controller);
-    assert.match(String(end), /task: non-zero exit \(1\d\d\)/);
+    assert.match(String(end), /its Docker Engine was restarted/);
+    assert.match(String((await controller.containerStatus())?.exitCode), /^1\d\d$/);
   });
 
   test('[EXE4] a cancelled pull or start ends at once', async () => {
