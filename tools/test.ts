@@ -39,7 +39,7 @@ const MOSTLY_WAITING: ReadonlySet<string> = new Set(
 
 /** The longest files start first, so that none of them runs by itself at the end of its stage. */
 const LONG =
-  /\/(?:binary|shop|three-commands|volume-\w+|bench|docker|planted)\.(?:integration\.)?test\.ts$/;
+  /\/(?:binary|chaos-real|shop|three-commands|volume-\w+|bench|docker|planted)\.(?:integration\.)?test\.ts$/;
 
 /** Where a node that root starts without `--listen-control-api` listens. */
 const DEFAULT_SOCKET = '/var/run/skein.sock';

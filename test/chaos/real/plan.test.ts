@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FAULTS } from './faults.ts';
 import { OPERATIONS } from './operations.ts';
-import { MEASURE, parseStep, planOf, startsOnLastRelease } from './plan.ts';
+import { MEASURE, parseStep, planOf, SHORT_SEED, startsOnLastRelease } from './plan.ts';
 
 const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 8));
 
@@ -31,6 +31,10 @@ test('operations run together only if they change different things, and only wit
         );
     }
   }
+});
+
+test('the short seed cuts the power of the leader during a deploy and a move', () => {
+  assert.match(String(planOf(SHORT_SEED, 1)), /^deploy@\w+\+move@\w+\+power-cut@leader/);
 });
 
 test('an upgrade is always the first step', () => {

@@ -271,6 +271,10 @@ export class StepRun {
     await this.expect('the orders can be read', () =>
       until('the database responds', RETRY_MS, () => cluster.clients.audit()),
     );
+    // With all replicas on one host, the next fault would either miss them or excuse every failed request.
+    const webHosts = new Set((await cluster.containers('shop_web')).map(({ host }) => host));
+    if (webHosts.size === 1)
+      this.afterwards(() => this.command(this.before.leader, 'rebalance', 'shop_web'));
     for (const action of this.#afterwards) await this.expect('the operation ends', action);
     return (
       this.#afterwards.length === 0 || cluster.converges('not converged after the last command')

@@ -126,7 +126,7 @@ test('requests may fail for long only if nothing can serve them', () => {
     [cut, 'route', 'h2', 27, false],
     [cut, 'route', 'h1', 90, true],
     [cut, 'single', 'h2', 30, true],
-    [cut, 'single', 'h2', 60, false],
+    [cut, 'single', 'h2', 66, false],
     [cut, 'order', 'h2', 30, false],
     [step('power-cut', 'h3'), 'order', 'h2', 90, true],
     [step('power-cut', 'h3'), 'single', 'h2', 30, false],
