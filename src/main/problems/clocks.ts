@@ -59,3 +59,15 @@ export function clockFinding(errorMs: number, wasWrong: boolean): Finding | unde
     command: skeinCommand('doctor'),
   };
 }
+
+/** Stored times never go back (LEAD9), so a leader's wrong clock has effects after it was corrected. */
+export function storedTimeFinding(aheadMs: number): Finding | undefined {
+  if (aheadMs <= 2 * CLOCK_TOLERANCE_MS) return undefined;
+  return {
+    code: 'clock',
+    reason:
+      `a leader's clock was ahead, and the times that the cluster stores are still ${spanText(aheadMs)} ahead. ` +
+      'Until the real time has caught up, delays take twice as long and schedules run at the wrong times',
+    command: skeinCommand('doctor'),
+  };
+}

@@ -2,6 +2,7 @@
 import { nodeName, nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { DISK_PLUGIN } from '../../shared/model/disk-space.ts';
 import type { ProblemCode } from '../../shared/model/problems.ts';
+import { millisOf } from '../../shared/model/time.ts';
 import { printable } from '../../shared/restic/output.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
@@ -13,6 +14,7 @@ import {
   clockFinding,
   clusterAheadMs,
   invalidatesCertificates,
+  storedTimeFinding,
 } from './clocks.ts';
 import type { ProblemsContext } from './context.ts';
 import { diskFinding } from './disks.ts';
@@ -20,7 +22,10 @@ import type { Finding, Found, ProblemSource, SourceReport } from './source.ts';
 
 const POLL_MS = { usual: 30_000, soon: 5000 } as const;
 
-type Context = Pick<ProblemsContext, 'store' | 'hosts' | 'security' | 'turns' | 'wallMs'>;
+type Context = Pick<
+  ProblemsContext,
+  'store' | 'clusterId' | 'hosts' | 'security' | 'turns' | 'wallMs'
+>;
 
 type Poll = {
   readonly atMs: number;
@@ -98,6 +103,7 @@ export class Hosts implements ProblemSource {
     const found = (this.#found = nodes.flatMap((node) =>
       problemsOf(node, reports.get(node.id), old.get(node.id) ?? [], clusterMs),
     ));
+    if (found.every(({ code }) => code !== 'clock')) found.push(...this.#storedTime(clusterMs));
     const unknown = nodes.filter(
       ({ id, status }) => status.state === NodeStatusState.READY && !reports.has(id),
     );
@@ -118,6 +124,17 @@ export class Hosts implements ProblemSource {
     const aheadMs = this.#clusterAheadMs(await (isRecent ? last : this.#poll()).reports);
     return wallMs() + (Math.abs(aheadMs) > CLOCK_TOLERANCE_MS ? aheadMs : 0);
   };
+
+  #storedTime(clusterMs: number): readonly Found[] {
+    const { store, clusterId: objectId, wallMs } = this.#context;
+    const newestMs = store
+      .view((view) => [...view.nodes.all(), ...view.services.all()])
+      .reduce((newest, { meta }) => Math.max(newest, millisOf(meta.updatedAt)), 0);
+    const finding = storedTimeFinding(newestMs - wallMs() - clusterMs);
+    return finding === undefined
+      ? []
+      : [{ ...finding, kind: 'cluster', objectId, name: 'cluster' }];
+  }
 
   #clusterAheadMs(reports: ReadonlyMap<string, HostReport>): number {
     const { store, security, wallMs } = this.#context;

@@ -67,7 +67,7 @@ export function brokenPaths(context: Context): ProblemSource {
     const byTarget = Map.groupBy(await reported(context), ({ toNodeId }) => toNodeId);
     const nowMs = context.nowMs();
     const isSettled = (node: Node | undefined): boolean =>
-      nowMs - millisOf(node?.meta.updatedAt) >= GRACE_MS;
+      Math.abs(nowMs - millisOf(node?.meta.updatedAt)) >= GRACE_MS;
     const judge = (id: string, view: View): Found | undefined => {
       const node = view.nodes.get(id);
       if (node === undefined || isDown(node) || isRestarting(node)) return undefined;

@@ -229,6 +229,13 @@ test('[PRB30] a manager whose clock jumps is named, and no certificate is called
   assert.equal(await withError(DAY_MS), '');
 });
 
+test('[PRB30] stored times from a clock that was ahead are a problem until the real time has caught up', async () => {
+  const lab = await new Lab().withNode();
+  lab.wallAheadMs = -600_000;
+  assert.match(await lab.after(2000), /^clock\/cluster\/cluster: .* still 10 minutes ahead/);
+  assert.equal(await lab.after(600_000), '');
+});
+
 test('[PRB31] lost log lines are a problem while the node reports them', async () => {
   const lab = await new Lab().withNode();
   lab.reports = { a: { logLoss: { sinceMs: 1, serviceName: 'web', cause: 'a cause' } } };
