@@ -80,6 +80,7 @@ export class PlainHeap implements PlacementAlgorithm {
         return;
       case 'nodeGone':
       case 'profileGone':
+      case 'avoid':
       case 'confirm':
       case 'held':
       case 'inactive':
