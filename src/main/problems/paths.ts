@@ -1,5 +1,6 @@
 /** Nodes that are not down, but that other nodes cannot send traffic to. The nodes report this to the leader. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
+import { DISCARD_PORT } from '../../shared/host/tcp-probe.ts';
 import { isRestarting } from '../../shared/model/node-status.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
@@ -48,6 +49,9 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
   const parts = [...Map.groupBy(paths, pathText)].map(
     ([text, group]) => `${sources(group, view)} cannot reach ${text}`,
   );
+  const probes = paths.some(({ path }) => path?.isTunnel === true)
+    ? `. A sender that filters its outgoing traffic must also allow probes to TCP port ${DISCARD_PORT} on Docker's bridges`
+    : '';
   return {
     code: 'node-unreachable',
     kind: 'node',
@@ -56,7 +60,7 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
     sinceMs: nowMs - Math.max(...paths.map(({ ageMs }) => ageMs)),
     reason:
       `${parts.toSorted().join('; ')}. Such requests go to other replicas, and fail if there ` +
-      'is none; check this host, and the firewalls and the network between the hosts',
+      `is none; check this host, and the firewalls and the network between the hosts${probes}`,
     command: skeinCommand('doctor'),
   };
 }
