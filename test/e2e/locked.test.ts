@@ -25,6 +25,7 @@ async function restart(manager: ManagerProcess): Promise<void> {
   await until('it says that it is locked', TIMEOUT_MS, async () => {
     return /this manager is locked/.test((await manager.skein(['service', 'ls'])).stderr);
   });
+  assert.match((await manager.skein(['problems'])).stderr, /this manager is locked/);
 }
 
 test('a locked manager starts with its key alone, and its key can be another', async () => {

@@ -1,15 +1,12 @@
 /** The control socket of a manager that is locked: it takes the unlock key, and refuses all else in words. */
-import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { certificateRequest, newKey } from '../x509/certificates.ts';
 import { type KeyFiles, LockedError } from '../ca/key-files.ts';
 import { RootCa } from '../ca/root.ts';
 import type { Log } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { Health } from '../rpc/health.ts';
 import { type Credentials, listenSocket } from '../rpc/listener.ts';
-import { implement, type Implementation } from '../rpc/service.ts';
-import type { ServiceName } from '../../shared/rpc/service.ts';
+import { refusingServices } from './refusing-services.ts';
 import type { LocalManager } from './http/thread-calls.ts';
 
 const LOCKED = 'this manager is locked; unlock it with "skein cluster unlock"';
@@ -20,11 +17,6 @@ const ANSWER_MS = 500;
 const refuse = (): never => {
   throw new RpcError(Code.FAILED_PRECONDITION, LOCKED);
 };
-
-function refusing(name: ServiceName, answered: object = {}): Implementation {
-  const methods = Object.keys(SERVICES[name]).map((method) => [method, refuse]);
-  return implement(name, { ...Object.fromEntries(methods), ...answered });
-}
 
 /** Good for nothing but this socket, whose clients ask for no name: the node's own are locked. */
 async function passing(nowMs: number): Promise<Credentials> {
@@ -55,19 +47,13 @@ export async function untilUnlocked(options: LockedOptions): Promise<void> {
   const listener = await listenSocket({
     path,
     credentials: await passing(nowMs()),
-    services: [
-      new Health([]).service,
-      refusing('Control'),
-      refusing('Logs'),
-      refusing('CA'),
-      refusing('Operations', {
-        Unlock: async ({ unlockKey }: { readonly unlockKey: Uint8Array }) => {
-          await tryKey(keys, unlockKey);
-          opened.resolve();
-          return {};
-        },
-      }),
-    ],
+    services: refusingServices(refuse, {
+      Unlock: async ({ unlockKey }: { readonly unlockKey: Uint8Array }) => {
+        await tryKey(keys, unlockKey);
+        opened.resolve();
+        return {};
+      },
+    }),
     self: () => ({ nodeId: '', organization: '', roles: [Role.MANAGER], remoteAddress: '' }),
     log,
   });

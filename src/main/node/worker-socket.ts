@@ -2,13 +2,11 @@
  * The control socket of a node that is no manager: it can only leave. Whatever else is asked there is
  * refused in words, as a user who is on the wrong machine needs them.
  */
-import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { Health } from '../rpc/health.ts';
 import { listenSocket } from '../rpc/listener.ts';
-import { implement, type Implementation } from '../rpc/service.ts';
+import { refusingServices } from './refusing-services.ts';
 import { heldText } from '../volumes/held.ts';
 
 export const NOT_A_MANAGER =
@@ -38,48 +36,22 @@ export async function listenAsWorker(options: WorkerSocketOptions): Promise<Asyn
   const refuse = (): never => {
     throw new RpcError(Code.FAILED_PRECONDITION, refusal?.() ?? NOT_A_MANAGER);
   };
-  const refusing = (name: keyof typeof SERVICES): Implementation => {
-    const methods = Object.keys(SERVICES[name]).map((method) => [method, refuse]);
-    return implement(name, Object.fromEntries(methods));
-  };
   const listener = await listenSocket({
     path,
     credentials: security.credentials,
-    services: [
-      new Health([]).service,
-      refusing('Backups'),
-      refusing('Control'),
-      refusing('Certificates'),
-      refusing('Logs'),
-      refusing('Images'),
-      refusing('ImageBlobs'),
-      refusing('Console'),
-      refusing('Operator'),
-      refusing('Problems'),
-      refusing('Registries'),
-      refusing('Usage'),
-      refusing('Volumes'),
-      refusing('Mounts'),
-      implement('Operations', {
-        Leave: async ({ force }) => {
-          if (!force && isMember?.() === true)
-            throw new RpcError(Code.FAILED_PRECONDITION, STILL_A_MEMBER);
-          const held = force ? [] : ((await heldVolumes?.()) ?? []);
-          if (held.length > 0) {
-            const text = `cannot remove this node from the cluster: ${heldText(held)}`;
-            throw new RpcError(Code.FAILED_PRECONDITION, text);
-          }
-          onLeave();
-          return {};
-        },
-        Status: refuse,
-        ListFeatures: refuse,
-        AskToLead: refuse,
-        Backup: refuse,
-        RotateDataKey: refuse,
-        Unlock: refuse,
-      }),
-    ],
+    services: refusingServices(refuse, {
+      Leave: async ({ force }: { readonly force: boolean }) => {
+        if (!force && isMember?.() === true)
+          throw new RpcError(Code.FAILED_PRECONDITION, STILL_A_MEMBER);
+        const held = force ? [] : ((await heldVolumes?.()) ?? []);
+        if (held.length > 0) {
+          const text = `cannot remove this node from the cluster: ${heldText(held)}`;
+          throw new RpcError(Code.FAILED_PRECONDITION, text);
+        }
+        onLeave();
+        return {};
+      },
+    }),
     self: () => ({ ...security.identity, remoteAddress: '' }),
     log,
   });
