@@ -9,6 +9,7 @@ import { unresolved } from './checks/status.ts';
 import { Cluster, remaining } from './cluster.ts';
 import { joinCgroup } from './lab/cgroups.ts';
 import { createNetwork, GATEWAY, type Host } from './lab/host.ts';
+import { shell } from './lab/shell.ts';
 import { parseStep } from './plan.ts';
 import type { InsideOptions } from './run.ts';
 import { StepRun } from './step.ts';
@@ -19,6 +20,8 @@ const RESOLVE_MS = 120_000;
 const options: InsideOptions = JSON.parse(process.argv[2] ?? '');
 assert.equal(process.ppid, 1, 'cannot run outside a namespace; use npm run chaos -- --real');
 joinCgroup(options.cgroup);
+// Clients that wait for a CPU would count their own delay as an outage. The hosts do not inherit the priority.
+await shell(`chrt --other --reset-on-fork --pid 0 ${process.pid}; renice -n -15 ${process.pid}`);
 await createNetwork();
 const webhook = await Webhook.start(GATEWAY);
 const cluster = new Cluster(options);

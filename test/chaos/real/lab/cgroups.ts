@@ -6,11 +6,13 @@ const ROOT = '/sys/fs/cgroup';
 const IS_V2 = existsSync(join(ROOT, 'cgroup.controllers'));
 const ACCOUNTING = IS_V2 ? ROOT : join(ROOT, 'cpuacct');
 
-/** Counts the CPU time of this process and its future children in the group. */
+/** Moves this process and its future children into the group, which counts their CPU time and gets an equal share of it. */
 export function joinCgroup(name: string): void {
-  const directory = join(ACCOUNTING, name, 'processes');
-  mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, 'cgroup.procs'), '0');
+  for (const controller of IS_V2 ? [ROOT] : [ACCOUNTING, join(ROOT, 'cpu')]) {
+    const directory = join(controller, name, 'processes');
+    mkdirSync(directory, { recursive: true });
+    writeFileSync(join(directory, 'cgroup.procs'), '0');
+  }
 }
 
 export function cpuSeconds(name: string): number {
