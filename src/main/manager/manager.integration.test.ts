@@ -36,5 +36,5 @@ test('what goes wrong before the first lead ends the start', async (t) => {
     onFatal: (error) => fatal.push(error),
   });
   await assert.rejects(start, broken);
-  assert.deepEqual(fatal, [broken]);
+  assert.deepEqual(fatal, [], "a manager's error is not fatal to the process");
 });
