@@ -94,3 +94,9 @@ test('[HBT11] a host counts as silent only if two ready nodes say so', async () 
   await setStatus('b', DOWN);
   assert.deepEqual(silentHosts(), []);
 });
+
+test('[PEER6] a node that reaches none of the others is the only problem', async () => {
+  const { report, after } = await setUp();
+  report('a', TUNNEL, { ...TUNNEL, peerId: 'engine-b' });
+  assert.deepEqual(await after(7000), ['a: it cannot reach b, c through UDP port 7947']);
+});

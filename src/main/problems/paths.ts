@@ -33,22 +33,37 @@ async function reported(context: Context): Promise<readonly BrokenPath[]> {
   }
 }
 
-const pathText = ({ path }: BrokenPath): string =>
-  path?.isTunnel === true
-    ? `its containers through UDP port ${path.port} of ${path.host}`
-    : `TCP port ${path?.port} of ${path?.host}`;
-
-function sources(paths: readonly BrokenPath[], view: View): string {
-  const nodes = paths.flatMap(({ fromNodeId }) => view.nodes.get(fromNodeId) ?? []);
+function namesOf(ids: readonly string[], view: View): string {
+  const nodes = ids.flatMap((id) => view.nodes.get(id) ?? []);
   const names = nodes.map((node) => nodeName(node)).toSorted();
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
   return names.slice(0, NAMES_MAX).join(', ') + more;
 }
 
-function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: number): Found {
-  const parts = [...Map.groupBy(paths, pathText)].map(
-    ([text, group]) => `${sources(group, view)} cannot reach ${text}`,
+/** Assigns each path to the end that has lost more peers, so that one faulty host is one problem. */
+function byLikelyCause(paths: readonly BrokenPath[]): ReadonlyMap<string, readonly BrokenPath[]> {
+  const peers = new Map<string, Set<string>>();
+  for (const { fromNodeId: from, toNodeId: to } of paths) {
+    peers.getOrInsert(from, new Set()).add(to);
+    peers.getOrInsert(to, new Set()).add(from);
+  }
+  const lost = (id: string): number => peers.get(id)?.size ?? 0;
+  return Map.groupBy(paths, ({ fromNodeId: from, toNodeId: to }) =>
+    lost(from) > lost(to) ? from : to,
   );
+}
+
+function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: number): Found {
+  const sentence = ({ toNodeId, path }: BrokenPath, others: string): string => {
+    const port = `${path?.isTunnel === true ? 'UDP' : 'TCP'} port ${path?.port}`;
+    if (toNodeId !== node.id) return `it cannot reach ${others} through ${port}`;
+    const way = path?.isTunnel === true ? 'its containers through ' : '';
+    return `${others} cannot reach ${way}${port} of ${path?.host}`;
+  };
+  const parts = [...Map.groupBy(paths, (path) => sentence(path, '')).values()].flatMap((group) => {
+    const others = group.map(({ fromNodeId: from, toNodeId: to }) => (to === node.id ? from : to));
+    return group[0] === undefined ? [] : sentence(group[0], namesOf(others, view));
+  });
   const probes = paths.some(({ path }) => path?.isTunnel === true)
     ? `. A sender that filters its outgoing traffic must also allow probes to TCP port ${DISCARD_PORT} on Docker's bridges`
     : '';
@@ -65,25 +80,33 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
   };
 }
 
+const shouldAnswer = (node: Node | undefined): boolean =>
+  node !== undefined && !isDown(node) && !isRestarting(node);
+
 export function brokenPaths(context: Context): ProblemSource {
   let listed = new Map<string, Found>();
   const read = async (): Promise<SourceReport> => {
-    const byTarget = Map.groupBy(await reported(context), ({ toNodeId }) => toNodeId);
+    const all = await reported(context);
+    const byNode = context.store.view((view) =>
+      byLikelyCause(all.filter(({ toNodeId }) => shouldAnswer(view.nodes.get(toNodeId)))),
+    );
     const nowMs = context.nowMs();
     const isSettled = (node: Node | undefined): boolean =>
       Math.abs(nowMs - millisOf(node?.meta.updatedAt)) >= GRACE_MS;
     const judge = (id: string, view: View): Found | undefined => {
       const node = view.nodes.get(id);
-      if (node === undefined || isDown(node) || isRestarting(node)) return undefined;
+      if (node === undefined || !shouldAnswer(node)) return undefined;
       if (!isSettled(node)) return listed.get(id);
-      const paths = byTarget.get(id) ?? [];
+      const paths = byNode.get(id) ?? [];
       const lasting = paths.filter(
-        ({ ageMs, fromNodeId }) => ageMs >= GRACE_MS && isSettled(view.nodes.get(fromNodeId)),
+        ({ ageMs, fromNodeId, toNodeId }) =>
+          ageMs >= GRACE_MS &&
+          [fromNodeId, toNodeId].every((end) => isSettled(view.nodes.get(end))),
       );
       if (lasting.length > 0) return problemOf(node, lasting, view, nowMs);
       return paths.length > 0 ? listed.get(id) : undefined;
     };
-    const ids = [...new Set([...byTarget.keys(), ...listed.keys()])];
+    const ids = [...new Set([...byNode.keys(), ...listed.keys()])];
     const found = context.store.view((view) => ids.flatMap((id) => judge(id, view) ?? []));
     listed = new Map(found.map((problem) => [problem.objectId, problem]));
     return { found };
