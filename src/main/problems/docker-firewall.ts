@@ -15,7 +15,7 @@ const problemOf = (node: Node): Found => ({
   objectId: node.id,
   name: nodeName(node),
   reason:
-    "Docker's firewall rules are missing, as after a firewall reload, so its containers may reach nothing outside " +
+    "Docker's firewall rules are missing or net.ipv4.ip_forward is 0, as after a reload of the firewall or of sysctl, so its containers may reach no service or outside host " +
     `and its networks may not be isolated; restart Docker on ${nodeName(node)}`,
   command: skeinCommand('node', 'ps', nodeName(node)),
 });

@@ -15,6 +15,7 @@ const rulesWith = (listings: Record<string, string>, host: Partial<RulesHost> = 
     {
       bridges: async () => [{ device: 'br-1', isMasqueraded: true }],
       writesRules: async () => true,
+      forwards: async () => true,
       list: async (command) => listings[command],
       pause: async () => undefined,
       ...host,
@@ -69,4 +70,9 @@ test("[DOC90] the engine's error about a missing chain names the cause", async (
     'iptables failed: iptables --wait -t nat -I DOCKER -i br-1 -j RETURN: iptables: No chain/target/match by that name.';
   const failing = () => Promise.reject(Object.assign(new Error(message), { statusCode: 500 }));
   await assert.rejects(call(failing), /restart Docker on that host.*No chain/);
+});
+
+test('[DOC90] IP forwarding that was turned off counts as lost rules', async () => {
+  const rules = rulesWith({ 'iptables-save': FILTER + NAT }, { forwards: async () => false });
+  assert.equal(await rules.areLost(true), true);
 });

@@ -1,4 +1,5 @@
 /** Finds out whether a firewall reload has deleted Docker Engine's own rules, which only its restart restores (rule DOC90). */
+import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import { call } from '../../../../shared/host/docker/calls.ts';
@@ -26,6 +27,8 @@ type EngineBridge = { readonly device: string; readonly isMasqueraded: boolean }
 export type RulesHost = {
   readonly bridges: () => Promise<readonly EngineBridge[]>;
   readonly writesRules: () => Promise<boolean>;
+  /** The engine turns IP forwarding on at its start, and a reload of sysctl settings may turn it off. */
+  readonly forwards: () => Promise<boolean>;
   /** Resolves with a command's output, or with undefined if it is not installed. */
   readonly list: (command: string) => Promise<string | undefined>;
   readonly pause: () => Promise<void>;
@@ -67,6 +70,7 @@ async function bridgesOf(docker: Docker): Promise<readonly EngineBridge[]> {
 export const rulesHostOf = (docker: Docker): RulesHost => ({
   bridges: () => bridgesOf(docker),
   writesRules: engineWritesRules,
+  forwards: async () => (await readFile('/proc/sys/net/ipv4/ip_forward', 'utf8')).trim() !== '0',
   pause: () => sleep(CONFIRM_MS),
   async list(command) {
     const [program = '', ...words] = command.split(' ');
@@ -126,6 +130,7 @@ export class EngineRules {
   async #areMissing(): Promise<boolean> {
     const bridges = await this.#host.bridges();
     if (bridges.length === 0 || !(await this.#host.writesRules())) return false;
+    if (!(await this.#host.forwards())) return true;
     let isListed = this.#shownBy.length > 0;
     for (const command of new Set([...this.#shownBy, ...LISTINGS])) {
       const listing = await this.#host.list(command);
