@@ -40,6 +40,10 @@ test('[AGT13] what a full disk does not take is told once, and is there when it 
     await storage.assign([Task.create({ id: 'old' }), Task.create({ id: 'gone' })]);
     disk.isFull = true;
     await storage.setStatuses([{ taskId: 'old', status }]);
+    assert.equal(
+      Task.decode([...storage.all()][1]?.bytes ?? assert.fail()).status.state,
+      status.state,
+    );
     await storage.remove(['gone']);
     const desiredState = TaskState.SHUTDOWN;
     await storage.assign([Task.create({ id: 'old', desiredState })]);

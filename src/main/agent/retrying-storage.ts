@@ -38,9 +38,11 @@ export class RetryingStorage implements TaskStorage {
   }
 
   get(id: string): Uint8Array | undefined {
-    const task = this.#tasks.get(id);
-    if (task === undefined) return this.#storage.get(id);
-    return Task.encode({ ...task, status: this.status(id) ?? task.status });
+    const [task, status] = [this.#tasks.get(id), this.#statuses.get(id)];
+    if (task !== undefined) return Task.encode({ ...task, status: this.status(id) ?? task.status });
+    const stored = this.#storage.get(id);
+    if (stored === undefined || status === undefined) return stored;
+    return Task.encode({ ...Task.decode(stored), status });
   }
 
   status(id: string): TaskStatus | undefined {
@@ -48,7 +50,10 @@ export class RetryingStorage implements TaskStorage {
   }
 
   all(): ReturnType<TaskStorage['all']> {
-    return this.#storage.all();
+    return this.ids().flatMap((id) => {
+      const bytes = this.get(id);
+      return bytes === undefined ? [] : { id, bytes };
+    });
   }
 
   /** Resolves when the new tasks are on disk, however long that takes. */

@@ -139,7 +139,8 @@ export class WorkerPart implements Component {
     const executor = await settleExecutor(this.#options.executor, context);
     const runsContainers = executor?.kind === 'docker';
     if (runsContainers) this.#transferSocket = transferSocketIn(this.#directory);
-    await this.#openReboot(database);
+    const storage = new RetryingStorage(database, log);
+    await this.#openReboot(storage);
     if (!isRemoved) await this.#startMesh(runsContainers);
     if (runsContainers) this.mesh?.restoreNames(database.all());
     if (executor && executor.kind !== 'simulated') await this.#startRecords(executor, database);
@@ -150,7 +151,7 @@ export class WorkerPart implements Component {
     );
     await this.#watchDisks();
     if (!isRemoved) await this.#startLinks();
-    await this.#startAgent(database, this.mesh?.guard(controllers) ?? controllers);
+    await this.#startAgent(storage, this.mesh?.guard(controllers) ?? controllers);
     if (isRemoved) this.reboot?.cancel();
     else this.reboot?.start();
     onFailure.move();
@@ -168,7 +169,7 @@ export class WorkerPart implements Component {
     this.#links?.setManagers(addresses.filter((address) => address !== undefined));
   }
 
-  async #openReboot(database: TaskDatabase): Promise<void> {
+  async #openReboot(database: RetryingStorage): Promise<void> {
     const { taskKey: key, log } = this.#options;
     const bootId = await readBootId();
     const file = await ResumeFile.open({ directory: this.#directory, key, bootId, log });
@@ -463,14 +464,14 @@ export class WorkerPart implements Component {
     };
   }
 
-  async #startAgent(database: TaskDatabase, controllers: AgentControllers): Promise<void> {
+  async #startAgent(database: RetryingStorage, controllers: AgentControllers): Promise<void> {
     const { stateDir, hostname, security, remotes, joinAddress, env, log } = this.#options;
     const { connect, onNode, onRootCa, onReady, isRemoved } = this.#options;
     const peersFile = new PeersFile(stateDir, log);
     const agent = new Agent({
       env,
       log,
-      database: new RetryingStorage(database, log),
+      database,
       dependencies: this.#dependencies,
       controllers,
       remotes,
