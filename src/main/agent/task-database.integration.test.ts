@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -102,4 +104,18 @@ test('[AGT13] a disk that is really full says so, ends nothing, and goes on when
   } finally {
     await rm(directory, { recursive: true });
   }
+});
+
+test('[AGT13] no write reaches LMDB on a file system that has failed', async (t) => {
+  using directory = fs.mkdtempDisposableSync(join(tmpdir(), 'skein-tasks-'));
+  await using database = new TaskDatabase(directory.path, KEY);
+  const { mock } = t.mock.method(fs, 'openSync', () => {
+    throw Object.assign(new Error('EIO: i/o error'), { code: 'EIO' });
+  });
+  syncBuiltinESMExports();
+  const assigned = database.assign([task]);
+  mock.restore();
+  syncBuiltinESMExports();
+  await assert.rejects(assigned, /cannot write .*: EIO/);
+  assert.deepEqual(database.ids(), []);
 });

@@ -100,7 +100,7 @@ export async function lockStateDir(stateDir: string, log: Log): Promise<AsyncDis
   } catch (error) {
     await release();
     if (error instanceof StateInUseError) throw error;
-    const isKnown = ['ENOSPC', 'EDQUOT', 'EROFS', 'EACCES', 'EMFILE'].includes(
+    const isKnown = ['ENOSPC', 'EDQUOT', 'EROFS', 'EIO', 'EACCES', 'EMFILE'].includes(
       String(codeOf(error)),
     );
     if (isKnown) throw diskError(stateDir, error);

@@ -42,6 +42,7 @@ export function diskFinding(
     return state === undefined ? [] : { ...disk, ...state };
   });
   if (low.length === 0) return undefined;
+  const failed = low.find(({ isUnwritable }) => isUnwritable === true);
   const bySpace = Map.groupBy(
     low.toSorted((a, b) => freeShare(a) - freeShare(b)),
     spaceOf,
@@ -49,7 +50,10 @@ export function diskFinding(
   return {
     code: 'disk-low',
     sinceMs: Math.min(...low.map(({ sinceMs = Infinity }) => sinceMs)),
-    reason: Array.from(bySpace, describe).join('; '),
+    reason:
+      failed !== undefined
+        ? `cannot write to ${nameOf(failed)}, so the node takes no new tasks; its disk has failed or is read-only`
+        : Array.from(bySpace, describe).join('; '),
     command: skeinCommand('top', '--nodes'),
   };
 }

@@ -188,7 +188,10 @@ test("[PRB11] a disk that a node announces is listed soon, with its own advice a
   const state = { kind: 'state', path: '/state', totalBytes: 300 << 20, freeBytes: 0 };
   lab.disks.set('a', [state, ...diskWith(50)]);
   lab.reports = {
-    a: { aheadMs: 0, lowDisks: [{ kind: 'state', sinceMs, full: true, lacksInodes: false }] },
+    a: {
+      aheadMs: 0,
+      lowDisks: [{ kind: 'state', sinceMs, full: true, lacksInodes: false, isUnwritable: false }],
+    },
   };
   const description = { engine: { plugins: [{ type: 'Disk', name: 'state full' }] } };
   await lab.write((tx) => tx.nodes.update(Node.create({ ...tx.nodes.get('a'), description })));

@@ -8,7 +8,13 @@ test('[PRB11] [PL82] a node announces each change of level once, and keeps the s
   t.mock.timers.enable({ apis: ['setInterval', 'Date'] });
   const space = { bsize: 1 << 20, blocks: 1e6, bfree: 5e5, bavail: 5e5, files: 1e6, ffree: 1e5 };
   const spaceOf = () => Promise.resolve(space);
-  const disks = new Disks({ directory: '/', engineSocket: undefined, log: silentLog, spaceOf });
+  const disks = new Disks({
+    hasFailed: async () => false,
+    directory: '/',
+    engineSocket: undefined,
+    log: silentLog,
+    spaceOf,
+  });
   const announced: string[] = [];
   using _ = await disks.watch(() => announced.push(disks.plugins[0]?.name ?? 'fine'));
   const after = async (change: Partial<typeof space>): Promise<string[]> => {
@@ -25,4 +31,16 @@ test('[PRB11] [PL82] a node announces each change of level once, and keeps the s
   assert.deepEqual(await after({ bavail: 13e4, bfree: 13e4 }), ['fine']);
   assert.deepEqual(await after({ ffree: 0 }), ['state full']);
   assert.deepEqual(await after({ files: 0 }), ['fine']);
+});
+
+test('[PRB11] a state directory that cannot be written counts as full', async () => {
+  const disks = new Disks({
+    directory: '/state',
+    engineSocket: undefined,
+    log: silentLog,
+    spaceOf: async () => ({ bsize: 1 << 30, blocks: 9, bfree: 9, bavail: 9, files: 0, ffree: 0 }),
+    hasFailed: async () => true,
+  });
+  await disks.read();
+  assert.partialDeepStrictEqual(disks.low, [{ kind: 'state', full: true, isUnwritable: true }]);
 });

@@ -1,11 +1,12 @@
 /** The free space for a node's state and for Docker's data. It needs no thread. */
 import type { StatsFs } from 'node:fs';
-import { statfs } from 'node:fs/promises';
+import { statfs, utimes } from 'node:fs/promises';
 import { within } from '../../shared/kit/async-streams.ts';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { diskPlugin, isFull, isLow } from '../../shared/model/disk-space.ts';
 import type { Plugin } from '../../shared/model/plugins.ts';
 import type { DiskUsage, LowDisk } from '../../shared/wire/gen/usage.ts';
+import { isDiskFailure } from '../kit/disk-error.ts';
 import { engineDataRoot } from '../kit/engine-info.ts';
 import type { Log } from '../log.ts';
 
@@ -26,7 +27,12 @@ export type DisksOptions = {
   readonly log: Log;
   /** Replaced in tests. */
   readonly spaceOf?: (path: string) => Promise<Space>;
+  readonly hasFailed?: (path: string) => Promise<boolean>;
 };
+
+/** A file system that has failed still reports its free space. */
+const hasFailed = (directory: string): Promise<boolean> =>
+  utimes(directory, new Date(), new Date()).then(() => false, isDiskFailure);
 
 export class Disks {
   readonly #options: DisksOptions;
@@ -81,7 +87,8 @@ export class Disks {
       // Some network file systems report no size, or one of exabytes.
       const totalBytes = Math.min(blocks * bsize, Number.MAX_SAFE_INTEGER);
       if (totalBytes === 0) return undefined;
-      this.#classify(kind, space);
+      const isUnwritable = kind === 'state' && (await (this.#options.hasFailed ?? hasFailed)(path));
+      this.#classify(kind, space, isUnwritable);
       return { kind, path, totalBytes, freeBytes: Math.min(bavail * bsize, totalBytes) };
     };
     const pending = this.#pending.getOrInsertComputed(kind, () =>
@@ -93,14 +100,25 @@ export class Disks {
     });
   }
 
-  #classify(kind: string, { bsize, blocks, bfree, bavail, files, ffree }: Space): void {
+  #classify(
+    kind: string,
+    { bsize, blocks, bfree, bavail, files, ffree }: Space,
+    isUnwritable: boolean,
+  ): void {
     const old = this.#low.get(kind);
     // File systems without a fixed number of inodes report none.
     const lacksInodes = files > 0 && ffree < INODES_MIN * (old?.lacksInodes === true ? 2 : 1);
     // Docker can also use the blocks that are reserved for root.
-    const full = lacksInodes || isFull(bfree * bsize, blocks * bsize, old?.full === true);
+    const full =
+      isUnwritable || lacksInodes || isFull(bfree * bsize, blocks * bsize, old?.full === true);
     if (full || isLow(bavail / blocks, old !== undefined)) {
-      this.#low.set(kind, { kind, sinceMs: old?.sinceMs ?? Date.now(), full, lacksInodes });
+      this.#low.set(kind, {
+        kind,
+        sinceMs: old?.sinceMs ?? Date.now(),
+        full,
+        lacksInodes,
+        isUnwritable,
+      });
     } else this.#low.delete(kind);
   }
 

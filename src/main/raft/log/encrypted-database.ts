@@ -1,7 +1,8 @@
 /** An encrypted database with synced transactions, for the raft log and a node's tasks. */
+import { closeSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { open, type Database as Table, type Key, type RootDatabase } from 'lmdb';
-import { diskError } from '../../kit/disk-error.ts';
+import { diskError, isDiskFailure } from '../../kit/disk-error.ts';
 import { hasRoom } from '../../kit/disk-room.ts';
 import type { Cipher } from './cipher.ts';
 
@@ -62,19 +63,25 @@ export class EncryptedDatabase implements AsyncDisposable {
 
   /** Commits the changes that `puts` makes as one transaction; resolves when it is durable. */
   async write(puts: () => void): Promise<void> {
-    this.#requireRoom();
+    this.#requireWritable();
     await this.#root.batch(puts).catch(failed);
   }
 
   /** Runs `run` in its own transaction, which sees all earlier writes. Resolves when durable. */
   async transaction<T>(run: () => T): Promise<T> {
-    this.#requireRoom();
+    this.#requireWritable();
     return await this.#root.transaction(run).catch(failed);
   }
 
   /** Keeps lmdb from a failing page write: its message can overflow its buffer, and it prints to the daemon log. */
-  #requireRoom(): void {
+  #requireWritable(): void {
     if (!hasRoom(dirname(this.#path), SHORT.bytes)) throw diskError(this.#path, 'ENOSPC');
+    try {
+      closeSync(openSync(this.#path, 'r+'));
+    } catch (error) {
+      // Other errors, such as too many open files, do not affect a database that is open.
+      if (isDiskFailure(error)) throw diskError(this.#path, error);
+    }
   }
 
   /** Like `write`, but synchronous. */

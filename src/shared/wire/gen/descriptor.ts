@@ -2750,6 +2750,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['since_ms', 'sinceMs', 2, 'int64', 'optional'],
     ['full', 'full', 3, 'bool', 'optional'],
     ['lacks_inodes', 'lacksInodes', 4, 'bool', 'optional'],
+    ['is_unwritable', 'isUnwritable', 5, 'bool', 'optional'],
   ],
   'skein.v1.LogLoss': [
     ['since_ms', 'sinceMs', 1, 'int64', 'optional'],

@@ -1231,9 +1231,10 @@ export type LowDisk = {
   readonly sinceMs: number;
   readonly full: boolean;
   readonly lacksInodes: boolean;
+  readonly isUnwritable: boolean;
 };
 
-const KNOWN_LowDisk: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_LowDisk: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const LowDisk: Codec<LowDisk> = {
   name: 'skein.v1.LowDisk',
   create(init: Init<LowDisk> = {}): LowDisk {
@@ -1242,11 +1243,16 @@ export const LowDisk: Codec<LowDisk> = {
       sinceMs: init.sinceMs ?? 0,
       full: init.full ?? false,
       lacksInodes: init.lacksInodes ?? false,
+      isUnwritable: init.isUnwritable ?? false,
     };
   },
   encode: (message) => encodeWith(LowDisk.write, message),
   decode: (bytes) => decodeWith('skein.v1.LowDisk', LowDisk.read, bytes),
   write(w: Writer, m: LowDisk): void {
+    if (m.isUnwritable !== false) {
+      w.bool(m.isUnwritable);
+      w.varint(40);
+    }
     if (m.lacksInodes !== false) {
       w.bool(m.lacksInodes);
       w.varint(32);
@@ -1269,6 +1275,7 @@ export const LowDisk: Codec<LowDisk> = {
     let _sinceMs: number = 0;
     let _full: boolean = false;
     let _lacksInodes: boolean = false;
+    let _isUnwritable: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1284,6 +1291,9 @@ export const LowDisk: Codec<LowDisk> = {
         case 32:
           _lacksInodes = r.bool();
           break;
+        case 40:
+          _isUnwritable = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_LowDisk);
       }
@@ -1293,6 +1303,7 @@ export const LowDisk: Codec<LowDisk> = {
       sinceMs: _sinceMs,
       full: _full,
       lacksInodes: _lacksInodes,
+      isUnwritable: _isUnwritable,
     };
   },
 };
