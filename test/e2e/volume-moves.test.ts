@@ -333,7 +333,12 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     await restart(home);
     await recordThat('a copy is made', ({ standbys }) => standbys.some((each) => each.capturedAt));
     await settled();
-    assert.deepEqual(await containers(), running);
+    // The next copy may be in its own short pause.
+    const unpaused = await until('no container is paused', WAIT_MS, async () => {
+      const found = await containers();
+      return !found.some((line) => line.endsWith('paused')) && found;
+    });
+    assert.deepEqual(unpaused, running);
   });
 
   step('a failover loses no more than it states, and the old data is set aside', async (t) => {
