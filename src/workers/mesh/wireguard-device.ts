@@ -17,6 +17,7 @@ export type WireGuardDevice = {
   /** The executor creates the namespace with the first bridge of an encrypted network. */
   hasNamespace(): boolean;
   exists(): Promise<boolean>;
+  publicKey(): Promise<string>;
   create(): Promise<void>;
   /** Replaces key and peers. Peers that stay keep their sessions. */
   configure(address: string, config: string): Promise<void>;
@@ -37,6 +38,10 @@ export class HostWireGuardDevice implements WireGuardDevice {
 
   async exists(): Promise<boolean> {
     return this.#isIn(await this.#inside(['ip', '-o', 'link']));
+  }
+
+  async publicKey(): Promise<string> {
+    return (await this.#inside(['wg', 'show', this.#names.device, 'public-key'])).trim();
   }
 
   async create(): Promise<void> {

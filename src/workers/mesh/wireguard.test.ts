@@ -19,6 +19,7 @@ async function setUp(t: TestContext, existing?: string) {
   const device: WireGuardDevice = {
     hasNamespace: () => true,
     exists: async () => host.config !== undefined,
+    publicKey: async () => /PrivateKey = (.*)/.exec(host.config ?? '')?.[1]?.toUpperCase() ?? '',
     create: () => write(''),
     configure: (_address, config) => write(config),
     remove: () => write(undefined),
@@ -100,4 +101,16 @@ test('[WG3] a deleted interface is created again; a failure is reported once and
   host.failure = '';
   await wireGuard.check();
   assert.equal(keys(), 'a B');
+});
+
+test("[NODE43] a node deletes its interface even if its saved table has an older key, and never another worker's", async (t) => {
+  for (const [key, left] of [
+    ['a', undefined],
+    ['x', 'x'],
+  ]) {
+    const { wireGuard, send, keys } = await setUp(t, `PrivateKey = ${key}`);
+    await send('OLD', [peer('B', 2)], true);
+    await wireGuard.forget();
+    assert.equal(keys(), left);
+  }
 });

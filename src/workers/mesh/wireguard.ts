@@ -65,14 +65,17 @@ export class WireGuard {
 
   /** Removes the interface, which has the node's private key, unless it is another worker's. Never rejects. */
   async forget(): Promise<void> {
-    const [keys, device] = [this.#keys, this.#device];
+    const publicKey = this.#keys?.publicKey;
     this.#keys = undefined;
     await this.#settled;
-    if (device === undefined || this.#options.table.own?.publicKey !== keys?.publicKey) return;
     try {
-      if (device.hasNamespace() && (await device.exists())) await device.remove();
+      const device = (this.#device ??= new HostWireGuardDevice());
+      if (publicKey === undefined || !device.hasNamespace() || !(await device.exists())) return;
+      // A table from the state directory may be from before the last renewal of the key.
+      const keys = [this.#options.table.own?.publicKey, await device.publicKey()];
+      if (keys.includes(publicKey)) await device.remove();
     } catch (error) {
-      if (device.hasNamespace()) this.#options.onProblem(whyOf(error));
+      if (this.#device?.hasNamespace() === true) this.#options.onProblem(whyOf(error));
     }
   }
 
