@@ -35,7 +35,7 @@ async function recordingProxy(
 }
 
 test(
-  '[DOC70] a container takes four calls, also with a network and a published port',
+  '[DOC70] a container takes three calls, also with a network and a published port',
   { skip: whyNoEngine() ?? false },
   async () => {
     using lab = new Lab();
@@ -61,7 +61,10 @@ test(
     /** The calls until a new service's task runs, its log is read and its usage is known. */
     const start = async (name: string, publishedPort?: number): Promise<string[]> => {
       calls.length = 0;
-      const container = { image: 'busybox:latest', command: ['sleep', '1000'] };
+      const container = {
+        image: 'busybox:latest',
+        command: ['sh', '-c', 'echo started; exec sleep 1000'],
+      };
       const isPublished = publishedPort !== undefined;
       const service = await swarm.createService({
         annotations: { name },
@@ -74,8 +77,8 @@ test(
       });
       const [task = assert.fail('no task')] = await swarm.running(service, 1, TIMEOUT_MS);
       const id = containerOf(task);
-      await until('its log is read', TIMEOUT_MS, () =>
-        calls.includes(`GET /containers/${id}/logs`),
+      await until('its log is read', TIMEOUT_MS, async () =>
+        (await lab.skein('logs', name)).stdout.includes('started'),
       );
       await until('its usage is known', TIMEOUT_MS, async () => {
         const { tasks } = await swarm.client.usage.GetUsage({
@@ -91,13 +94,12 @@ test(
 
     // The first container finds out the engine's log settings, and creates the bridge.
     await start('first', 8080);
-    const four = [
+    const three = [
       'POST /containers/create',
       'POST /containers/ID/start',
       'GET /containers/NAME/json',
-      'GET /containers/ID/logs',
     ];
-    assert.deepEqual(await start('plain'), four);
-    assert.deepEqual(await start('published', 8081), four);
+    assert.deepEqual(await start('plain'), three);
+    assert.deepEqual(await start('published', 8081), three);
   },
 );
