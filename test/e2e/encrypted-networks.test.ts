@@ -200,7 +200,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     const syn = await until(
       'the SYN is in the capture',
       TIMEOUT_MS,
-      async () => /Flags \[S\].*/.exec((await tryRun('tcpdump', ...read)).stdout)?.[0],
+      async () => /\.80: Flags \[S\].*/.exec((await tryRun('tcpdump', ...read)).stdout)?.[0],
     );
     assert.match(syn, /mss 1310,/);
   });
