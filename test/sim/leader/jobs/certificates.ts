@@ -64,7 +64,7 @@ export class Certificates implements JobScenario {
   jobs(term: JobTerm, wallMs: () => number): readonly Job[] {
     const own = { signal: term.signal, calls: 0, endedMs: Infinity };
     term.signal.addEventListener('abort', () => (own.endedMs = this.#nowMs()));
-    return [new CertificateController(term, wallMs, this.#issuers(own))];
+    return [new CertificateController(term, wallMs, this.#issuers(own, wallMs))];
   }
 
   act(): void {
@@ -80,7 +80,7 @@ export class Certificates implements JobScenario {
     await this.#setting.world.pass(LIFE_MS + 2 * DAY);
   }
 
-  #issuers(term: Term): Issuers {
+  #issuers(term: Term, wallMs: () => number): Issuers {
     const { count } = this.#setting;
     const acme: Awaited<ReturnType<Issuers['acme']>> = {
       obtain: async ({ name: host, issued }) => {
@@ -100,7 +100,12 @@ export class Certificates implements JobScenario {
         return { startMs, endMs: startMs + 0.1 * LIFE_MS, retryAfterMs: DAY };
       },
     };
-    return { local: async (host) => this.#issue(host, ''), acme: async () => acme };
+    // The local CA runs on the leader, and backdates its certificates.
+    const local: Issuers['local'] = async (host) => ({
+      ...this.#issue(host, ''),
+      notBeforeMs: wallMs() - HOUR,
+    });
+    return { local, acme: async () => acme };
   }
 
   async #call(term: Term): Promise<void> {
