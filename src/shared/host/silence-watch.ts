@@ -2,7 +2,7 @@
  * Detects that the peer of an HTTP/2 connection has gone silent. The kernel would retransmit for a quarter of an
  * hour, with pauses of up to two minutes, so the connection would stay useless long after the peer is back.
  *
- * Any received byte shows that the peer is alive. A host that is gone is told from a process that is busy by the
+ * Any received byte shows that the peer is alive. A dead host is distinguished from a busy process by the
  * kernel's retransmissions, whose timeout adapts to a slow link.
  */
 import type { Http2Session } from 'node:http2';
