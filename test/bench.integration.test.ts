@@ -18,7 +18,7 @@ const folder = mkdtempSync(join(tmpdir(), 'skein-bench-'));
 after(() => rmSync(folder, { recursive: true }));
 
 function bench(...args: readonly string[]): { readonly status: number | null; out: string } {
-  const { status, stdout, stderr } = spawnSync(process.execPath, [MAIN, ...args], {
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['--expose-gc', MAIN, ...args], {
     encoding: 'utf8',
     cwd: folder,
   });
@@ -29,7 +29,9 @@ for (const name of Object.keys(BENCHES)) {
   const skip = name === 'peers' && (whyNoEngine('28') ?? false);
   test(`the ${name} benchmark runs, and writes what it measured`, { skip }, () => {
     const json = join(folder, `${name}.jsonl`);
-    const { status, out } = bench(name, '--tiny', '--json', json);
+    // A second process would load the benchmark again. Only one needs that, for its environment.
+    const here = name === 'placement' ? [] : ['--here'];
+    const { status, out } = bench(name, ...here, '--tiny', '--json', json);
     assert.equal(status, 0, out);
     const [run, ...figures] = readLines(json);
     assert.equal(run?.t, 'run');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { SLOW_FILES } from '../tools/test-runner/slow-files.ts';
 import { ON_OLD_DOCKER, planOf, ROOT, testFiles, UsageError } from '../tools/test-runner/stages.ts';
 
 const FILES = [
@@ -29,6 +30,14 @@ test('--all runs every test file of the repository in exactly one stage', () => 
     .flatMap(({ files }) => files);
   assert.deepEqual(planned.toSorted(), everyFile.toSorted());
   for (const file of ON_OLD_DOCKER) assert.ok(everyFile.includes(file), `${file} does not exist`);
+});
+
+const unitFilesOf = (...args: readonly string[]): ReadonlySet<string> =>
+  new Set(planOf(args, testFiles()).find(({ stage }) => stage === 'unit')?.files);
+
+test('only a run without arguments leaves out the slow unit test files', () => {
+  assert.deepEqual(unitFilesOf('unit').difference(unitFilesOf()), SLOW_FILES);
+  assert.deepEqual(unitFilesOf(...SLOW_FILES), SLOW_FILES);
 });
 
 test('only the install stage installs, and only when it is named', () => {

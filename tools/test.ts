@@ -1,5 +1,5 @@
 /**
- * `npm test` runs the quick stages, `npm test -- --all` every stage, and `npm test -- STAGE|PATH...` a part.
+ * `npm test` runs the quick checks, `npm test -- --all` every stage, and `npm test -- STAGE|PATH...` a part.
  * It stops at the first stage that fails, unless `--keep-going` is given. Only `npm test -- install` installs
  * anything on the system. See docs/contributing/testing.md.
  */
@@ -12,6 +12,7 @@ import { startMeasuring } from './test-runner/machine-time.ts';
 import { Results, seconds, section } from './test-runner/results.ts';
 import { runFiles, type RunOptions } from './test-runner/run-files.ts';
 import { shareProcesses } from './test-runner/shared-processes.ts';
+import { SLOW_FILES } from './test-runner/slow-files.ts';
 import { withTemporarySocketMounts } from './test-runner/socket-mounts.ts';
 import {
   planOf,
@@ -133,7 +134,10 @@ async function inTurn(
   return hasPassed;
 }
 
-async function runStep({ stage, files }: Step, keepsGoing: boolean): Promise<boolean> {
+/** `isQuick`: no stage or path was named. */
+type Mode = { readonly keepsGoing: boolean; readonly isQuick: boolean };
+
+async function runStep({ stage, files }: Step, { keepsGoing, isQuick }: Mode): Promise<boolean> {
   const tests = (options: RunOptions, some = files): Promise<boolean> =>
     runFiles(longFirst(some), options, results, print);
   switch (stage) {
@@ -142,6 +146,7 @@ async function runStep({ stage, files }: Step, keepsGoing: boolean): Promise<boo
     case 'types':
       return commands('tsc -p tsconfig.json', 'tsc -p src/console');
     case 'lint':
+      if (isQuick) return commands('oxfmt --check .', 'oxlint --quiet');
       return commands('oxfmt --check .', 'oxlint --type-aware --quiet', 'knip');
     case 'build':
       return build();
@@ -190,7 +195,7 @@ async function timed(name: string, work: () => Promise<boolean>): Promise<boolea
 }
 
 /** Resolves with what went wrong, if anything did. */
-async function runPlan(plan: readonly Step[], keepsGoing: boolean): Promise<string | undefined> {
+async function runPlan(plan: readonly Step[], mode: Mode): Promise<string | undefined> {
   const hadSocket = existsSync(DEFAULT_SOCKET);
   const e2e = plan.find(({ stage }) => stage === 'e2e');
   let started: readonly string[] = [];
@@ -205,9 +210,9 @@ async function runPlan(plan: readonly Step[], keepsGoing: boolean): Promise<stri
     // The simulations only compute and the end-to-end tests mostly wait, so they share the machine well.
     if (stage === 'sim' && e2e !== undefined) {
       startInBackground(stage, files, { concurrency: 2, isBackground: true });
-    } else if (!(await timed(stage, () => runStep(step, keepsGoing)))) {
+    } else if (!(await timed(stage, () => runStep(step, mode)))) {
       failed.push(stage);
-      if (!keepsGoing) break;
+      if (!mode.keepsGoing) break;
     }
   }
   if (failed.length > 0) {
@@ -231,23 +236,30 @@ function takeSeed(args: string[]): string {
   throw new UsageError(`cannot use the seed "${seed}": expected a number below 2^32, or "random"`);
 }
 
+/** What a quick run does not check. */
+const leftOut = (files: readonly string[]): readonly string[] => [
+  'part of lint: the rules that need types, and the search for unused code',
+  `part of unit (${SLOW_FILES.size} files): the slowest files`,
+  ...planOf(['--all'], files)
+    .filter(({ stage }) => stage in ONLY_WITH_ALL)
+    .map(({ stage, files: own }) => `${stage} (${own.length} files): ${ONLY_WITH_ALL[stage]}`),
+];
+
 async function main(words: readonly string[]): Promise<boolean> {
   const args = words.filter((word) => word !== '--keep-going');
   const keepsGoing = args.length < words.length;
   const seed = takeSeed(args);
   process.env['SKEIN_TEST_SEED'] = seed;
+  const isQuick = args.length === 0;
   const files = testFiles();
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(args, files, process.env['INIT_CWD'] ?? process.cwd());
-  const problem = await withTemporarySocketMounts(() => runPlan(plan, keepsGoing));
-  const notRun = planOf(['--all'], files)
-    .filter(({ stage }) => args.length === 0 && stage in ONLY_WITH_ALL)
-    .map(({ stage, files: own }) => `${stage} (${own.length} files): ${ONLY_WITH_ALL[stage]}`);
+  const problem = await withTemporarySocketMounts(() => runPlan(plan, { keepsGoing, isQuick }));
   const passed = results.hasSkips ? 'PASSED, with the skips above' : 'PASSED';
   const lines = [
     ...section("Stages (elapsed time, and the whole machine's CPU and idle time):", stageTimes),
     ...results.summary(),
-    ...section('Not run (use "npm test -- --all"):', notRun),
+    ...section('Not run (use "npm test -- --all"):', isQuick ? leftOut(files) : []),
     '',
     `Seed: ${seed}`,
     `${problem === undefined ? passed : `FAILED: ${problem}`} (${seconds(performance.now())})`,

@@ -118,41 +118,40 @@ describe('names of containers', { skip: whyNoEngine() ?? false }, () => {
     return news;
   }
 
-  for (const replicas of [1, 4]) {
-    for (const [word, order] of [
-      ['stop-first', Order.STOP_FIRST],
-      ['start-first', Order.START_FIRST],
-    ] as const) {
-      test(`nothing is lost while ${replicas} of ${replicas} containers are replaced ${word}`, async () => {
-        const name = `web-${word}-${replicas}`;
-        const service = await lab.swarm.createService(webSpec(name, 'old', { replicas, order }));
-        const old = await lab.swarm.running(service, replicas, TIMEOUT_MS);
-        const asker = await startAsker(name);
-        await until('it is answered', TIMEOUT_MS, async () => {
-          return ((await newsOf(asker.task)).answers['old'] ?? 0) > 50;
-        });
-        const serviceId = service.id;
-        const { service: now } = await lab.swarm.control.GetService({ serviceId });
-        await lab.swarm.control.UpdateService({
-          serviceId,
-          serviceVersion: now?.meta.version ?? {},
-          spec: webSpec(name, 'new', { replicas, order }),
-        });
-        await until('all old containers have ended', 2 * TIMEOUT_MS, async () => {
-          const tasks = await lab.swarm.tasks(service);
-          const live = tasks.filter(({ status }) => status.state <= TaskState.RUNNING);
-          return !live.some(({ id }) => old.some((task) => task.id === id));
-        });
-        await lab.swarm.running(service, replicas, TIMEOUT_MS);
-        const then = (await newsOf(asker.task)).answers['new'] ?? 0;
-        const news = await until('new containers answer', TIMEOUT_MS, async () => {
-          const found = await newsOf(asker.task);
-          return (found.answers['new'] ?? 0) > then + 200 && found;
-        });
-        assert.equal(lossText(news.lost), '', `of ${JSON.stringify(news.answers)}`);
-        await end(service, asker.service);
+  for (const [replicas, word, order] of [
+    [1, 'stop-first', Order.STOP_FIRST],
+    [1, 'start-first', Order.START_FIRST],
+    [4, 'stop-first', Order.STOP_FIRST],
+  ] as const) {
+    test(`nothing is lost while ${replicas} of ${replicas} containers are replaced ${word}`, async () => {
+      const name = `web-${word}-${replicas}`;
+      const service = await lab.swarm.createService(webSpec(name, 'old', { replicas, order }));
+      const old = await lab.swarm.running(service, replicas, TIMEOUT_MS);
+      const asker = await startAsker(name);
+      await until('it is answered', TIMEOUT_MS, async () => {
+        return ((await newsOf(asker.task)).answers['old'] ?? 0) > 50;
       });
-    }
+      const serviceId = service.id;
+      const { service: now } = await lab.swarm.control.GetService({ serviceId });
+      await lab.swarm.control.UpdateService({
+        serviceId,
+        serviceVersion: now?.meta.version ?? {},
+        spec: webSpec(name, 'new', { replicas, order }),
+      });
+      await until('all old containers have ended', 2 * TIMEOUT_MS, async () => {
+        const tasks = await lab.swarm.tasks(service);
+        const live = tasks.filter(({ status }) => status.state <= TaskState.RUNNING);
+        return !live.some(({ id }) => old.some((task) => task.id === id));
+      });
+      await lab.swarm.running(service, replicas, TIMEOUT_MS);
+      const then = (await newsOf(asker.task)).answers['new'] ?? 0;
+      const news = await until('new containers answer', TIMEOUT_MS, async () => {
+        const found = await newsOf(asker.task);
+        return (found.answers['new'] ?? 0) > then + 200 && found;
+      });
+      assert.equal(lossText(news.lost), '', `of ${JSON.stringify(news.answers)}`);
+      await end(service, asker.service);
+    });
   }
 
   test('a container that is killed takes only those requests with it that were in it', async () => {

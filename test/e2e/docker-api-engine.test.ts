@@ -10,10 +10,10 @@ import { Daemon } from '../support/daemon.ts';
 import { dockerClient } from '../support/docker-api.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { SKEIN } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
-const SKEIN = join(import.meta.dirname, '../../bin/skein.ts');
 const TIMEOUT_MS = 90_000;
 
 test(
@@ -53,7 +53,7 @@ test(
     const execute = (command: string, args: readonly string[], input?: string | Buffer) =>
       spawnSync(command, args, { env, input, timeout: TIMEOUT_MS, maxBuffer: 64 << 20 });
     const skein = (...args: readonly string[]) =>
-      execute(process.execPath, [SKEIN, 'context', 'docker', `--socket=${at('m.sock')}`, ...args]);
+      execute(SKEIN, ['context', 'docker', `--socket=${at('m.sock')}`, ...args]);
     function docker(line: string, input?: string | Buffer): Buffer {
       const { status, stdout, stderr } = execute(
         'docker',

@@ -17,10 +17,10 @@ import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
 import { run, tryRun } from '../support/run.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
 
-const SKEIN = join(import.meta.dirname, '../../bin/skein.ts');
 const TIMEOUT_MS = 90_000;
 /** The byte that fills the pings on each network. */
 const FILL = { secret: '53', plain: '50', early: '45' } as const;
@@ -135,11 +135,11 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
 
   async function nodePorts(): Promise<string> {
     const own = [`--state-dir=${lab.folder('one')}`, `--socket=${join(lab.folder('one'), 'none')}`];
-    const doctor = [SKEIN, 'doctor', ...own, `--engine-addr=unix://${one.engine.socketPath}`];
+    const doctor = ['doctor', ...own, `--engine-addr=unix://${one.engine.socketPath}`];
     const { stdout } = await tryRun(
       'nsenter',
       ...one.namespace.prefix.slice(1),
-      process.execPath,
+      ...skeinCommand(),
       ...doctor,
     );
     return /^node ports.*/m.exec(stdout)?.[0] ?? stdout;

@@ -17,6 +17,7 @@ import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { Node } from '../../src/main/node/node.ts';
 import { LagMeter } from '../support/lag.ts';
+import { ownTimeMs } from '../support/until.ts';
 import { Channel } from '../../src/main/rpc/client.ts';
 import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
@@ -30,6 +31,8 @@ const TASKS = 20_000;
 /** Replicas of the service with a published port: the ingress network is a /24 that every node uses. */
 const PUBLISHED = 20;
 const DEADLINE_MS = 150_000;
+/** All workers share one thread, which on a busy machine can fall behind by three default periods. */
+const HEARTBEAT_PERIOD = { seconds: 20 } as const;
 
 setFlagsFromString('--expose-gc');
 const collect: unknown = runInNewContext('gc');
@@ -49,8 +52,9 @@ const openFiles = (): number => readdirSync('/proc/self/fd').length;
 
 async function until(what: string, done: () => boolean): Promise<number> {
   const started = Date.now();
+  const deadline = ownTimeMs() + DEADLINE_MS;
   while (!done()) {
-    if (Date.now() - started > DEADLINE_MS) assert.fail(`not in time: ${what}`);
+    if (ownTimeMs() > deadline) assert.fail(`not in time: ${what}`);
     await sleep(50);
   }
   return Date.now() - started;
@@ -131,7 +135,13 @@ class Cluster implements AsyncDisposable {
 
   async startFleet(): Promise<void> {
     const { clusters } = await this.control.ListClusters({});
-    const token = clusters[0]?.rootCa.joinTokens.worker ?? '';
+    const { id, meta, spec, rootCa } = clusters[0] ?? assert.fail();
+    await this.control.UpdateCluster({
+      clusterId: id,
+      clusterVersion: meta.version,
+      spec: { ...spec, dispatcher: { heartbeatPeriod: HEARTBEAT_PERIOD } },
+    });
+    const token = rootCa.joinTokens.worker;
     const address = this.node.manager?.address ?? '';
     const args = ['--address', address, '--token', token, '--count', String(WORKERS)];
     const fleet = spawn(process.execPath, ['bench/fleet/main.ts', ...args], {
@@ -266,7 +276,7 @@ test(
       }),
     );
     await control.RemoveNetwork({ networkId });
-    assert.equal(openFiles(), filesWithFleet, 'no file or socket was left open');
+    await until('no file or socket is left open', () => openFiles() === filesWithFleet);
     await cluster.aside(() => undefined);
     await cluster.stopFleet();
     await until('connections closed', () => openFiles() <= filesAtStart);

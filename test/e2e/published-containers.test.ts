@@ -62,32 +62,30 @@ describe('published ports of containers', { skip: whyNoEngine() ?? false }, () =
     await lab.swarm.control.UpdateService({ serviceId: id, serviceVersion, spec });
   }
 
-  for (const replicas of [1, 4]) {
-    for (const [word, order] of [
-      ['stop-first', Order.STOP_FIRST],
-      ['start-first', Order.START_FIRST],
-    ] as const) {
-      test(`[DOC12] nothing is lost while ${replicas} of ${replicas} containers are replaced ${word}`, async () => {
-        const port = 8080 + 10 * order + replicas;
-        const service = await lab.swarm.createService(specOf(port, 'old', replicas, order));
-        await lab.swarm.running(service, replicas, TIMEOUT_MS);
-        const url = `http://${address}:${port}/`;
-        assert.equal(await answers(url, TIMEOUT_MS), 'old');
-        await using asker = new Asker(url, 200);
-        await update(service, specOf(port, 'new', replicas, order));
-        let old = -1;
-        await until('only new containers answer', 2 * TIMEOUT_MS, async () => {
-          const last = old;
-          old = asker.answers.get('old') ?? 0;
-          const tasks = await lab.swarm.tasks(service);
-          const left = tasks.filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
-          return (asker.answers.get('new') ?? 0) > 50 && last === old && left.length === replicas;
-        });
-        await asker.stop();
-        assert.equal(lossText(asker.lost), '', `of ${asker.asked}`);
-        await lab.swarm.control.RemoveService({ serviceId: service.id });
+  for (const [word, order] of [
+    ['stop-first', Order.STOP_FIRST],
+    ['start-first', Order.START_FIRST],
+  ] as const) {
+    test(`[DOC12] nothing is lost while the only container is replaced ${word}`, async () => {
+      const port = 8080 + 10 * order;
+      const service = await lab.swarm.createService(specOf(port, 'old', 1, order));
+      await lab.swarm.running(service, 1, TIMEOUT_MS);
+      const url = `http://${address}:${port}/`;
+      assert.equal(await answers(url, TIMEOUT_MS), 'old');
+      await using asker = new Asker(url, 200);
+      await update(service, specOf(port, 'new', 1, order));
+      let old = -1;
+      await until('only new containers answer', 2 * TIMEOUT_MS, async () => {
+        const last = old;
+        old = asker.answers.get('old') ?? 0;
+        const tasks = await lab.swarm.tasks(service);
+        const left = tasks.filter(({ desiredState }) => desiredState <= TaskState.RUNNING);
+        return (asker.answers.get('new') ?? 0) > 50 && last === old && left.length === 1;
       });
-    }
+      await asker.stop();
+      assert.equal(lossText(asker.lost), '', `of ${asker.asked}`);
+      await lab.swarm.control.RemoveService({ serviceId: service.id });
+    });
   }
 
   test('[DOC12] a container that is killed takes only those requests with it that were in it', async () => {

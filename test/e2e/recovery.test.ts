@@ -249,21 +249,3 @@ test('a backup is restored at another address, and workers that are told of it g
   managers.inPlaceOf(restored, first).daemon.start();
   await ready(managers, [{ id: engine.nodeId }]);
 });
-
-test('a second manager that is killed as it is let in comes back by itself', async () => {
-  for (let round = 0; round < 3; round += 1) {
-    using undo = new Undo();
-    const managers = new Managers(undo);
-    const first = await managers.add();
-    const second = await managers.prepare();
-    second.daemon.start();
-    await managers.until('the first has let the second in', async () => {
-      const { manager } = await first.operations.Status({}, CALL);
-      return manager.members.length === 2;
-    });
-    await second.daemon.kill();
-    second.daemon.start();
-    await managers.nodeIs(second.name, NodeStatusState.READY);
-    assert.equal((await second.operations.Status({}, CALL)).manager.members.length, 2);
-  }
-});

@@ -11,12 +11,13 @@ import { archiveName } from '../../src/main/cli/setup/release-files.ts';
 import { cliDirectory, DEFAULT_CLI } from '../docker-clients/clients.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { run } from '../support/run.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { SshHost, whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 
 const SKEIN = join(import.meta.dirname, '../../bin/skein.ts');
 /** Stands in for the binary, which takes too long to build. */
-const BINARY = `#!/bin/sh\nexec ${process.execPath} ${SKEIN} "$@"\n`;
+const BINARY = `#!/bin/sh\nexec ${skeinCommand().join(' ')} "$@"\n`;
 const SETUP = ['--executor=process', '--format=json', '--timeout=5m'];
 
 const STACK = `x-skein:
@@ -31,7 +32,13 @@ services:
         constraints: [node.labels.zone==north]
 `;
 
-const command = (words: readonly string[]): string[] => [process.execPath, SKEIN, ...words];
+/** Set-up runs from source, as from the npm package: the single file would install itself. */
+const command = (words: readonly string[]): string[] => [
+  ...(/^(?:cluster init|node add) /.test(words.join(' '))
+    ? [process.execPath, SKEIN]
+    : skeinCommand()),
+  ...words,
+];
 
 const AS_MAC = `--import=data:text/javascript,Object.defineProperties(process,{platform:{value:'darwin'},arch:{value:'${process.arch === 'x64' ? 'arm64' : 'x64'}'}})`;
 

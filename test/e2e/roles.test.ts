@@ -16,6 +16,7 @@ import {
 } from '../../src/shared/wire/gen/types.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { removeTraces } from '../support/traces.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -122,8 +123,8 @@ class Stage {
 
 /** What a command says that is run on a node's machine. */
 async function skein(at: ManagerProcess, ...words: readonly string[]): Promise<string> {
-  const args = ['bin/skein.ts', ...words, '--socket', at.socketPath];
-  const { stdout } = await promisify(execFile)(process.execPath, args);
+  const [program, ...args] = [...skeinCommand(), ...words, '--socket', at.socketPath];
+  const { stdout } = await promisify(execFile)(program, args);
   return stdout;
 }
 

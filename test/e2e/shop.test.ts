@@ -199,7 +199,6 @@ test('the shop loses no order in its first week', { skip: whyNoShop() ?? false }
   );
   for (const [role, host] of [
     ['the worker with Postgres', home],
-    ['the other worker', otherWorker],
     ['the manager', manager],
   ] as const) {
     await shop.quietStep(

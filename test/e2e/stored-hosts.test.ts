@@ -99,9 +99,11 @@ for (const name of names) {
         skein dns provider ls | grep 'managed.test.*rfc2136'
         skein dns ls | grep 'shop.managed.test.*192.0.2.1'
         tar -xOzf ${join(folder, HOST_ARCHIVE)} a/state/worker/volume-leases.bin | grep -a leased
-        skein volume inspect rescued --format json | grep '"failover":"unready".*"failedOver":{.*"dataAt"'
-        skein volume inspect leased --format json | grep '"failoverError":"the nodes with its copies are down'
-        skein volume unfence --yes leased`);
+        skein volume inspect rescued --format json | grep '"failover":"unready".*"failedOver":{.*"dataAt"'`);
+      await host.until(
+        `skein volume inspect leased --format json | grep '"failoverError":"the nodes with its copies are down'`,
+      );
+      await host.sh('skein volume unfence --yes leased');
     }
     const warnings = readFileSync(join(HOME, 'a/skein.log'), 'utf8')
       .split('\n')

@@ -17,6 +17,7 @@ import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { dockerDoor, Restless, skeinDoor } from '../support/restless.ts';
 import { tryRun } from '../support/run.ts';
 import { RoutedSite } from '../support/routed-site.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -68,7 +69,8 @@ class Beside {
   text = '';
 
   constructor(undo: Undo, ...words: readonly string[]) {
-    this.#child = spawn(process.execPath, ['bin/skein.ts', ...words]);
+    const [program, ...args] = skeinCommand();
+    this.#child = spawn(program, [...args, ...words]);
     undo.add(`end skein ${words[0]}`, () => this.#child.kill('SIGKILL'));
     for (const stream of [this.#child.stdout, this.#child.stderr]) {
       stream?.on('data', (data) => (this.text += String(data)));
@@ -184,7 +186,7 @@ test(
     await back.succeeds();
     await site?.assertHandedBack(back.text);
     for (const { socketPath } of others) {
-      const left = await tryRun(process.execPath, 'bin/skein.ts', 'leave', '--socket', socketPath);
+      const left = await tryRun(...skeinCommand(), 'leave', '--socket', socketPath);
       assert.equal(left.code, 0, left.stderr);
     }
     await client.stop();

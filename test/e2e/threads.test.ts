@@ -41,7 +41,8 @@ const WIDE = [
 const PORTED = [8, 12, 6, 10] as const;
 const KILLS_PER_PHASE = 12;
 const KILL_GAP_MS = 120;
-const TIMEOUT_MS = 60_000;
+/** The allocator, placement and controller threads start again one after another, each loading its sources. */
+const TIMEOUT_MS = 180_000;
 /** What a task says whose process was killed. */
 const KILLED = 'task: non-zero exit (137)';
 

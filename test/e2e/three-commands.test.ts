@@ -316,7 +316,9 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
       const output = await skein(...deploy);
       assert.doesNotMatch(output, /cannot|token ci/);
       assert.match(output, /exporting to image[^]*https:\/\/app\.test/);
-      assert.match(await skein('logs', asCi, 'app_web'), /started/);
+      await until('the line is collected', WAIT_MS, async () =>
+        (await skein('logs', asCi, 'app_web')).includes('started'),
+      );
       assert.match(await skein('run', asCi, '-T', 'app_web', '--', 'cat', '/word'), /^first$/m);
 
       await laptop.write('app/compose.yaml', `${CI_STACK}    privileged: true\n`);

@@ -6,13 +6,14 @@
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { processesOf } from '../support/processes.ts';
 import { missingCommands, run, tryRunIn } from '../support/run.ts';
+import { SKEIN } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -66,7 +67,7 @@ test("the tutorial's commands print what it shows", { skip, timeout: 600_000 }, 
   ] as const;
   undo.add('stop the cluster', () => {
     if (processesOf(home).length === 0) return;
-    run(...inNamespace, join(ROOT, 'bin/skein'), 'down', join(home, 'hello/compose.yaml'));
+    run(...inNamespace, SKEIN, 'down', join(home, 'hello/compose.yaml'));
   });
 
   const script = steps.map(({ commands }) => `${commands}echo '${END_OF_STEP}'\n`).join('');
@@ -74,7 +75,7 @@ test("the tutorial's commands print what it shows", { skip, timeout: 600_000 }, 
     home,
     ...inNamespace,
     'env',
-    `PATH=${join(ROOT, 'bin')}:${process.env['PATH']}`,
+    `PATH=${dirname(SKEIN)}:${process.env['PATH']}`,
     `SKEIN_SOCKET=${join(home, 'not-exported-yet.sock')}`,
     'no_proxy=localhost',
     'bash',

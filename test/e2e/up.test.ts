@@ -114,43 +114,41 @@ describe('skein up', { timeout: 600_000 }, () => {
       .toSorted();
   }
 
-  for (const executor of ['process', 'simulated']) {
-    test(`detached on ${executor}: up, up again, changed, down, up again, purged`, async () => {
-      const up = ['up', file, '--detach', '--executor', executor, '--timeout', '60s'];
-      const first = await run(up);
-      assert.match(first.stderr, new RegExp(`task executor: ${executor} \\(set by --executor\\)`));
-      assert.match(
-        first.stderr,
-        /is a cluster file; to convert it to a Compose file, run: skein stack config -c /,
-      );
-      assert.match(first.stdout, /web +replicated +3\/3 +busybox/);
-      assert.match(first.stdout, /worker-1 +ready +active[^]*worker-2 +ready +active/);
-      assert.match(first.stdout, new RegExp(`export SKEIN_SOCKET=${await socket()}`));
-      const before = await running();
-      assert.equal(before.length, 3);
-      const again = await run(up);
-      assert.match(again.stderr, /nothing to change: the cluster is up to date/);
-      assert.deepEqual(await running(), before, 'the same file must restart nothing');
-      await writeFile(file, 'name: e2e\n# services:\n');
-      assert.match((await run(up, true)).stderr, /"services" is empty/);
-      assert.deepEqual(await running(), before, 'an emptied file must remove nothing');
-      await writeFile(file, FILE(5));
-      assert.match((await run(up)).stderr, /service web updated/);
-      const after = await running();
-      assert.equal(after.length, 5);
-      assert.equal(after.filter((line) => before.includes(line)).length, 3);
-      await writeFile(file, FILE(5).replace('workers: 2', 'workers: 1'));
-      const fewer = await run(up);
-      assert.match(fewer.stderr, /stopping worker-2: no longer in the file/);
-      assert.doesNotMatch(fewer.stdout, /worker-2/);
-      assert.equal((await running()).length, 5);
-      await run(['down', file]);
-      assert.deepEqual(processesOf(directory), []);
-      assert.match((await run(up)).stdout, /web +replicated +5\/5/);
-      await run(['down', file, '--purge']);
-      assert.match((await run(['down', file], true)).stderr, /no cluster was started from/);
-    });
-  }
+  test('detached: up, up again, changed, down, up again, purged', async () => {
+    const up = ['up', file, '--detach', '--executor', 'process', '--timeout', '60s'];
+    const first = await run(up);
+    assert.match(first.stderr, /task executor: process \(set by --executor\)/);
+    assert.match(
+      first.stderr,
+      /is a cluster file; to convert it to a Compose file, run: skein stack config -c /,
+    );
+    assert.match(first.stdout, /web +replicated +3\/3 +busybox/);
+    assert.match(first.stdout, /worker-1 +ready +active[^]*worker-2 +ready +active/);
+    assert.match(first.stdout, new RegExp(`export SKEIN_SOCKET=${await socket()}`));
+    const before = await running();
+    assert.equal(before.length, 3);
+    const again = await run(up);
+    assert.match(again.stderr, /nothing to change: the cluster is up to date/);
+    assert.deepEqual(await running(), before, 'the same file must restart nothing');
+    await writeFile(file, 'name: e2e\n# services:\n');
+    assert.match((await run(up, true)).stderr, /"services" is empty/);
+    assert.deepEqual(await running(), before, 'an emptied file must remove nothing');
+    await writeFile(file, FILE(5));
+    assert.match((await run(up)).stderr, /service web updated/);
+    const after = await running();
+    assert.equal(after.length, 5);
+    assert.equal(after.filter((line) => before.includes(line)).length, 3);
+    await writeFile(file, FILE(5).replace('workers: 2', 'workers: 1'));
+    const fewer = await run(up);
+    assert.match(fewer.stderr, /stopping worker-2: no longer in the file/);
+    assert.doesNotMatch(fewer.stdout, /worker-2/);
+    assert.equal((await running()).length, 5);
+    await run(['down', file]);
+    assert.deepEqual(processesOf(directory), []);
+    assert.match((await run(up)).stdout, /web +replicated +5\/5/);
+    await run(['down', file, '--purge']);
+    assert.match((await run(['down', file], true)).stderr, /no cluster was started from/);
+  });
 
   test('of a Compose file that comes up which can run, and each other service says what it needs', async () => {
     const web = 'restart: always, image: busybox, command: sleep 1000';

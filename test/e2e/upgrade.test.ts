@@ -11,12 +11,11 @@ import { oldVersion } from '../support/old-version.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { filesContaining } from '../support/files-containing.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 
-/** The oldest version whose state opens here, and the last one whose workers kept their tasks readable. */
-const VERSIONS = ['7f7a76c1ecdd1ca21aed1ea50e3fc651ec91733f', '4bd28d7'] as const;
-const ROOT = join(import.meta.dirname, '../..');
-const SKEIN = join(ROOT, 'bin/skein.ts');
+/** The oldest version whose state opens here. Its workers kept their tasks readable. */
+const VERSION = '7f7a76c1ecdd1ca21aed1ea50e3fc651ec91733f';
 const CALL = { timeoutMs: 10_000 } as const;
 const DATA = Buffer.from('kept through every version');
 
@@ -149,7 +148,7 @@ async function upgradesFrom(entry: string, undo: Undo, t: TestContext): Promise<
   await t.test('a backup of that version is restored', async () => {
     for (const { daemon } of managers.all) await daemon.stop();
     const restored = await managers.alone('restored', async (stateDir) => {
-      run(process.execPath, SKEIN, 'cluster', 'restore', backup, '--state-dir', stateDir);
+      run(...skeinCommand(), 'cluster', 'restore', backup, '--state-dir', stateDir);
       assert.ok(existsSync(stateDir));
     });
     restored.daemon.start();
@@ -166,11 +165,9 @@ async function upgradesFrom(entry: string, undo: Undo, t: TestContext): Promise<
   });
 }
 
-for (const version of VERSIONS) {
-  test(`managers and a worker of ${version} are replaced one by one, and nothing is lost`, async (t) => {
-    using undo = new Undo();
-    const entry = oldVersion(version, undo);
-    if (entry === undefined) return t.skip('the history of this checkout does not reach so far');
-    await upgradesFrom(entry, undo, t);
-  });
-}
+test(`managers and a worker of ${VERSION} are replaced one by one, and nothing is lost`, async (t) => {
+  using undo = new Undo();
+  const entry = oldVersion(VERSION, undo);
+  if (entry === undefined) return t.skip('the history of this checkout does not reach so far');
+  await upgradesFrom(entry, undo, t);
+});

@@ -10,6 +10,7 @@ import { OUTAGE_BUGS } from './leader/outage-bugs.ts';
 import { LEADER_BUGS } from './leader/planted.ts';
 import { REBALANCING_BUGS } from './leader/rebalancing-bugs.ts';
 import { type Bug, BUGS, spoil } from './planted.ts';
+import { FIXED_SEEDS } from './seeds.ts';
 import { VOLUME_BUGS } from './volumes/planted.ts';
 
 const TOOL = new URL('../../tools/sim.ts', import.meta.url).pathname;
@@ -36,6 +37,9 @@ const SIMULATIONS = {
 };
 type Mode = keyof typeof SIMULATIONS;
 
+/** The simulation's own test shows that the seeds up to this one pass without a bug. */
+const PLAYED_ELSEWHERE: Partial<Record<Mode, bigint>> = FIXED_SEEDS;
+
 /** Several bugs are found by the same seed, which needs only one run without a bug. */
 const withoutBug = new Map<string, Promise<{ readonly failure: Error | null }>>();
 
@@ -45,12 +49,13 @@ async function find(t: TestContext, mode: Mode, name: string, { seed }: Bug): Pr
   assert.equal(status, 1, printed);
   const [, found] = /^failing seeds: (\d+)$/m.exec(printed) ?? [];
   assert.ok(found !== undefined, printed);
+  if (found !== String(seed)) t.diagnostic(`seed ${found} finds it, and no longer ${seed}`);
+  if (BigInt(found) <= (PLAYED_ELSEWHERE[mode] ?? 0n)) return;
   const { playSeed } = await SIMULATIONS[mode]();
   const { failure } = await withoutBug.getOrInsertComputed(`${mode} ${found}`, () =>
     playSeed(BigInt(found), undefined, mode === '--only-outcomes' ? 'outcomes' : 'all'),
   );
   assert.equal(failure, null, `seed ${found} fails without the bug too: ${failure?.message}`);
-  if (found !== String(seed)) t.diagnostic(`seed ${found} finds it, and no longer ${seed}`);
 }
 
 for (const [name, bug] of Object.entries(BUGS)) {

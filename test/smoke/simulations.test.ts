@@ -1,4 +1,4 @@
-/** A few seeds of each simulation except rebalancing. The `sim` stage plays hundreds, and checks what they cover. */
+/** One seed of the main simulations. The `sim` stage plays hundreds, and checks what they cover. */
 import { test } from 'node:test';
 import { playSeed as jobs } from '../sim/leader/jobs/simulation.ts';
 import { playSeed as outages } from '../sim/leader/outages.ts';
@@ -6,19 +6,15 @@ import { playSeed as leader } from '../sim/leader/simulation.ts';
 import { playSeed as raft } from '../sim/simulation.ts';
 import { playSeed as volumes } from '../sim/volumes/simulation.ts';
 
-for (const [name, flag, playSeed, seeds] of [
-  ['raft', '', raft, 5n],
-  ['leader', '--leader ', leader, 5n],
-  ['outage', '--outages ', outages, 5n],
-  ['job', '--jobs ', jobs, 1n],
-  ['volume', '--volumes ', volumes, 5n],
+for (const [name, flag, playSeed] of [
+  ['raft', '', raft],
+  ['leader', '--leader ', leader],
+  ['outage', '--outages ', outages],
+  ['job', '--jobs ', jobs],
+  ['volume', '--volumes ', volumes],
 ] as const) {
-  test(`the ${name} simulation passes seeds 1 to ${seeds}`, async () => {
-    for (let seed = 1n; seed <= seeds; seed += 1n) {
-      const { failure } = await playSeed(seed);
-      if (failure !== null) {
-        throw new Error(`npm run sim -- ${flag}--seed ${seed}`, { cause: failure });
-      }
-    }
+  test(`the ${name} simulation passes seed 1`, async () => {
+    const { failure } = await playSeed(1n);
+    if (failure !== null) throw new Error(`npm run sim -- ${flag}--seed 1`, { cause: failure });
   });
 }

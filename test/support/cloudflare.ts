@@ -17,6 +17,7 @@ export class CloudflareStandIn implements Disposable {
   token = 'token-of-the-test';
   zones = ZONES;
   isReadOnly = false;
+  isRateLimited = false;
   /** The next write takes effect, but its response is an error. */
   losesResponse = false;
   readonly records = new Map<string, Row>();
@@ -29,6 +30,7 @@ export class CloudflareStandIn implements Disposable {
         status === 200
           ? { success: true, errors: [], result }
           : { success: false, errors: [{ code: 1000, message: result }], result: null };
+      if (status === 429) response.setHeader('retry-after', '120');
       return response.writeHead(status).end(JSON.stringify(json));
     });
   });
@@ -52,6 +54,7 @@ export class CloudflareStandIn implements Disposable {
     // Unlike Cloudflare, it repeats the token, which must not reach users.
     if (headers.authorization !== `Bearer ${this.token}`)
       return [403, `rejected\n${headers.authorization}`];
+    if (this.isRateLimited) return [429, 'too many requests'];
     const { pathname, searchParams } = new URL(url, 'http://localhost');
     const name = searchParams.get('name');
     if (pathname === '/client/v4/zones') return [200, name === this.#zone ? this.zones : []];

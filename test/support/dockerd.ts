@@ -59,6 +59,8 @@ export type EngineOptions = {
   readonly version?: EngineVersion;
   /** Whether it pulls the images of swarm tasks. They must then all be in a registry of the test. */
   readonly pulls?: boolean;
+  /** An engine of the same version without containers. Copying its images costs less than loading them. */
+  readonly imagesOf?: DockerEngine | undefined;
 };
 
 export class DockerEngine {
@@ -77,8 +79,9 @@ export class DockerEngine {
   static async start(options: EngineOptions): Promise<DockerEngine> {
     const engine = new DockerEngine(options);
     options.undo.add('end the Docker Engine', () => engine.#end());
+    if (options.imagesOf !== undefined) engine.#copyImages(options.imagesOf);
     await engine.#launch();
-    engine.#importImage();
+    if (options.imagesOf === undefined) engine.#importImage();
     return engine;
   }
 
@@ -159,6 +162,12 @@ export class DockerEngine {
   /** What a command prints inside a container. */
   inside(container: string, ...command: readonly string[]): Promise<string> {
     return this.docker('exec', container, ...command);
+  }
+
+  #copyImages(other: DockerEngine): void {
+    const [from, to] = [join(other.#directory, 'data'), join(this.#directory, 'data')];
+    mkdirSync(to);
+    run('cp', '--archive', join(from, 'image'), join(from, 'overlay2'), to);
   }
 
   #importImage(): void {

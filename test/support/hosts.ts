@@ -74,7 +74,14 @@ export class Hosts {
   /** Resolves when every node is ready and every engine has the images of `images.ts`. */
   static async start(options: HostsOptions): Promise<Hosts> {
     const hosts = new Hosts(options);
-    hosts.#all = await Promise.all(options.names.map((name) => hosts.#addHost(name, options)));
+    const [name, ...others] = options.names;
+    if (name === undefined) throw new Error('there are no hosts');
+    const first = await hosts.#addHost(name);
+    if (options.images !== false) await loadImages(first.engine);
+    hosts.#all = [
+      first,
+      ...(await Promise.all(others.map((other) => hosts.#addHost(other, first.engine)))),
+    ];
     await options.prepare?.(hosts);
     await hosts.startNode(hosts.manager);
     hosts.#joinToken = (await hosts.swarm.cluster()).rootCa.joinTokens.worker;
@@ -114,7 +121,8 @@ export class Hosts {
     return join(this.directory, 'control.sock');
   }
 
-  async #addHost(name: string, { docker, images = true }: HostsOptions): Promise<Host> {
+  async #addHost(name: string, imagesOf?: DockerEngine): Promise<Host> {
+    const { docker } = this.#options;
     const namespace = this.#network.namespace();
     // Without a default route, image pulls and DNS queries cannot leave the test's network.
     run('ip', '-n', namespace.name, 'route', 'del', 'default');
@@ -125,9 +133,9 @@ export class Hosts {
       undo: this.#undo,
       prefix: namespace.prefix,
       flags: ['--bip=172.31.255.1/24'],
+      imagesOf,
       ...(docker && { version: docker }),
     });
-    if (images) await loadImages(engine);
     return { name, namespace, engine };
   }
 

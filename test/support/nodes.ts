@@ -15,6 +15,8 @@ import { Node, type NodeOptions } from '../../src/main/node/node.ts';
 
 export const TIMEOUT_MS = 30_000;
 export const CALL = { timeoutMs: 5000 } as const;
+/** For tests that keep the nodes' shared thread busy: ten ticks can then pass during one TLS handshake. */
+export const STEADY_LEADER = { heartbeatTicks: 4, electionTicks: 40 } as const;
 const { MANAGER } = NodeRole;
 
 /** Nodes of one cluster, by host name; each with its own state directory. */
@@ -23,8 +25,10 @@ export class Nodes {
   /** Nodes that were told to leave, and when they are done. */
   readonly left = new Map<string, Promise<void>>();
   readonly #directory: string;
+  readonly #raft: typeof STEADY_LEADER | undefined;
 
-  constructor(directory: string) {
+  constructor(directory: string, raft?: typeof STEADY_LEADER) {
+    this.#raft = raft;
     this.#directory = directory;
   }
 
@@ -55,6 +59,7 @@ export class Nodes {
         advertise: listen,
         controlSocket: this.socket(name),
         tickMs: 50,
+        ...(this.#raft && { raft: this.#raft }),
       },
       env: realEnv,
       log: silentLog,

@@ -1,8 +1,19 @@
 /** Waiting for what has no event: asks again and again, and gives up with words at a deadline. */
+import { existsSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** A pause lasts as long as the attempt before it, within these limits: many attempts start a process. */
 const PAUSE_MS = { min: 50, max: 500 } as const;
+/** In a long wait, costly attempts take only a quarter of the time. */
+const SLOWER = { afterAttempts: 8, aboveMs: 100, factor: 3 } as const;
+
+const SCHEDSTAT = '/proc/thread-self/schedstat';
+
+/** A clock that stops while this thread waits for a CPU, so that other tests cannot use up a test's time. */
+export function ownTimeMs(): number {
+  const waitedNs = existsSync(SCHEDSTAT) ? readFileSync(SCHEDSTAT, 'utf8').split(' ')[1] : 0;
+  return Date.now() - Number(waitedNs) / 1e6;
+}
 
 /**
  * The first answer of `ask` that is neither `undefined` nor `false`. An error of `ask` counts as "not
@@ -15,9 +26,9 @@ export async function until<T>(
   timeoutMs: number,
   ask: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  const deadline = Date.now() + timeoutMs;
+  const deadline = ownTimeMs() + timeoutMs;
   let cause: unknown;
-  while (Date.now() < deadline) {
+  for (let attempts = 1; ownTimeMs() < deadline; attempts += 1) {
     const startMs = performance.now();
     try {
       const answer = await ask();
@@ -26,7 +37,9 @@ export async function until<T>(
     } catch (error) {
       cause = error;
     }
-    await sleep(Math.min(Math.max(performance.now() - startMs, PAUSE_MS.min), PAUSE_MS.max));
+    const pauseMs = Math.min(Math.max(performance.now() - startMs, PAUSE_MS.min), PAUSE_MS.max);
+    const isSlower = attempts > SLOWER.afterAttempts && pauseMs > SLOWER.aboveMs;
+    await sleep(isSlower ? SLOWER.factor * pauseMs : pauseMs);
   }
   throw new Error(`not in time (${timeoutMs} ms): ${what}`, { cause });
 }

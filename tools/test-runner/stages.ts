@@ -1,6 +1,7 @@
 /** The stages of the test suite, and which test files each one runs. */
 import { globSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
+import { SLOW_FILES } from './slow-files.ts';
 
 export const ROOT: string = resolve(import.meta.dirname, '../..');
 
@@ -65,9 +66,10 @@ export function planOf(args: readonly string[], files: readonly string[], cwd = 
   }
   const paths = args.filter((word) => word !== '--all' && !isStage(word));
   const named = new Set(paths.flatMap((path) => filesAt(path, files, cwd)));
+  const wanted = args.length === 0 ? files.filter((file) => !SLOW_FILES.has(file)) : files;
   return STAGES.flatMap((stage) => {
     const own =
-      stage === 'docker-20.10' ? ON_OLD_DOCKER : files.filter((f) => stageOf(f) === stage);
+      stage === 'docker-20.10' ? ON_OLD_DOCKER : wanted.filter((f) => stageOf(f) === stage);
     if (whole.has(stage)) return [{ stage, files: own }];
     const some = own.filter((file) => named.has(file) && stageOf(file) === stage);
     return some.length > 0 ? [{ stage, files: some }] : [];

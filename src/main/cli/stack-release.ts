@@ -8,6 +8,7 @@ import {
   requireAccepted,
 } from '../../shared/client/deploy/apply.ts';
 import type { LockOptions, StackLock } from '../../shared/client/deploy/lock.ts';
+import { type ProtectionCheck, protectionCheck } from '../../shared/client/deploy/protection.ts';
 import { applyRelease, type ReleaseOptions } from '../../shared/client/deploy/record.ts';
 import { isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
 import { resuming } from '../../shared/client/deploy/resume.ts';
@@ -79,6 +80,7 @@ export async function preparedRollback(
 }
 
 type Planned = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
+type Result = Applied & { readonly checkProtection: ProtectionCheck };
 
 export class LockedStack {
   readonly #cluster: Cluster;
@@ -103,18 +105,18 @@ export class LockedStack {
       );
       if (changes.length > 0) this.#terminal.err(summaryOf(changes));
     }
-    await this.#printResult(applied);
+    await this.#finish(applied);
   }
 
   async rollBack(number: number | undefined): Promise<void> {
-    await this.#printResult(await this.#restore(number, this.#flags.message));
+    await this.#finish(await this.#restore(number, this.#flags.message));
   }
 
   #resuming<T>(work: () => Promise<T>): Promise<T> {
     return resuming(this.#cluster, work, this.#lock);
   }
 
-  async #restore(number: number | undefined, message = ''): Promise<Applied> {
+  async #restore(number: number | undefined, message = ''): Promise<Result> {
     const { stack } = this.#lock;
     const { release, ...planned } = await this.#resuming(() =>
       preparedRollback(this.#cluster, this.#terminal, stack, number),
@@ -123,7 +125,7 @@ export class LockedStack {
     return this.#release({ ...planned, replan, message, restores: release.number });
   }
 
-  async #release({ desired, ...planned }: Planned): Promise<Applied> {
+  async #release({ desired, ...planned }: Planned): Promise<Result> {
     const [cluster, terminal] = [this.#cluster, this.#terminal];
     const { detach, quiet, timeout, message = '' } = this.#flags;
     const warnings = deployWarnings(cluster, desired);
@@ -140,6 +142,7 @@ export class LockedStack {
         suggestsRollback: lockId !== undefined,
       });
     };
+    const checkProtection = await protectionCheck(cluster, desired.services);
     terminal.err(planOf(planned.plan.changes));
     const { applied, release } = await applyRelease(cluster, this.#lock, {
       message,
@@ -150,11 +153,12 @@ export class LockedStack {
     terminal.err(warningsOf(await warnings.afterRollout()));
     if (release !== undefined && !quiet && !detach)
       terminal.err(`Recorded as release ${release.number}\n`);
-    return applied;
+    return { ...applied, checkProtection };
   }
 
-  async #printResult({ services }: Applied): Promise<void> {
+  async #finish({ services, checkProtection }: Result): Promise<void> {
     const { detach, quiet } = this.#flags;
+    if (!detach) await checkProtection();
     const count = services.length === 1 ? '1 service is' : `${services.length} services are`;
     if (!detach && !quiet) this.#terminal.err(`${this.#lock.stack}: ${count} up to date\n`);
     const ids = services.map(({ id }) => id);

@@ -195,6 +195,15 @@ test("each node's own data is reported until the user declares that it may be lo
   assert.deepEqual(await cluster.codes(), ['note per-node-volume', 'note bind-mount']);
 });
 
+test('a volume that binds a directory is lost with its host, and its constraint must stay', async () => {
+  await using cluster = await openCluster();
+  const mount =
+    'source=cal,target=/data,volume-driver=local,volume-opt=o=bind,volume-opt=device=/srv/cal';
+  await cluster.service('cal', `--constraint node.hostname==b --mount ${mount}`, 'b');
+  assert.deepEqual(await cluster.codes(), ['data-loss bind-mount', 'outage single-replica']);
+  assert.match((await cluster.find('single-replica')).advice ?? '', /^Keep it on this host/);
+});
+
 test('a service on one host gets the advice that fits it', async () => {
   await using cluster = await openCluster();
   await cluster.service('spread', '', 'a', 'b');

@@ -210,6 +210,26 @@ describe('address records', { skip: knotMissing(), concurrency: true }, () => {
     );
   });
 
+  test('Cloudflare: a new host is proxied if the nearest wildcard is', async () => {
+    for (const [host, isProxied] of [
+      [`a.b.${ZONE}`, true],
+      [`a.direct.${ZONE}`, false],
+    ] as const) {
+      using api = new CloudflareStandIn(ZONE);
+      const wildcard = { type: 'A', content: FOREIGN, ttl: 1 };
+      api.records.set('all', { ...wildcard, name: `*.${ZONE}`, proxied: true });
+      api.records.set('direct', { ...wildcard, name: `*.direct.${ZONE}`, proxied: false });
+      const settings = { type: 'cloudflare', server: await api.listen() };
+      using bench = await cluster(host, request(settings, api.token));
+      await bench.host(host, 'ok', [A, B]);
+      const own = [...api.records.values()].filter(({ name }) => name === host);
+      assert.deepEqual(
+        own.map(({ proxied }) => proxied),
+        [isProxied, isProxied],
+      );
+    }
+  });
+
   test('[DNS11] Cloudflare: a zone that is not active gets its records, and is a problem', async () => {
     using api = new CloudflareStandIn(ZONE);
     api.zones = [{ id: 'z1', status: 'pending' }];

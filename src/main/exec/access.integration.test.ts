@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Nodes } from '../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER } from '../../../test/support/nodes.ts';
 import { isAlive } from '../../../test/support/run.ts';
 import { until } from '../../../test/support/until.ts';
 import type { WithAccess } from '../../shared/client/access.ts';
@@ -44,7 +44,7 @@ const SERVER = `require('net').createServer({ allowHalfOpen: true }, async (sock
 }).listen(process.env.PORT, () => require('fs').writeFileSync('ready', ''))`;
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-access-'));
-const nodes = new Nodes(directory);
+const nodes = new Nodes(directory, STEADY_LEADER);
 let cluster: Client;
 let taskId = '';
 

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { apply } from '../../shared/client/deploy/apply.ts';
 import { planDeploy } from '../../shared/client/deploy/plan.ts';
+import { protectionCheck } from '../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
 import { routeWarnings } from '../../shared/client/deploy/route-warnings.ts';
 import { warningText } from '../../shared/client/deploy/volume-warnings.ts';
@@ -222,3 +223,50 @@ clusterTest(
     assert.match(warnings.map(warningText).join(), /node far is not connected/);
   },
 );
+
+clusterTest('[OPT14] only a restriction needs every entry node', async (cluster, { store }) => {
+  await store.update((tx) => {
+    tx.nodes.create(Node.create({ id: 'far', status: { state: NodeStatusState.DOWN } }));
+  });
+  for (const [routes, restricted, user = 'ana'] of [
+    ['a.test *.c.test b.test,allow=::1', ''],
+    ['a.test *.c.test b.test,allow=::1,allow=::2', ''],
+    ['a.test *.c.test b.test,allow=::2', 'b.test'],
+    ['a.test x.c.test,allow=::1', 'x.c.test'],
+    ['a.test a.test/staff,auth-basic=users', 'a.test/staff'],
+    ['a.test a.test/staff,auth-basic=users,sticky', ''],
+    ['a.test a.test/staff,auth-basic=users', 'a.test/staff', 'bo'],
+    ['a.test,auth-forward=http://sso.test a.test/open', 'a.test'],
+    ['a.test,auth-forward=http://sso.test', 'a.test'],
+    ['a.test', ''],
+  ] as const) {
+    const services = { web: routed(...routes.split(' ')) };
+    const check = await protectionCheck(cluster, stackOf(services).services);
+    await deploy(cluster, services, line(user));
+    if (restricted === '') await assert.doesNotReject(check, routes);
+    else await assert.rejects(check, new RegExp(`cannot protect ${restricted} on far:`), routes);
+  }
+});
+
+clusterTest('[OPT14] a silent entry node has time to reconnect', async (cluster, { store }) => {
+  await store.update((tx) => {
+    tx.nodes.create(Node.create({ id: 'far', status: { state: NodeStatusState.READY } }));
+  });
+  let [nowMs, returnsMs] = [0, 5000];
+  const clock = {
+    ...cluster.clock,
+    nowMs: () => nowMs,
+    sleep: async (ms: number) => void (nowMs += ms),
+  };
+  const edge: Cluster['edge'] = {
+    ...cluster.edge,
+    ListEntryNodes: async () => ({ nodes: [], silentNodeIds: nowMs < returnsMs ? ['far'] : [] }),
+  };
+  await deploy(cluster, { web: routed('a.test') });
+  const services = { web: routed('a.test,allow=::1') };
+  const check = await protectionCheck({ ...cluster, clock, edge }, stackOf(services).services);
+  await deploy(cluster, services);
+  await assert.doesNotReject(check);
+  returnsMs = Infinity;
+  await assert.rejects(check, /cannot protect a.test on far:/);
+});

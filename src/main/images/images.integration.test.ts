@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { inspect } from 'node:util';
 import { zstdCompressSync } from 'node:zlib';
-import { Nodes, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../test/support/nodes.ts';
 import {
   blobOf,
   chunksOf,
@@ -30,7 +30,7 @@ import { WorkerEndpoint } from './worker-endpoint.ts';
 
 async function clusterOf(t: TestContext, managers: readonly string[]) {
   const directory = await mkdtemp(join(tmpdir(), 'skein-images-'));
-  const cluster = new Nodes(directory);
+  const cluster = new Nodes(directory, STEADY_LEADER);
   const channels = new DisposableStack();
   t.after(async () => {
     channels.dispose();

@@ -1,5 +1,5 @@
 /** What a node needs to know about the Docker Engine on its host. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { callEngine } from '../../shared/host/engine-call.ts';
 
 export type EngineInfo = {
@@ -36,9 +36,39 @@ export async function engineInfo(socketPath: string, stop: AbortSignal): Promise
   };
 }
 
-/** Undefined if this process cannot see the engine's files. @throws if the engine does not respond */
-export const engineDataRoot = async (socketPath: string): Promise<string | undefined> =>
-  visibleRoot(await readInfo(socketPath));
+/** A file that is missing, or that only root may read, stands for the defaults. */
+function readConfig(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    if (['ENOENT', 'EACCES'].includes(String(field(error, 'code')))) return '';
+    throw error;
+  }
+}
+
+/** Docker's API does not report it. A containerd that the engine starts itself stores its files in the data root. */
+function containerdRoot(info: unknown, configPath: string): string | undefined {
+  const isUsed = String(field(info, 'DriverStatus')).includes('io.containerd.snapshotter');
+  const address = String(field(field(info, 'Containerd'), 'Address'));
+  if (!isUsed || !address.endsWith('/run/containerd/containerd.sock')) return undefined;
+  const config = readConfig(configPath);
+  const root = /^root\s*=\s*["'](.+?)["']/m.exec(config)?.[1] ?? '/var/lib/containerd';
+  return existsSync(root) ? root : undefined;
+}
+
+/** Docker's data root, and containerd's if it has the images. Empty if this process cannot see the engine's files. */
+export function dataRootsOf(
+  info: unknown,
+  containerdConfig = '/etc/containerd/config.toml',
+): string[] {
+  const root = visibleRoot(info);
+  if (root === undefined) return [];
+  return [root].concat(containerdRoot(info, containerdConfig) ?? []);
+}
+
+/** @throws if the engine does not respond */
+export const engineDataRoots = async (socketPath: string): Promise<string[]> =>
+  dataRootsOf(await readInfo(socketPath));
 
 export type EngineStorage = {
   /** Undefined if this process cannot see the engine's files. */

@@ -5,7 +5,7 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, statSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CALL, Nodes, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { CALL, Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../test/support/nodes.ts';
 import { Undo } from '../../../test/support/undo.ts';
 import { until } from '../../../test/support/until.ts';
 import { NodeRole, NodeStatusState } from '../../shared/wire/gen/types.ts';
@@ -22,7 +22,7 @@ for (const others of [[], ['b', 'c']]) {
       using undo = new Undo();
       const directory = mkdtempSync(join(tmpdir(), 'skein-full-'));
       undo.add('remove the directory', () => rmSync(directory, { recursive: true }));
-      const cluster = new Nodes(directory);
+      const cluster = new Nodes(directory, STEADY_LEADER);
       const disk = cluster.stateDir('a');
       mkdirSync(disk);
       execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m', 'tmpfs', disk]);
@@ -89,7 +89,10 @@ for (const others of [[], ['b', 'c']]) {
       rmSync(filler);
       await until('the manager has every acknowledged write', TIMEOUT_MS, async () => {
         using channel = socket('a');
-        const { configs } = await channel.service('Control').ListConfigs({}, CALL);
+        // The response has the megabytes that filled the disk.
+        const { configs } = await channel
+          .service('Control')
+          .ListConfigs({}, { timeoutMs: TIMEOUT_MS });
         const names = new Set(configs.map(({ spec }) => spec.annotations.name));
         return names.isSupersetOf(new Set(acknowledged));
       });

@@ -1,6 +1,6 @@
 /** What entry nodes report to the leader: listeners that cannot be opened or are overloaded, and routes that reach no task. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
-import { ANY_ROUTE } from '../../shared/model/http-routes.ts';
+import { ANY_ROUTE, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { EdgeListener, EntryNode } from '../../shared/wire/gen/edge.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
@@ -85,7 +85,10 @@ function outageProblems(view: View, nodes: readonly EntryNode[]): Found[] {
     return {
       ...aboutService(service),
       code: 'route-unreachable',
-      reason: `requests on ${nodeName(node)} get 503, because no task accepts them on port ${first.port}: ${first.reason}; check that the program listens on that port and on all addresses, and that a Docker Engine node has its companion`,
+      reason:
+        first.reason === TIMEOUTS_REASON
+          ? `requests on ${nodeName(node)} get 504, because ${TIMEOUTS_REASON} on port ${first.port}; check whether the program hangs or its container is paused`
+          : `requests on ${nodeName(node)} get 503, because no task accepts them on port ${first.port}: ${first.reason}; check that the program listens on that port and on all addresses, and that a Docker Engine node has its companion`,
       command: skeinCommand('route', 'ls'),
     };
   });

@@ -240,6 +240,16 @@ test('an address with many connections waits behind the others, and gets the rem
   assert.deepEqual(begun, [0, 100, 99, 98, 97, 96, 95, 94]);
 });
 
+test("a connection is not closed because another address's flood has delayed it", () => {
+  const { come, turn, begun, sockets } = setUp();
+  come(1);
+  for (let i = 0; i <= acceptTurnsMax; i += 1) {
+    come(1, HANDSHAKES.fewMax + 1);
+    turn((2 * waitMaxMs) / acceptTurnsMax);
+  }
+  assert.deepEqual([begun[0], sockets[0]?.destroyed, sockets[1]?.destroyed], [0, false, true]);
+});
+
 test('no further handshakes begin until the calls that were queued before them have run', () => {
   const line: (() => void)[] = [];
   const { add, turn, begun } = setUp((run) => void line.push(run));

@@ -145,7 +145,9 @@ export class HandshakeQueue {
 
   /** Starts this turn's handshakes. */
   #work(): void {
-    this.#ofFew = this.#withoutStale(this.#ofFew);
+    // A flood makes turns long. The few connections that it has delayed are cheap to serve, even if they are late.
+    const isDelayedByFlood = this.#ofMany.length > 0 && this.#ofFew.length <= HANDSHAKES.perTurn;
+    if (!isDelayedByFlood) this.#ofFew = this.#withoutStale(this.#ofFew);
     this.#ofMany = this.#withoutStale(this.#ofMany);
     this.#forgetSlow();
     let left: number = HANDSHAKES.perTurn;

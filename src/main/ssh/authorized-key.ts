@@ -52,10 +52,17 @@ export function authorizedLine(token: string, key: PublicKey, socket?: string): 
   return `restrict,command="${command}" ${key.type} ${key.base64}`;
 }
 
+/** Only sshd can evaluate `Match` blocks. Its `-T` needs root, and `-G` needs OpenSSH 9.3. */
+const REQUIRE_FILE = `user=$(id -un); set -- $SSH_CONNECTION
+login="user=$user,host=$1,addr=$1,laddr=$3,lport=$4"
+setting=$({ sshd -T -C "$login" || sshd -G -C "$login" || cat /etc/ssh/sshd_config.d/*.conf /etc/ssh/sshd_config; } 2>/dev/null |
+  grep -i '^[[:space:]]*AuthorizedKeysFile' | head -n 1)
+[ -z "$setting" ] || printf '%s\\n' "$setting" | tr -s '="[:space:]' '\\n' | sed "s|%u|$user|g; s|^%h/||; s|^[~.]/||" |
+  grep -qxF -e .ssh/authorized_keys -e ~/.ssh/authorized_keys || { echo "sshd reads another file: $setting" >&2; exit 1; }`;
+
 /** The file may be a link, so it is replaced where that leads. A full disk must not cost the user's own key. */
 const INSTALL = `read -r key; read -r line; umask 077
-setting=$(cat /etc/ssh/sshd_config.d/*.conf /etc/ssh/sshd_config 2>/dev/null | grep -i '^[[:space:]]*AuthorizedKeysFile' | head -n 1)
-case $setting in ''|*.ssh/authorized_keys*) ;; *) echo "sshd reads another file: $setting" >&2; exit 1;; esac
+${REQUIRE_FILE}
 mkdir -p ~/.ssh; touch ~/.ssh/authorized_keys
 file=$(readlink -f ~/.ssh/authorized_keys)
 if grep -F "$key" "$file" | grep -qv -e '^#' -e 'skein dial-stdio --as '; then echo unrestricted; exit; fi

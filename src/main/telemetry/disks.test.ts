@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { dataRootsOf } from '../kit/engine-info.ts';
 import { silentLog } from '../log.ts';
 import { Disks } from './disks.ts';
 
@@ -43,4 +47,32 @@ test('[PRB11] a state directory that cannot be written counts as full', async ()
   });
   await disks.read();
   assert.partialDeepStrictEqual(disks.low, [{ kind: 'state', full: true, isUnwritable: true }]);
+});
+
+test("[PRB11] containerd's disk counts if it has Docker's images", async () => {
+  await using store = await mkdtempDisposable(join(tmpdir(), 'skein-disks-'));
+  const config = join(store.path, 'config.toml');
+  await writeFile(config, `#root = "/"\nroot = "${store.path}"\n`);
+  const info = { DockerRootDir: '/', Containerd: { Address: '/run/containerd/containerd.sock' } };
+  assert.deepEqual(dataRootsOf(info, config), ['/']);
+  const roots = dataRootsOf(
+    { ...info, DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']] },
+    config,
+  );
+  let free = 5;
+  const disks = new Disks({
+    directory: '/state',
+    engineSocket: 'engine.sock',
+    log: silentLog,
+    dataRoots: async () => roots,
+    spaceOf: async (path) => {
+      const bfree = path === store.path ? free : 9;
+      return { bsize: 1 << 30, blocks: 9, bfree, bavail: bfree, files: 0, ffree: 0 };
+    },
+    hasFailed: async () => false,
+  });
+  assert.equal((await disks.read())[1]?.path, '/');
+  free = 0;
+  assert.equal((await disks.read())[1]?.path, store.path);
+  assert.partialDeepStrictEqual(disks.low, [{ kind: 'docker', full: true }]);
 });

@@ -7,7 +7,7 @@ import { diskPlugin, isFull, isLow } from '../../shared/model/disk-space.ts';
 import type { Plugin } from '../../shared/model/plugins.ts';
 import type { DiskUsage, LowDisk } from '../../shared/wire/gen/usage.ts';
 import { isDiskFailure } from '../kit/disk-error.ts';
-import { engineDataRoot } from '../kit/engine-info.ts';
+import { engineDataRoots } from '../kit/engine-info.ts';
 import type { Log } from '../log.ts';
 
 /** An engine or a file system that hangs must not hold back the node's other figures. */
@@ -27,6 +27,7 @@ export type DisksOptions = {
   readonly log: Log;
   /** Replaced in tests. */
   readonly spaceOf?: (path: string) => Promise<Space>;
+  readonly dataRoots?: typeof engineDataRoots;
   readonly hasFailed?: (path: string) => Promise<boolean>;
 };
 
@@ -34,12 +35,26 @@ export type DisksOptions = {
 const hasFailed = (directory: string): Promise<boolean> =>
   utimes(directory, new Date(), new Date()).then(() => false, isDiskFailure);
 
+/** File systems without a fixed number of inodes report none. */
+const lacksInodes = ({ files, ffree }: Space, old: LowDisk | undefined): boolean =>
+  files > 0 && ffree < INODES_MIN * (old?.lacksInodes === true ? 2 : 1);
+
+const Level = { FINE: 0, LOW: 1, FULL: 2 } as const;
+
+function levelOf(space: Space, old: LowDisk | undefined): number {
+  const { bsize, blocks, bfree, bavail } = space;
+  // Docker can also use the blocks that are reserved for root.
+  if (lacksInodes(space, old) || isFull(bfree * bsize, blocks * bsize, old?.full === true))
+    return Level.FULL;
+  return isLow(bavail / blocks, old !== undefined) ? Level.LOW : Level.FINE;
+}
+
 export class Disks {
   readonly #options: DisksOptions;
   /** By kind. One that hangs is not repeated, because each would block a thread of Node's pool. */
   readonly #pending = new Map<string, Promise<DiskUsage | undefined>>();
   readonly #low = new Map<string, LowDisk>();
-  #dataRoot: { readonly path: string | undefined; readonly atMs: number } | undefined;
+  #dataRoot: { readonly paths: string[]; readonly atMs: number } | undefined;
 
   constructor(options: DisksOptions) {
     this.#options = options;
@@ -72,17 +87,22 @@ export class Disks {
   /** Leaves out a disk that cannot be read, and the data root of an engine whose files are not visible. */
   async read(): Promise<DiskUsage[]> {
     const disks = await Promise.all([
-      this.#disk('state', () => Promise.resolve(this.#options.directory)),
+      this.#disk('state', () => Promise.resolve([this.#options.directory])),
       this.#disk('docker', () => this.#findDataRoot()),
     ]);
     return disks.filter((disk) => disk !== undefined);
   }
 
-  #disk(kind: string, find: () => Promise<string | undefined>): Promise<DiskUsage | undefined> {
+  /** Of several directories, the first of those at the worst level is reported. */
+  #disk(kind: string, find: () => Promise<string[]>): Promise<DiskUsage | undefined> {
     const measure = async (): Promise<DiskUsage | undefined> => {
-      const path = await find();
-      if (path === undefined) return undefined;
-      const space: Space = await (this.#options.spaceOf?.(path) ?? statfs(path));
+      const all = await Array.fromAsync(await find(), async (path) => {
+        const space: Space = await (this.#options.spaceOf?.(path) ?? statfs(path));
+        return { path, space, level: levelOf(space, this.#low.get(kind)) };
+      });
+      const [worst] = all.toSorted((a, b) => b.level - a.level);
+      if (worst === undefined) return undefined;
+      const { path, space } = worst;
       const { blocks, bavail, bsize } = space;
       // Some network file systems report no size, or one of exabytes.
       const totalBytes = Math.min(blocks * bsize, Number.MAX_SAFE_INTEGER);
@@ -100,43 +120,35 @@ export class Disks {
     });
   }
 
-  #classify(
-    kind: string,
-    { bsize, blocks, bfree, bavail, files, ffree }: Space,
-    isUnwritable: boolean,
-  ): void {
+  #classify(kind: string, space: Space, isUnwritable: boolean): void {
     const old = this.#low.get(kind);
-    // File systems without a fixed number of inodes report none.
-    const lacksInodes = files > 0 && ffree < INODES_MIN * (old?.lacksInodes === true ? 2 : 1);
-    // Docker can also use the blocks that are reserved for root.
-    const full =
-      isUnwritable || lacksInodes || isFull(bfree * bsize, blocks * bsize, old?.full === true);
-    if (full || isLow(bavail / blocks, old !== undefined)) {
+    const full = isUnwritable || levelOf(space, old) === Level.FULL;
+    if (full || levelOf(space, old) === Level.LOW) {
       this.#low.set(kind, {
         kind,
         sinceMs: old?.sinceMs ?? Date.now(),
         full,
-        lacksInodes,
+        lacksInodes: lacksInodes(space, old),
         isUnwritable,
       });
     } else this.#low.delete(kind);
   }
 
   /** While the engine is down, as it may be on a full disk, the last known path is used. */
-  async #findDataRoot(): Promise<string | undefined> {
-    const { engineSocket, log } = this.#options;
-    if (engineSocket === undefined) return undefined;
+  async #findDataRoot(): Promise<string[]> {
+    const { engineSocket, log, dataRoots = engineDataRoots } = this.#options;
+    if (engineSocket === undefined) return [];
     const known = this.#dataRoot;
-    const ask = async (): Promise<string | undefined> => {
-      const path = await engineDataRoot(engineSocket);
-      this.#dataRoot = { path, atMs: performance.now() };
-      return path;
+    const ask = async (): Promise<string[]> => {
+      const paths = await dataRoots(engineSocket);
+      this.#dataRoot = { paths, atMs: performance.now() };
+      return paths;
     };
     if (known === undefined) return await ask();
     if (performance.now() - known.atMs > DATA_ROOT_MS) {
       this.#dataRoot = { ...known, atMs: performance.now() };
       ask().catch((error: unknown) => log.debug({ error }, "cannot find Docker's data root"));
     }
-    return known.path;
+    return known.paths;
   }
 }

@@ -10,6 +10,7 @@ import { Random } from '../../shared/kit/random.ts';
 import type { Lane, Sender } from '../../shared/lanes/lane.ts';
 import { ThreadPool } from './thread-pool.ts';
 import type { ThreadPoolOptions, ThreadIdentity } from './thread-options.ts';
+import { RESTART } from './thread-supervisor.ts';
 import { workerEntry } from './entry.ts';
 import type { EchoData, FromEcho, ToEcho } from './testing/echo-entry.ts';
 
@@ -357,7 +358,9 @@ test('a blocking thread is called again at the time it asked for', async () => {
   assert.ok(performance.now() - startMs >= 29);
 });
 
-test('a thread that keeps dying is started ever more slowly; stop does not wait for the next', async () => {
+test('a thread that keeps dying is started ever more slowly; stop does not wait for the next', async (t) => {
+  // On a busy machine a thread can take so long to die that it counts as healthy.
+  t.mock.property<Record<string, number>, string>(RESTART, 'resetAfterMs', 600_000);
   const third = Promise.withResolvers<void>();
   const { pool, warnings } = echo('blocking', {
     onStart: (lane, place) => {

@@ -33,7 +33,7 @@ type Tenancy<Out, In> = {
   readonly over: Promise<Ending>;
 };
 
-const RESTART = { firstMs: 20, maxMs: 5_000, resetAfterMs: 10_000 } as const;
+export const RESTART = { firstMs: 20, maxMs: 5_000, resetAfterMs: 10_000 } as const;
 
 /** How long a stop waits for a terminated thread. Termination does not interrupt a system call or other native code. */
 const TERMINATION_MS = 5_000;

@@ -2,15 +2,16 @@
 import { isEngineNode } from '../model/engines.ts';
 import { entryNodeTest } from '../model/https-settings.ts';
 import { Code, unless } from '../rpc/errors.ts';
+import type { Node } from '../wire/gen/objects.ts';
 import { NodeStatusState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import { nodeName } from './diagnosis.ts';
 
 /** For a token that cannot read the cluster's settings, any node may be an entry node. */
-export async function absentEntryWarnings(
-  { control, edge }: Pick<Cluster, 'control' | 'edge'>,
-  change: string,
-): Promise<string[]> {
+export async function absentEntryNodes({
+  control,
+  edge,
+}: Pick<Cluster, 'control' | 'edge'>): Promise<Node[]> {
   const probed = await unless(
     Code.PERMISSION_DENIED,
     unless(Code.UNIMPLEMENTED, edge.ListEntryNodes({ probe: true })),
@@ -23,7 +24,14 @@ export async function absentEntryWarnings(
   );
   if (absent.length === 0) return [];
   const spec = (await unless(Code.PERMISSION_DENIED, control.ListClusters({})))?.clusters[0]?.spec;
-  return (spec === undefined ? absent : absent.filter(entryNodeTest(spec))).map(
+  return spec === undefined ? absent : absent.filter(entryNodeTest(spec));
+}
+
+export async function absentEntryWarnings(
+  cluster: Pick<Cluster, 'control' | 'edge'>,
+  change: string,
+): Promise<string[]> {
+  return (await absentEntryNodes(cluster)).map(
     (node) =>
       `node ${nodeName(node)} is not connected; if it still runs, it serves its old routes without ${change} until it reconnects`,
   );

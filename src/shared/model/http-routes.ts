@@ -15,6 +15,9 @@ export const ROUTE_HOSTS_MAX = 500;
 
 export const DEFAULT_PORT = 80;
 
+/** The reason that an entry node reports for a port whose tasks accept requests, and never respond. */
+export const TIMEOUTS_REASON = 'the tasks do not respond in time';
+
 /** See route-fallbacks.ts. */
 export const isFallbackLabel = (key: string): boolean => /^com\.skein\.route\.\d+\.[ab]$/.test(key);
 

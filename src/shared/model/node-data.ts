@@ -33,6 +33,13 @@ export function dataBindsOf(spec: TaskSpec): readonly Mount[] {
   );
 }
 
+/** The writable volumes with `o: bind`, which are directories of the host. */
+export const boundVolumesOf = (spec: TaskSpec): readonly { source: string; device: string }[] =>
+  mountsOf(spec).flatMap(({ source, readonly, volumeOptions }) => {
+    const { o = '', device = '' } = volumeOptions?.driverConfig?.options ?? {};
+    return readonly || !/(?:^|,)r?bind(?:,|$)/.test(o) ? [] : { source, device };
+  });
+
 export const writesDataBind = (spec: TaskSpec): boolean =>
   dataBindsOf(spec).some(({ readonly }) => !readonly);
 

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FIXED_SEEDS } from '../seeds.ts';
 import { playSeed } from './outages.ts';
 
-const SEEDS = 100n;
+const SEEDS = FIXED_SEEDS['--outages'];
 
 test('many seeds: restarts and partitions evict nothing, and dead nodes lose their tasks in time', async () => {
   const tried = new Set<string>();

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FIXED_SEEDS } from '../seeds.ts';
 import { playSeed } from './rebalancing.ts';
 
-const SEEDS = 8n;
+const SEEDS = FIXED_SEEDS['--rebalancing'];
 
 test('[REB7] moves are safe under faults, and rebalancing comes to rest after them', async (t) => {
   t.diagnostic(`seeds 1 to ${SEEDS}: npm run sim -- --rebalancing --seeds ${SEEDS}`);

@@ -1,16 +1,19 @@
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
+import { TEST_SEED } from '../../support/seed.ts';
+import { FIXED_SEEDS, playInThread } from '../seeds.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = 150n;
-const COMMIT_SEEDS = 5n;
+const SEEDS = FIXED_SEEDS['--leader'];
+const RANDOM_SEEDS = 5n;
+
+const play = playInThread(import.meta.resolve('./simulation.ts'));
 
 test('many seeds: what a leader runs is right under faults, and comes to rest after them', async (t) => {
   t.diagnostic(`seeds 1 to ${SEEDS}: npm run sim -- --leader --seeds ${SEEDS}`);
   const total = new Map<string, number>();
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {
-    const { failure, counts } = await playSeed(seed);
+    const { failure, counts } = await play(seed);
     if (failure !== null) {
       throw new Error(`npm run sim -- --leader --seed ${seed}`, { cause: failure });
     }
@@ -23,17 +26,11 @@ test('many seeds: what a leader runs is right under faults, and comes to rest af
   }
 });
 
-/** Derived from the commit's files, so every commit explores other seeds and a rerun repeats them. */
-function firstSeedOfCommit(): bigint {
-  const { status, stdout } = spawnSync('git', ['rev-parse', 'HEAD^{tree}'], { encoding: 'utf8' });
-  return status === 0 ? BigInt(`0x${stdout.slice(0, 12)}`) : SEEDS + 1n;
-}
-
-test('a few seeds that differ with each commit', async (t) => {
-  const first = firstSeedOfCommit();
-  t.diagnostic(`npm run sim -- --leader --seeds ${COMMIT_SEEDS} --from ${first}`);
-  for (let seed = first; seed < first + COMMIT_SEEDS; seed += 1n) {
-    const { failure } = await playSeed(seed);
+test('a few seeds that follow the seed of the test run', async (t) => {
+  const first = SEEDS + (TEST_SEED - 1n) * RANDOM_SEEDS + 1n;
+  t.diagnostic(`npm run sim -- --leader --seeds ${RANDOM_SEEDS} --from ${first}`);
+  for (let seed = first; seed < first + RANDOM_SEEDS; seed += 1n) {
+    const { failure } = await play(seed);
     assert.equal(failure, null, `npm run sim -- --leader --seed ${seed}: ${failure?.message}`);
   }
 });

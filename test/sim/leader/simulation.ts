@@ -38,6 +38,8 @@ const MIDST_MS = [5, 50, 500] as const;
 const TIMEOUT_MS = 600_000;
 /** In ten seconds. A whole run has about a thousand, and a loop would take minutes of CPU time to reach the timeout. */
 const COMMITS_MAX = 5000;
+/** Until all has come together. This ends a slower loop. */
+const SETTLE_COMMITS_MAX = 10_000;
 /** Then nothing is written. Longer than the longest pause between two tries; what comes later shows in few seeds. */
 const REST_MS = { most: 300_000, some: 3_600_000 } as const;
 
@@ -325,11 +327,13 @@ class Simulation {
 
   async #settle(when: string): Promise<void> {
     const { store } = this.#stage;
+    const indexMax = store.appliedIndex + SETTLE_COMMITS_MAX;
     for (let waitedMs = 0; store.view(unrest) !== undefined; waitedMs += 10_000) {
       assert.ok(waitedMs < TIMEOUT_MS, `${when} ${store.view(unrest)}`);
       const index = store.appliedIndex;
       await this.#world.pass(10_000);
       assert.ok(store.appliedIndex - index < COMMITS_MAX, `${when} the leader writes in a loop`);
+      assert.ok(store.appliedIndex < indexMax, `${when} the leader writes in a slow loop`);
     }
     if (this.#scenario !== undefined) await this.#scenario.rest();
     await this.#world.pass(60_000);

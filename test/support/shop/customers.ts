@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Host } from '../hosts.ts';
 
 const PORT = 8080;
-const PAUSE_MS = 400;
+/** Each order starts a Postgres process, so they come quickly only while none may fail. */
+const PAUSE_MS = { usual: 1200, strict: 400 } as const;
 const TIMEOUT_MS = 8000;
 const LONG_TIMEOUT_MS = 120_000;
 
@@ -79,7 +80,7 @@ export class Customers {
   async failuresDuring(action: () => Promise<void>): Promise<string[]> {
     this.#timeoutMs = LONG_TIMEOUT_MS;
     try {
-      await Promise.allSettled(this.#pending);
+      await Promise.allSettled([...this.#pending, sleep(PAUSE_MS.usual)]);
       const before = this.failures.length;
       await action();
       await Promise.allSettled(this.#pending);
@@ -97,7 +98,7 @@ export class Customers {
   async #keepOrdering(host: Host): Promise<void> {
     while (!this.#isStopped) {
       await this.order(host);
-      await sleep(PAUSE_MS);
+      await sleep(this.#timeoutMs === TIMEOUT_MS ? PAUSE_MS.usual : PAUSE_MS.strict);
     }
   }
 }

@@ -75,22 +75,11 @@ export async function testDrills(t: TestContext, shop: Shop, bucket: string): Pr
   assert.ok(typeof address === 'object' && address !== null);
   const urlFile = join(hosts.directory, 'webhook');
   writeFileSync(urlFile, `http://${address.address}:${address.port}/`);
-  let added = 0;
   const fails = async (cause: RegExp): Promise<void> => {
     const { code, stderr } = await hosts.try('backup', 'drill', VOLUME);
     assert.equal(code, 1, stderr);
     assert.match(stderr, cause);
     t.diagnostic(stderr);
-    // An earlier alert would delay a problem that comes back so soon.
-    await hosts.skein(
-      'alert',
-      'add',
-      `a${(added += 1)}`,
-      `--url-file=${urlFile}`,
-      '--after=1s',
-      '--only=drill-failed',
-    );
-    await until('the alert arrives', WAIT_MS, () => alerts.some((body) => cause.test(body)));
     assert.deepEqual(await drillLeftovers(hosts), []);
   };
 
@@ -99,9 +88,18 @@ export async function testDrills(t: TestContext, shop: Shop, bucket: string): Pr
     const intact = readFileSync(path);
     const middle = intact.length >> 1;
     writeFileSync(path, Buffer.from(intact).fill(0, middle, middle + 64));
-    await fails(/cannot restore backup \w+ of shop_pgdata on node h\d: restic/).finally(() =>
-      writeFileSync(path, intact),
+    const cause = /cannot restore backup \w+ of shop_pgdata on node h\d: restic/;
+    await fails(cause).finally(() => writeFileSync(path, intact));
+    await hosts.skein(
+      'alert',
+      'add',
+      'drills',
+      `--url-file=${urlFile}`,
+      '--after=1s',
+      '--only=drill-failed',
     );
+    await until('the alert arrives', WAIT_MS, () => alerts.some((body) => cause.test(body)));
+    await hosts.skein('alert', 'rm', 'drills');
   });
 
   await t.test(
@@ -109,7 +107,7 @@ export async function testDrills(t: TestContext, shop: Shop, bucket: string): Pr
     () => assertPasses(t, shop, bucket),
   );
 
-  await t.test('[DRL1] a drill of an empty backup fails, and raises an alert', async () => {
+  await t.test('[DRL1] a drill of an empty backup fails', async () => {
     await hosts.skein('volume', 'update', '--backup-exclude=*', VOLUME);
     await hosts.skein('backup', 'create', VOLUME);
     await hosts.skein('volume', 'update', '--backup-exclude=', VOLUME);
@@ -118,5 +116,4 @@ export async function testDrills(t: TestContext, shop: Shop, bucket: string): Pr
     assert.match(stdout, /data-loss +volume shop_pgdata is lost/);
     assert.equal(code, 1);
   });
-  await hosts.skein('alert', 'rm', 'a1', 'a2');
 }

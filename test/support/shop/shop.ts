@@ -117,10 +117,19 @@ export class Shop implements AsyncDisposable {
    *
    * @throws Error if the step fails, because the next one needs a healthy shop.
    */
-  async step(t: TestContext, title: string, action: () => Promise<void>): Promise<void> {
+  async step(
+    t: TestContext,
+    title: string,
+    action: () => Promise<void>,
+    isQuiet = false,
+  ): Promise<void> {
     let hasPassed = false;
     await t.test(title, async (subtest) => {
-      await this.#explained(async () => subtest.diagnostic(await this.#check(action)));
+      await this.#explained(async () => {
+        const before = isQuiet ? await this.hosts.containers() : undefined;
+        subtest.diagnostic(await this.#check(action));
+        if (isQuiet) assert.deepEqual(await this.hosts.containers(), before);
+      });
       hasPassed = true;
     });
     assert.ok(hasPassed, `stopped after the step "${title}"`);
@@ -128,12 +137,7 @@ export class Shop implements AsyncDisposable {
 
   /** A step during which no container may stop or start. */
   quietStep(t: TestContext, title: string, action: () => Promise<void>): Promise<void> {
-    return this.step(t, title, async () => {
-      const before = await this.hosts.containers();
-      await action();
-      await this.healthy();
-      assert.deepEqual(await this.hosts.containers(), before);
-    });
+    return this.step(t, title, action, true);
   }
 
   /** Returns a summary for the test's output. */

@@ -238,3 +238,14 @@ for (const [what, listing, isSkipped] of [
     await (isSkipped ? assert.doesNotReject(held) : assert.rejects(held, /volumes .*busy/));
   });
 }
+
+test("[RET3] an anonymous volume is held although its container's image is gone", async (t) => {
+  const volume = 'a'.repeat(64);
+  const { address, directory } = localSsh(t, {
+    base64: `command -p base64 -d | sed 's/! -S [^ ]*/-z socket/'`,
+    docker: `shift 2; case $* in *node.id=*) echo c1;; inspect*) echo sha256:gone ${volume};;
+*sha256:gone) exit 1;; images*) echo other;; create*) echo "$@" >created;; esac`,
+  });
+  await holdAnonymousVolumes(address, 'n1');
+  assert.match(readFileSync(join(directory, 'created'), 'utf8'), / -v a{64}:\S+ other$/m);
+});

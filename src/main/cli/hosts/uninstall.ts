@@ -30,7 +30,10 @@ for container in $containers; do
     [ -z "$remaining" ] || exit 1
   }
   for volume in $(printf '%s\\n' $found | grep -xE '[0-9a-f]{64}'); do
-    engine create --label ${HOLDER_LABEL} --network none --entrypoint none -v $volume:/$volume \${found%% *}
+    image=\${found%% *}
+    # The containerd store drops an image whose tag a build has taken. Any other will do.
+    engine image inspect $image >/dev/null 2>&1 || image=$(engine images -q | head -n 1)
+    engine create --label ${HOLDER_LABEL} --network none --entrypoint none -v $volume:/$volume $image
   done
 done`;
   await runScript(address, script, { action: 'keep anonymous volumes', asRoot: true });

@@ -13,6 +13,7 @@ import { refuseCommandless } from '../../../shared/client/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { realEnv } from '../../env.ts';
+import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
@@ -65,6 +66,7 @@ export class ServiceCreateCommand extends ClientCommand {
       await refuseCommandless(control, [spec]);
       const options = { which: flags['resolve-image'], registries: cluster.registries, warn };
       const pinned = await withDigest(control, { spec, stored: undefined }, options);
+      const checkProtection = await protectionCheck(cluster, [spec]);
       const { service } = await control.CreateService({
         spec: await withReferences(control, pinned),
       });
@@ -80,6 +82,7 @@ export class ServiceCreateCommand extends ClientCommand {
         progress,
       });
       this.terminal.err(warningsOf(await warnings.afterRollout()));
+      await checkProtection();
     });
   }
 }

@@ -3,6 +3,7 @@ import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.t
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
+import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
@@ -21,14 +22,16 @@ export class ServiceRollbackCommand extends ClientCommand {
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       const { control } = cluster;
-      const { id, spec, meta } = await findService(control, args.service);
+      const { id, spec, previousSpec, meta } = await findService(control, args.service);
       const rollback = UpdateServiceRequestRollback.PREVIOUS;
+      const checkProtection = await protectionCheck(cluster, [previousSpec ?? spec]);
       await control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec, rollback });
       this.print(id);
       if (flags.detach) return;
       const waited = { id, name: spec.annotations.name, acceptsRollback: true };
       const progress = progressOn(this.terminal, flags.quiet);
       await waitForServices(cluster, [waited], { timeoutMs, progress });
+      await checkProtection();
     });
   }
 }

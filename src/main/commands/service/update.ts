@@ -21,6 +21,7 @@ import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { driverChangeNotes } from '../../../shared/client/deploy/driver-changes.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
+import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
@@ -78,6 +79,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
       if (discardsVolumes(service.spec, next))
         warn(warningsOf(await dataWarnings(cluster, [next], 'discard')));
+      const checkProtection = await protectionCheck(cluster, [next]);
       await control.UpdateService({
         serviceId: id,
         serviceVersion: service.meta.version,
@@ -97,6 +99,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       const { name } = service.spec.annotations;
       const waited = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
       await waitForServices(cluster, [waited], { timeoutMs, progress, rollsBackRoutes: true });
+      await checkProtection();
     });
   }
 }

@@ -4,7 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
-import { Service } from '../../../shared/wire/gen/objects.ts';
+import { Node, Service } from '../../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { type ControlSocketOptions, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
 
@@ -166,4 +167,29 @@ test('neither a rollback nor a promotion sends a registry login to another regis
     deploy('services: { db: { build: ., image: own.test/db } }', '--images-from=blog:1', 'live'),
     /in another registry/,
   );
+});
+
+test('[OPT14] a restriction that misses an entry node fails the command, and stays', async (t) => {
+  const nodes = [Node.create({ id: 'far', status: { state: NodeStatusState.DOWN } })];
+  const { run, write, running } = await enter(t, { nodes });
+  const deploy = async (image: string, route: string) => {
+    const web = { image, deploy: { replicas: 0 }, 'x-skein': { routes: [route] } };
+    await write('compose.yaml', JSON.stringify({ name: 'blog', services: { web } }));
+    return run('stack:deploy', ['--atomic', '--resolve-image=never']);
+  };
+  const failure = { message: /^cannot protect a.test\S* on far:/ };
+  await deploy('web:1', 'a.test:80');
+  await assert.rejects(deploy('web:2', 'a.test:80,allow=::1'), failure);
+  assert.equal(running('blog_web'), 'web:2');
+  assert.match((await deploy('web:3', 'a.test:80,allow=::1')).stderr, /far is not connected/);
+  assert.match((await run('stack:rollback', ['1'])).stderr, /a.test returns to its earlier auth/);
+  await assert.rejects(
+    run('service:create', ['--replicas=0', '--route=a.test/x:80,allow=::1', 'x']),
+    failure,
+  );
+  await assert.rejects(
+    run('service:update', ['--route-add=a.test/y:80,allow=::1', 'blog_web']),
+    failure,
+  );
+  await assert.rejects(run('stack:rollback', ['2']), failure);
 });

@@ -39,6 +39,11 @@ type Zone = v.InferOutput<typeof ZONES>[number];
 const knownZones = new WeakMap<StoredDnsProvider, Zone & { readonly untilMs: number }>();
 const ZONE_LIFETIME_MS = 300_000;
 
+/** Without the pause, the retries of many hosts would use up the next period's requests too. */
+const pausedUntilMs = new WeakMap<StoredDnsProvider, number>();
+const RATE_PERIOD_SECONDS = 300;
+const RATE_LIMITED = "Cloudflare's rate limit is reached (status 429); it lasts up to five minutes";
+
 export class Cloudflare implements Provider {
   readonly #stored: StoredDnsProvider;
   readonly #signal: AbortSignal;
@@ -78,8 +83,7 @@ export class Cloudflare implements Provider {
   async change({ name, type, put, remove }: RecordChange): Promise<void> {
     const [path, all] = [await this.#recordsPath(), await this.read(name)];
     const records = all.filter((each) => each.type === type);
-    // A name behind Cloudflare's proxy stays there.
-    const proxied = type !== 'TXT' && all.some((each) => each.proxied);
+    const proxied = type !== 'TXT' && (await this.#isProxied(name, all));
     const ttl = this.#stored.provider.ttlSeconds;
     for (const value of put) {
       const old = records.find((each) => each.value === value);
@@ -102,6 +106,19 @@ export class Cloudflare implements Provider {
     );
   }
 
+  /** A name behind Cloudflare's proxy stays there, with its access rules, also if only a wildcard has covered it. */
+  async #isProxied(name: string, own: readonly { readonly proxied: boolean }[]): Promise<boolean> {
+    let records = own;
+    for (
+      let parent = name;
+      records.length === 0 && parent.length > this.#stored.provider.zone.length;
+    ) {
+      parent = parent.slice(parent.indexOf('.') + 1);
+      records = await this.read(`*.${parent}`);
+    }
+    return records.some((each) => each.proxied);
+  }
+
   /** Several accounts can have a zone of this name, and only the active one is served. */
   async #zone(): Promise<Zone> {
     const known = knownZones.get(this.#stored);
@@ -119,6 +136,7 @@ export class Cloudflare implements Provider {
   }
 
   async #call(method: HttpRequest['method'], path: string, json?: object): Promise<unknown> {
+    if (performance.now() < (pausedUntilMs.get(this.#stored) ?? 0)) throw new Error(RATE_LIMITED);
     const { provider, credential } = this.#stored;
     const url = new URL((provider.server || API).replace(/\/$/, '') + path);
     const headers = {
@@ -126,7 +144,11 @@ export class Cloudflare implements Provider {
       'content-type': 'application/json',
       'user-agent': 'skein',
     };
-    const { status, body } = await httpRequest(
+    const {
+      status,
+      body,
+      headers: received,
+    } = await httpRequest(
       url,
       { method, headers, body: json && JSON.stringify(json) },
       {
@@ -138,6 +160,11 @@ export class Cloudflare implements Provider {
     ).catch((cause: unknown) => {
       throw new Error(`cannot reach ${url.host}: ${whyOf(cause)}`, { cause });
     });
+    if (status === 429) {
+      const seconds = Math.min(Number(received['retry-after']) || 10, RATE_PERIOD_SECONDS);
+      pausedUntilMs.set(this.#stored, performance.now() + seconds * 1000);
+      throw new Error(RATE_LIMITED);
+    }
     const parsed = v.safeParse(ENVELOPE, body.toString());
     if (parsed.success && status < 300 && parsed.output.success !== false)
       return parsed.output.result;

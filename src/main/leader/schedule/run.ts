@@ -17,6 +17,12 @@ export const seenMs = ({ meta, jobStatus, updateStatus }: Service): number =>
 
 const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
+/** How long the last run had lasted when another was last skipped for it; 0 if none was. */
+export function overrunMs({ jobStatus, updateStatus }: Service): number {
+  const [, due] = /run of (\S+) skipped: .*$/.exec(updateStatus?.message ?? '') ?? [];
+  return due === undefined ? 0 : Math.max(0, Date.parse(due) - millisOf(jobStatus?.lastExecution));
+}
+
 /** The outcome of the last run. */
 export type Last =
   | Outcome

@@ -8,9 +8,10 @@ import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
+import { overrunMs } from '../../leader/schedule/run.ts';
 import type { Rules } from '../../leader/services/core/rules.ts';
 import { gateOf } from '../../leader/services/core/survey.ts';
-import { endedByItself, newestFirst } from '../../leader/services/core/tasks.ts';
+import { endedByItself, isWanted, newestFirst } from '../../leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { downText, isDownProblem } from '../nodes.ts';
 import type { Found } from '../source.ts';
@@ -19,6 +20,8 @@ import { wasInterrupted } from '../../../shared/model/task-cause.ts';
 
 /** How long an automatic rollback is reported, unless the service changes. */
 const ROLLED_BACK_MS = 3_600_000;
+/** A frequent job may skip a few runs without being stuck. */
+const OVERRUN_MS = 600_000;
 
 export type Subject = { readonly service: Service; readonly rules: Rules; readonly view: View };
 
@@ -152,6 +155,23 @@ export function describeEmptyGlobal(subject: Subject): Found | undefined {
     code: 'unplaced',
     sinceMs: changes.reduce((a, b) => Math.max(a, b)),
     downNodeIds: causingNodes(subject, words, matching.filter(isDownProblem)),
+  };
+}
+
+/** A scheduled job that hangs never runs again. */
+export function describeOverrun({ service, view }: Subject): Found | undefined {
+  if (service.jobStatus === undefined || overrunMs(service) < OVERRUN_MS) return undefined;
+  const tasks = view.tasks
+    .byService(service.id)
+    .filter((row) => isWanted(row) && row.state === TaskState.RUNNING).length;
+  if (tasks === 0) return undefined;
+  return {
+    ...aboutService(service),
+    code: 'waiting',
+    cause: 'task-waiting',
+    tasks,
+    reason: 'its scheduled runs are skipped, because an earlier run has not finished',
+    command: showTasks(service),
   };
 }
 

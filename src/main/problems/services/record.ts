@@ -10,6 +10,7 @@ import type { Found } from '../source.ts';
 import {
   describeEmptyGlobal,
   describeFindings,
+  describeOverrun,
   describeUpdate,
   rolledBackUntilMs,
 } from './describe.ts';
@@ -62,7 +63,7 @@ export class ServiceRecord {
     const ofSlots = describeFindings(subject, findings);
     this.found = [
       ...ofSlots,
-      ofSlots.length === 0 ? describeEmptyGlobal(subject) : undefined,
+      ofSlots.length === 0 ? (describeEmptyGlobal(subject) ?? describeOverrun(subject)) : undefined,
       describeUpdate(subject, nowMs),
       ofSlots.some(({ code }) => code === 'job-failed') ? undefined : this.#lastRunFailure(view),
     ].filter((each) => each !== undefined);

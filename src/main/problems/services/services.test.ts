@@ -251,6 +251,18 @@ test('[PRB5] a scheduled job stays failed while its next run is open', async () 
   assert.deepEqual(fleet.seen, ['', 'job-failed web', '']);
 });
 
+test('[PRB5] a run that makes the schedule skip is a problem after ten minutes', async () => {
+  const fleet = new Watched();
+  const annotations = { labels: { [SCHEDULE_LABEL]: '* * * * *' } };
+  await fleet.deploy('runs', { ...JOB, annotations }, 540_000);
+  assert.deepEqual(fleet.seen, ['']);
+  await fleet.pass(240_000);
+  assert.match(fleet.only.reason, /runs are skipped/);
+  await fleet.report(TaskState.COMPLETE, '');
+  await fleet.pass(65_000);
+  assert.deepEqual(fleet.seen, ['', 'waiting web', '']);
+});
+
 test('[PRB4] a paused update is a problem, and an automatic rollback for an hour', async () => {
   const fleet = new Watched();
   await fleet.deploy('v1', replicas(2), 5000);

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
-import { Nodes } from '../../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -88,7 +88,7 @@ const WAYS_OUT: Readonly<Record<string, string>> = {
 
 test('a deployer', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-deployer-'));
-  const nodes = new Nodes(directory.path);
+  const nodes = new Nodes(directory.path, STEADY_LEADER);
   await using running = new AsyncDisposableStack();
   for (const name of ['a', 'b']) running.defer(() => nodes.stop(name));
   const leader = await nodes.start('a');

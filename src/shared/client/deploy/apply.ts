@@ -3,7 +3,7 @@ import { Code, hasCode, RpcError, retryingConflicts } from '../../rpc/errors.ts'
 import type { Service } from '../../wire/gen/objects.ts';
 import { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Cluster } from '../cluster.ts';
-import { portsHaveToBeFree, tasksHaveToEnd } from './waits.ts';
+import { portsHaveToBeFree, tasksHaveToEnd, tasksHaveToStop } from './waits.ts';
 import { ClientError } from '../errors.ts';
 import { withIds } from '../references.ts';
 import { specDigest } from '../spec-digest.ts';
@@ -227,13 +227,15 @@ class Execution {
     });
   }
 
-  async #remove({ kind, id, name }: StepOf<'remove'>): Promise<void> {
+  async #remove({ kind, id, name, awaitsTasks }: StepOf<'remove'>): Promise<void> {
     const { control } = this.#cluster;
     if (kind === 'secret') await control.RemoveSecret({ secretId: id });
     else if (kind === 'config') await control.RemoveConfig({ configId: id });
     else if (kind === 'service') {
       await control.RemoveService({ serviceId: id });
       this.#removed.push(id);
+      const service = this.#services.get(id);
+      if (awaitsTasks && service !== undefined) await tasksHaveToStop(this.#cluster, service);
     } else {
       await tasksHaveToEnd(this.#cluster, this.#removed.splice(0));
       try {

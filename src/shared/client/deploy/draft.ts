@@ -68,6 +68,12 @@ export class Draft {
   /** Refuses the name unless `holder` is this stack's object of exactly that name. Returns whether it is. */
   claim(subject: Subject, holder: Stored): boolean {
     const { label, value } = this.desired.owner;
+    const other = stackOf(holder);
+    if (other !== value && other?.toLowerCase() === value.toLowerCase()) {
+      const why = `belongs to stack ${other}, whose name differs only in case`;
+      this.refuseThat('name-taken', subject, `${why}; use that name, or remove that stack`);
+      return false;
+    }
     if (!this.owns(holder)) {
       const why = `already exists and does not belong to this stack (it lacks the label ${label}=${value})`;
       this.refuseThat('name-taken', subject, `${why}; remove it or use another name`);

@@ -1,4 +1,5 @@
-/** Warns when a volume keeps its name but gets another driver or other driver options (VAPI14). */
+/** Warnings about volumes with driver options, which Skein does not track. */
+import { boundVolumesOf } from '../../model/node-data.ts';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Driver, MountType } from '../../wire/gen/types.ts';
@@ -13,7 +14,7 @@ const driversOf = (spec: ServiceSpec): readonly (readonly [string, Driver])[] =>
       return [source, { name: name === '' ? 'local' : name, options }];
     });
 
-/** An engine ignores the driver options of a mount whose volume exists. @param updates pairs of the stored and the new spec */
+/** An engine ignores the driver options of a mount whose volume exists (VAPI14). @param updates pairs of the stored and the new spec */
 export function driverChangeNotes(
   updates: readonly (readonly [ServiceSpec, ServiceSpec])[],
 ): readonly string[] {
@@ -30,5 +31,22 @@ export function driverChangeNotes(
     (volume) =>
       `the new driver or driver options of volume ${volume} do not apply on nodes that already ` +
       `have it: tasks there keep using the old data. Give the volume a new name`,
+  );
+}
+
+const nodeConstraintOf = ({ task }: ServiceSpec): string | undefined =>
+  task.placement?.constraints.find((text) =>
+    /^\s*node\.(?:id|hostname|labels\.\S+?)\s*==/.test(text),
+  );
+
+/** A volume with `o: bind` is a directory of each node, and no task stays with it. */
+export function boundVolumeWarnings(spec: ServiceSpec, old = spec): readonly string[] {
+  const constraint = nodeConstraintOf(spec);
+  const stays = constraint !== undefined && constraint === nodeConstraintOf(old);
+  if (stays || spec.mode?.case !== 'replicated' || spec.mode.value.replicas !== 1n) return [];
+  return boundVolumesOf(spec.task).map(
+    ({ source, device }) =>
+      `service ${spec.annotations.name} may start on another node without the data of volume ${source}, ` +
+      `unless all nodes share ${device}. Mount that path instead, or constrain the service to the node with the data`,
   );
 }

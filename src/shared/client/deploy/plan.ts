@@ -4,7 +4,9 @@
  */
 import type { Cluster } from '../cluster.ts';
 import { Draft } from './draft.ts';
+import { networkWarnings } from './network-warnings.ts';
 import { planNetworks } from './networks.ts';
+import { newVolumeWarnings } from './new-volumes.ts';
 import { planConfigs, planSecrets } from './payloads.ts';
 import { planPruning } from './pruning.ts';
 import { planServices } from './services.ts';
@@ -28,12 +30,14 @@ export function plan(
   const draft = new Draft(desired, current, prune !== false, keep);
   // A service's first task must find the mode of its volume in place.
   planVolumes(draft);
+  draft.warnings.push(...newVolumeWarnings(draft));
   const objects = {
     networks: planNetworks(draft),
     secrets: planSecrets(draft),
     configs: planConfigs(draft),
   };
   const { planned, remaining } = planServices(draft, objects);
+  draft.warnings.push(...networkWarnings(draft, objects.networks, remaining));
   if (prune !== 'services') planPruning(draft, objects, remaining);
   const { refusals, changes, steps, warnings } = draft;
   return refusals.length > 0

@@ -21,6 +21,8 @@ import { encodeSpec, type PlannedService } from './steps.ts';
 import { keepStoredForm } from './stored-form.ts';
 import { replacedVolumes } from './volumes.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
+import { boundVolumeWarnings } from './driver-changes.ts';
+import { checkKeptWriters, earlierWriters } from './renames.ts';
 import { releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
 import { olderDefaultsWarnings, withRoutedDefaults } from '../../model/routed-updates.ts';
@@ -36,13 +38,16 @@ export type ServicesPlan = {
 export function planServices(draft: Draft, objects: PlannedObjects): ServicesPlan {
   const transitions = transitionsOf(draft, objects);
   checkServices(draft, transitions, objects.networks);
+  checkKeptWriters(draft, transitions);
   if (draft.refusals.length > 0) return { planned: [], remaining: [] };
   for (const { before, after } of transitions) {
+    if (before !== after) draft.warnings.push(...boundVolumeWarnings(after.spec, before?.spec));
     if (before === undefined) continue;
     draft.warnings.push(...replacedVolumes(before.spec, after.spec));
     if (before !== after) draft.warnings.push(...olderDefaultsWarnings(after.spec));
   }
   const writer = new ServiceSteps(draft, objects);
+  for (const old of earlierWriters(transitions)) writer.remove(old, { awaitsTasks: true });
   for (const move of orderOf(transitions)) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);
     writer.add(move);
@@ -180,10 +185,10 @@ class ServiceSteps {
     }
   }
 
-  remove({ id, spec }: Service): void {
+  remove({ id, spec }: Service, options?: { readonly awaitsTasks: true }): void {
     if (!this.services.delete(id)) return;
     const target = { kind: 'service', name: spec.annotations.name, id } as const;
-    this.#draft.steps.push({ op: 'remove', ...target, digest: specDigest(spec) });
+    this.#draft.steps.push({ op: 'remove', ...target, digest: specDigest(spec), ...options });
     this.#draft.record('removed', target);
   }
 

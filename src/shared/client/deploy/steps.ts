@@ -89,6 +89,8 @@ export type Step =
       readonly kind: PayloadKind | 'network' | 'service';
       /** The `specDigest` of a service as the plan found it. */
       readonly digest?: string;
+      /** The next step waits until the service's tasks have stopped. */
+      readonly awaitsTasks?: true;
     });
 
 export type PlannedService = Target & {

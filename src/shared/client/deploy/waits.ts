@@ -1,6 +1,8 @@
 /** Waits for the leader to act on a removal or an update, when the next step depends on that. */
 import { heldPorts, holderKey } from '../../model/checks/conflict-checks.ts';
-import { TaskState } from '../../wire/gen/types.ts';
+import { containerOf } from '../../spec/edit.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
 import { Changes, type Scope } from '../changes.ts';
 import type { Cluster } from '../cluster.ts';
 import { ClientError } from '../errors.ts';
@@ -13,9 +15,10 @@ async function until(
   cluster: Cluster,
   scope: Scope,
   isDone: () => Promise<boolean>,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<boolean> {
   const { clock } = cluster;
-  const deadlineMs = clock.nowMs() + TIMEOUT_MS;
+  const deadlineMs = clock.nowMs() + timeoutMs;
   if (await isDone()) return true;
   using changes = await Changes.open(cluster, scope);
   while (!(await isDone())) {
@@ -40,6 +43,27 @@ export async function tasksHaveToEnd(
     'failed',
     'the leader has not shut down the tasks yet; run the command again to remove the ' +
       'remaining objects',
+  );
+}
+
+/** Resolves when this removed service has no running task, except on nodes that are down. */
+export async function tasksHaveToStop(cluster: Cluster, { id, spec }: Service): Promise<void> {
+  const { control } = cluster;
+  const serviceIds = [id];
+  const haveStopped = async (): Promise<boolean> => {
+    const { tasks } = await control.ListTasks({ filters: { serviceIds } });
+    const busy = new Set(
+      tasks.flatMap(({ nodeId, status }) => (status.state > TaskState.RUNNING ? [] : nodeId)),
+    );
+    const { nodes } = await control.ListNodes({});
+    return nodes.every((node) => !busy.has(node.id) || node.status.state === NodeStatusState.DOWN);
+  };
+  // A task first finishes its requests, and then has its grace period.
+  const timeoutMs = 3 * TIMEOUT_MS + 1000 * (containerOf(spec).stopGracePeriod?.seconds ?? 0);
+  if (await until(cluster, { kinds: ['task'], serviceIds }, haveStopped, timeoutMs)) return;
+  throw new ClientError(
+    'failed',
+    'its tasks still run, and a new service would write to their data; wait until they have stopped',
   );
 }
 

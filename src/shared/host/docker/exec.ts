@@ -9,6 +9,7 @@ import type { TerminalSize } from '../../wire/gen/access.ts';
 import { feed } from '../tasks/access-streams.ts';
 import { call, callOptional, ignoring } from './calls.ts';
 import { frames } from './logs.ts';
+import { withTail } from './output-tail.ts';
 
 const POLL_MS = 50;
 
@@ -78,7 +79,7 @@ export const attachTo = (docker: Docker, id: string, stdin: boolean): Promise<Du
 
 /** Passes input, terminal sizes and output between a call and a command. */
 export async function* converse(
-  exec: { resize(size: { h: number; w: number }): Promise<unknown> },
+  exec: Docker.Exec | Docker.Container,
   socket: Duplex,
   access: AccessCall,
 ): AccessOutput {
@@ -90,9 +91,13 @@ export async function* converse(
       [400, 404, 409, 500],
       call(() => exec.resize({ h, w })),
     ));
+  const chunks = withTail(chunksOf(socket), async () => {
+    const found = await exec.inspect();
+    return ('State' in found ? found.State : found).Running;
+  });
   if (terminal === undefined) {
     if (stdin) void feed(access, socket).then(() => socket.end());
-    for await (const { stream, data } of frames(chunksOf(socket))) {
+    for await (const { stream, data } of frames(chunks)) {
       yield stream === 'stdout' ? { data } : { errorData: data };
     }
     return;
@@ -101,7 +106,7 @@ export async function* converse(
   await resize(terminal);
   // A terminal has no half-close: the engine would stop sending output.
   void feed(access, socket, resize);
-  for await (const data of chunksOf(socket)) yield { data };
+  for await (const data of chunks) yield { data };
 }
 
 /** A command may exit without reading its input. The failed write must not destroy the unread output. */

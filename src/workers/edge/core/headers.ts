@@ -15,8 +15,8 @@ const HOP_BY_HOP: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
-/** CGI and its descendants read an underscore as a dash. */
-const FORWARDING = /^(?:x[-_]forwarded[-_]|x[-_]real[-_]ip$|forwarded$)/;
+/** CGI and its descendants read an underscore as a dash, and PHP also a dot. */
+const FORWARDING = /^(?:x[\W_]forwarded[\W_]|x[\W_]real[\W_]ip$|forwarded$)/;
 
 /** The headers that a `Connection` header names; undefined for its usual values. */
 function namedBy(connection: string | string[] | undefined): readonly string[] | undefined {
@@ -61,7 +61,7 @@ export function requestHeaders(
     // HTTP/2 may split them, and HTTP/1.1 allows one header.
     if (key === 'cookie') cookies = cookies === undefined ? value : `${cookies}; ${value}`;
     else if (!FORWARDING.test(key)) headers.push(name, value);
-    else if (!sender.isTrusted || key.includes('_')) continue;
+    else if (!sender.isTrusted || /[^a-z\d-]/.test(key)) continue;
     else if (key === 'x-forwarded-for') chain += `${value}, `;
     else if (key === 'x-forwarded-proto') proto = value;
     else if (key === 'x-forwarded-host') host = value;

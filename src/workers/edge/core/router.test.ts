@@ -136,6 +136,8 @@ test('[EDG6] forwarding headers are kept only from a trusted proxy', () => {
     ['cookie', 'b=2'],
     ['X-Forwarded-For', '192.0.2.1'],
     ['X_Forwarded_For', '192.0.2.2'],
+    ['X.Forwarded.For', '192.0.2.3'],
+    ['X-Real.IP', '192.0.2.4'],
     ['X-Forwarded-Proto', 'https'],
     ['Forwarded', 'for=192.0.2.1'],
   ].flat();

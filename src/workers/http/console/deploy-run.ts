@@ -19,6 +19,7 @@ import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../shared/client/features.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { type Warning, warningText } from '../../../shared/client/deploy/volume-warnings.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -140,8 +141,10 @@ export class DeployRun implements FrameSource {
         // The plan is older than the lock. Refusing it is no release.
         await resuming(cluster, () => requireCurrent(cluster, plan));
         const verify = (applied: Applied) => this.#follow(cluster, desired, applied, lock.signal);
+        const checkProtection = await protectionCheck(cluster, desired.services);
         const { applied } = await applyRelease(cluster, lock, { plan, replan, restores, verify });
         if (prune) await resuming(cluster, () => removeKeptNetworks(cluster, desired, applied));
+        await checkProtection();
         const { length } = applied.services;
         const count = length === 1 ? '1 service is' : `${length} services are`;
         return frame({ type: 'result', outcome: 'deployed', message: `${count} up to date` });

@@ -46,14 +46,14 @@ test('[PL52] after many wasted steps a profile gets a pool without the full node
 
 test('[PL52] pools that are not used are given up when there are too many', () => {
   const nodes = new NodeTable();
-  nodes.ensure(2_000_000);
+  nodes.ensure(1_100_000);
   const pools = new Pools(nodes);
   const first = compileProfile(profile({ runtime: 'first' }));
   const before = pools.get(first);
   for (let other = 0; other < 15; other++)
     pools.get(compileProfile(profile({ runtime: `${other}` })));
   assert.equal(pools.get(first), before);
-  for (let other = 15; other < 40; other++)
+  for (let other = 15; other < 31; other++)
     pools.get(compileProfile(profile({ runtime: `${other}` })));
   assert.notEqual(pools.get(first), before);
 });

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { FIXED_SEEDS } from '../../seeds.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = 12n;
+const SEEDS = FIXED_SEEDS['--jobs'];
 
 /** The seeds must cover each of these. */
 const COVERED = [

@@ -4,6 +4,7 @@ import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import {
   BIND_LABEL,
   bindModeOf,
+  boundVolumesOf,
   dataBindsOf,
   protectionText,
 } from '../../../../shared/model/node-data.ts';
@@ -101,7 +102,12 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     severity: 'outage',
     hosts,
     text: `service ${name} ${isReplaced ? 'is down until it has started on another host' : 'stays down'}`,
-    ...(lack ?? spreadFix(service, data)),
+    ...(boundVolumesOf(spec.task).length > 0
+      ? {
+          advice:
+            'Keep it on this host until its data is in a volume without driver options, or on shared storage',
+        }
+      : (lack ?? spreadFix(service, data))),
   };
 }
 
@@ -172,6 +178,15 @@ function* ofOtherData(
       severity: isChosen ? 'note' : 'risk',
       hosts: hostsOf(facts, service),
       text,
+      advice,
+    };
+  }
+  for (const { source, device } of boundVolumesOf(service.spec.task)) {
+    yield {
+      code: 'bind-mount',
+      severity: isChosen ? 'note' : 'data-loss',
+      hosts: hostsOf(facts, service),
+      text: `service ${name} loses volume ${source}, a bind mount of ${device}, unless that is on shared storage`,
       advice,
     };
   }

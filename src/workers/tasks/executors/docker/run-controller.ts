@@ -19,12 +19,15 @@ import { VolumeController } from './volume-controller.ts';
 const CLIENT_WAIT_MS = 60_000;
 const STOPPED =
   'the task was stopped before the command had ended: it was removed, its node was drained, or its volume was moved or restored';
+const CUT_OFF =
+  'the command exited with code 0, but Docker Engine restarted meanwhile, so its input and output may be incomplete';
 
 const unlessCancelled = (event: Promise<void>, { signal }: Cancellation): Promise<void> =>
   abortable(event, signal).catch(() => Promise.reject(new CancelledError()));
 
 export class RunController extends VolumeController {
   readonly #docker: DockerParts['docker'];
+  readonly #events: DockerParts['events'];
   readonly #isDetached: boolean;
   #client: 'awaited' | 'connecting' | 'attached' | 'gone' = 'awaited';
   /** The client has attached, or will not. */
@@ -35,8 +38,9 @@ export class RunController extends VolumeController {
 
   constructor(...args: ConstructorParameters<typeof VolumeController>) {
     super(...args);
-    const [{ docker }, { serviceAnnotations }] = args;
+    const [{ docker, events }, { serviceAnnotations }] = args;
     this.#docker = docker;
+    this.#events = events;
     this.#isDetached = DETACHED_LABEL in serviceAnnotations.labels;
   }
 
@@ -99,6 +103,7 @@ export class RunController extends VolumeController {
     if (found?.State.StartedAt !== NEVER || this.#client !== 'awaited')
       throw new Error('the command has already been started');
     this.#client = 'connecting';
+    const { breaks } = this.#events;
     let socket: Duplex | undefined;
     try {
       if (!this.#isDetached)
@@ -111,6 +116,9 @@ export class RunController extends VolumeController {
       if (socket !== undefined) yield* converse(this.#docker.getContainer(found.Id), socket, call);
       const exitCode = this.#isDetached ? 0 : await abortable(this.#exitCode.promise, call.signal);
       if (exitCode instanceof Error) throw exitCode;
+      // With live-restore the command continues, and the end of its connection looks like the end of its output.
+      if (socket !== undefined && exitCode === 0 && breaks !== this.#events.breaks)
+        throw new Error(CUT_OFF);
       yield { exited: true, exitCode };
     } finally {
       socket?.destroy();

@@ -1,9 +1,12 @@
 /** The calls of a start, and the cases in which what was assumed or remembered is wrong. */
 import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
+import { Readable } from 'node:stream';
 import { type TestContext, test } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { RUN_LABEL } from '../../../../shared/model/runs.ts';
+import { AccessStart } from '../../../../shared/wire/gen/access.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { dockerExecutor } from './executor.ts';
@@ -86,6 +89,10 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
       state.events = response;
       return response.flushHeaders();
     }
+    if (third === 'attach')
+      return void response.socket?.end(
+        'HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n',
+      );
     const ofContainer = third === 'json' ? 'inspect' : third;
     const call = (kind === 'containers' ? ofContainer : undefined) ?? `${kind}/${third ?? second}`;
     calls.push(call);
@@ -233,6 +240,35 @@ test('[DOC80] a restart of the engine is named, also if no worker saw it', async
   await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (137)' });
   state.engineStartedAt = '2021-01-01T00:00:00Z';
   await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.engineRestart });
+});
+
+test('[RUN3] a run whose output a restart of the engine has cut off does not succeed', async (t) => {
+  for (const hasRestarted of [false, true]) {
+    const task = Task.create({
+      ...TASK,
+      jobIteration: { index: 1 },
+      serviceAnnotations: { labels: { [RUN_LABEL]: 'db' } },
+    });
+    const { state, emit, controller } = await open(t, { task });
+    await controller.prepare(go());
+    const output = Array.fromAsync(
+      controller.access({
+        kind: 'Attach',
+        start: AccessStart.create(),
+        input: Readable.from([]),
+        signal: t.signal,
+      }),
+    );
+    await controller.start(go());
+    state.container = exited(0);
+    if (hasRestarted) state.events?.destroy();
+    else emit('die');
+    const waited = controller.wait(go());
+    if (hasRestarted)
+      await assert.rejects(output, /exited with code 0, but Docker Engine restarted/);
+    else assert.deepEqual(await output, [{ exited: true, exitCode: 0 }]);
+    await waited;
+  }
 });
 
 test('[DOC80] a container that a power cut has damaged can be replaced, or stopped and removed', async (t) => {

@@ -1,0 +1,140 @@
+/** Valid files that would put data or access at risk. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
+import type { Store } from '../../../main/store/transaction.ts';
+import { readStack } from '../../stack/in-memory.ts';
+import { Node, Task } from '../../wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
+import type { Cluster } from '../cluster.ts';
+import { planDeploy } from './plan.ts';
+import type { DesiredStack } from './steps.ts';
+import { deployStack } from './testing/deploy.ts';
+
+const stack = (file: object, name = 'shop'): DesiredStack =>
+  readStack({ name, files: { 'compose.yaml': JSON.stringify(file) } });
+const writer = (name: string, mount: string, more = {}, volume = {}): DesiredStack =>
+  stack({
+    services: { [name]: { image: 'pg:1', volumes: [mount], ...more } },
+    volumes: { d: volume },
+  });
+const warned = async (cluster: Cluster, desired: DesiredStack): Promise<string> => {
+  const { refusals, warnings = [] } = await planDeploy(cluster, desired);
+  assert.deepEqual(refusals, []);
+  return warnings.join('\n');
+};
+
+async function inCluster(run: (cluster: Cluster, store: Store) => Promise<void>): Promise<void> {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, (cluster) => run(cluster, socket.store));
+}
+
+test('[OWN4] a renamed service with data needs --prune', () =>
+  inCluster(async (cluster) => {
+    for (const mount of ['d:/d', '/srv/d:/d']) {
+      await deployStack(cluster, writer('db', mount));
+      const renamed = writer('pg', mount, { image: 'pg:2' });
+      await assert.rejects(
+        deployStack(cluster, renamed, false),
+        /together with service shop_db.*--prune/,
+      );
+      assert.match(
+        await warned(cluster, writer('pg', mount, { command: 'dump' })),
+        /together with/,
+      );
+      assert.equal(await warned(cluster, writer('pg', `${mount}:ro`)), '');
+      await deployStack(cluster, renamed);
+    }
+  }));
+
+test('[OWN4] a renamed service with a bind mount is created when the old tasks have stopped', () =>
+  inCluster(async (cluster, store) => {
+    const { services } = await deployStack(cluster, writer('db', '/srv/d:/d'));
+    const task = { serviceId: services[0]?.id ?? '', status: { state: TaskState.RUNNING } };
+    await store.update((tx) => {
+      for (const id of ['READY', 'DOWN'] as const) {
+        tx.nodes.create(Node.create({ id, status: { state: NodeStatusState[id] } }));
+        tx.tasks.create(Task.create({ ...task, id, nodeId: id }));
+      }
+    });
+    const counts: number[] = [];
+    const control: Cluster['control'] = {
+      ...cluster.control,
+      ListTasks: async (request) => {
+        counts.push((await cluster.control.ListServices({})).services.length);
+        if (counts.length === 2) await store.update((tx) => tx.tasks.remove('READY'));
+        return cluster.control.ListTasks(request);
+      },
+    };
+    await deployStack({ ...cluster, control }, writer('pg', '/srv/d:/d'));
+    assert.deepEqual(counts, [0, 0]);
+  }));
+
+test("a volume that is a node's directory needs a constraint", () =>
+  inCluster(async (cluster) => {
+    const bound = { driver_opts: { type: 'none', o: 'bind', device: '/srv/d' } };
+    const on = (node: string) =>
+      writer(
+        'db',
+        'd:/d',
+        { deploy: { placement: { constraints: [`node.hostname == ${node}`] } } },
+        bound,
+      );
+    assert.match(
+      await warned(cluster, writer('db', 'd:/d', {}, bound)),
+      /without the data of volume shop_d/,
+    );
+    assert.equal(
+      await warned(
+        cluster,
+        writer('db', 'd:/d', {}, { driver_opts: { type: 'nfs', o: 'addr=bind', device: ':/d' } }),
+      ),
+      '',
+    );
+    assert.equal(await warned(cluster, on('a')), '');
+    await deployStack(cluster, on('a'));
+    assert.equal(await warned(cluster, on('a')), '');
+    assert.match(await warned(cluster, on('b')), /without the data/);
+  }));
+
+test("both stacks' deploys warn if a short name resolves to the other's service", () =>
+  inCluster(async (cluster) => {
+    await cluster.control.CreateNetwork({ spec: { annotations: { name: 'proxy' } } });
+    const shared = { image: 'a', networks: ['default', 'proxy'] };
+    const of = (name: string, db: object = { image: 'a' }) =>
+      stack({ services: { app: shared, db }, networks: { proxy: { external: true } } }, name);
+    const clash = /^in service staging_app, the name db resolves to prod_db .*staging_db.*$/;
+    await deployStack(cluster, of('staging'));
+    assert.equal(await warned(cluster, of('prod')), '');
+    assert.match(await warned(cluster, of('prod', shared)), clash);
+    await deployStack(cluster, of('prod', shared));
+    assert.match(await warned(cluster, of('staging')), clash);
+    assert.equal(await warned(cluster, of('beta')), '', 'its own network answers first');
+  }));
+
+test('a deploy warns that an internal network does not close published ports', () =>
+  inCluster(async (cluster) => {
+    const db = { image: 'a', ports: ['5432:5432'] };
+    const on = (...networks: string[]) =>
+      stack({
+        services: { db: { ...db, networks } },
+        networks: { back: { internal: true } },
+      });
+    assert.match(await warned(cluster, on('back')), /still publishes its ports/);
+    assert.equal(await warned(cluster, on('back', 'default')), '');
+  }));
+
+test("a first deploy warns of volumes that differ from Docker Compose's", () =>
+  inCluster(async (cluster) => {
+    const relative = { driver_opts: { type: 'none', o: 'bind', device: './d' } };
+    assert.match(await warned(cluster, writer('db', 'd:/d', {}, relative)), /relative device/);
+    const file = { services: { db: { image: 'a', volumes: ['d:/d'] } }, volumes: { d: {} } };
+    assert.match(await warned(cluster, stack(file, 'Cal')), /^volume Cal_d .*Compose's cal_d;/);
+    await deployStack(cluster, stack(file, 'Cal'));
+    assert.equal(await warned(cluster, stack(file, 'Cal')), '');
+    await assert.rejects(
+      deployStack(cluster, stack(file, 'cal')),
+      /belongs to stack Cal, whose name differs only in case/,
+    );
+  }));

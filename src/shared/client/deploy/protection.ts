@@ -1,0 +1,92 @@
+/** Fails a command whose new `auth` or `allow` has not reached an entry node that may still serve the old routes (OPT14). */
+import { coversHost, labelledRoutes, routeName } from '../../model/http-routes.ts';
+import { isProtected } from '../../model/route-options.ts';
+import type { Route } from '../../model/route-syntax.ts';
+import type { Node } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { NodeStatusState } from '../../wire/gen/types.ts';
+import { absentEntryNodes } from '../absent-entry-nodes.ts';
+import type { Cluster } from '../cluster.ts';
+import { nodeName } from '../diagnosis.ts';
+import { ClientError } from '../errors.ts';
+import { resuming } from './resume.ts';
+
+/** For nodes that restart, or have not yet found a new leader. */
+const RECONNECT_MS = 15_000;
+const POLL_MS = 500;
+
+const routesIn = (specs: readonly ServiceSpec[]): Route[] =>
+  specs.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
+
+/** The route that gets the requests for this host and path (EDG1). */
+const match = (routes: readonly Route[], { host, path }: Route): Route | undefined =>
+  routes
+    .filter((each) => coversHost(each.host, host))
+    .filter((each) => each.path === '/' || `${path}/`.startsWith(`${each.path}/`))
+    .toSorted(
+      (a, b) => Number(b.host === host) - Number(a.host === host) || b.path.length - a.path.length,
+    )[0];
+
+/** Whether the old route may admit a request that the new one refuses. */
+const admitsMore = (old: Route, { authBasic, authForward, allow }: Route): boolean =>
+  (authBasic !== undefined && authBasic !== old.authBasic) ||
+  (authForward !== undefined && authForward !== old.authForward) ||
+  (allow !== undefined && old.allow?.every((subnet) => allow.includes(subnet)) !== true);
+
+/** A route that is added or removed also moves requests from or to the route above it. */
+const restrictedRoutes = (before: readonly Route[], after: readonly Route[]): Route[] =>
+  [...before, ...after].flatMap((place) => {
+    const [old, route] = [match(before, place), match(after, place)];
+    return old?.redirect === '' && route !== undefined && admitsMore(old, route) ? route : [];
+  });
+
+/** A rollback restores old passwords and allow lists along with the code. */
+export const reopenedWarnings = (
+  current: readonly ServiceSpec[],
+  restored: readonly ServiceSpec[],
+): string[] =>
+  Array.from(
+    new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
+    (name) =>
+      `route ${name} returns to its earlier auth and allow, which may admit clients that are refused now`,
+  );
+
+async function stillAbsent(cluster: Cluster): Promise<Node[]> {
+  const { clock } = cluster;
+  const untilMs = clock.nowMs() + RECONNECT_MS;
+  for (;;) {
+    const absent = await resuming(cluster, () => absentEntryNodes(cluster));
+    const areDown = absent.every(({ status }) => status.state === NodeStatusState.DOWN);
+    if (areDown || clock.nowMs() >= untilMs) return absent;
+    await clock.sleep(POLL_MS);
+  }
+}
+
+/** @throws ClientError `failed`, which must not start a rollback: that would open the route on every node */
+export type ProtectionCheck = () => Promise<void>;
+
+/** Call this before the specs are stored, and its result after their rollout. */
+export async function protectionCheck(
+  cluster: Cluster,
+  specs: readonly ServiceSpec[],
+): Promise<ProtectionCheck> {
+  const own = new Set(routesIn(specs).filter(isProtected).map(routeName));
+  if (own.size === 0) return () => Promise.resolve();
+  // Only stored routes have the versioned names of their password files.
+  const stored = async (): Promise<Route[]> => {
+    const { services } = await resuming(cluster, () => cluster.control.ListServices({}));
+    return routesIn(services.map(({ spec }) => spec));
+  };
+  const before = await stored();
+  return async () => {
+    const names = new Set(restrictedRoutes(before, await stored()).map(routeName)).intersection(
+      own,
+    );
+    const absent = names.size === 0 ? [] : await stillAbsent(cluster);
+    if (absent.length === 0) return;
+    throw new ClientError('failed', [
+      `cannot protect ${[...names].join(', ')} on ${absent.map(nodeName).join(', ')}: not connected to the managers`,
+      'The change is stored, and the other nodes apply it. A disconnected node that still runs keeps its old auth and allow: reconnect it, or make sure that it is off.',
+    ]);
+  };
+}

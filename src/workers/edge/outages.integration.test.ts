@@ -1,0 +1,23 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TestEdge } from '../../../test/support/edge.ts';
+import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
+import { until } from '../../../test/support/until.ts';
+import { testCluster } from '../../main/ca/testing/identities.ts';
+import { TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+
+test('[EDG16] three timeouts in a row are an outage, until a task responds', async () => {
+  await using edge = await TestEdge.start(await testCluster(), { route: { timeoutMs: 100 } });
+  await edge.task(({ url }, response) => url === '/hangs' || response.end());
+  const client = edge.client('HTTP/2');
+  const outages = () => edge.received.findLast((message) => message.t === 'outages')?.outages;
+  const hang = async () => assert.equal((await client.fetch('/hangs')).status, 504);
+  // The deploy's check has a longer timeout, which a busy machine does not reach.
+  const respond = async () => assert.equal((await edge.check()).status, 200);
+  for (const step of [hang, hang, respond, hang, hang]) await step();
+  assert.equal(outages(), undefined);
+  await hang();
+  await until('the outage begins', TIMEOUT_MS, () => outages()?.[0]?.reason === TIMEOUTS_REASON);
+  await respond();
+  await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
+});
