@@ -8,7 +8,10 @@ import { COMMANDS } from '../index.ts';
 
 const config = await Config.load(join(import.meta.dirname, '..', '..', '..', '..'));
 
-type Name = Extract<keyof typeof COMMANDS, `stack:${string}` | 'exec' | 'logs' | 'service:update'>;
+type Name = Extract<
+  keyof typeof COMMANDS,
+  `stack:${string}` | 'exec' | 'logs' | 'service:create' | 'service:update'
+>;
 
 export async function openProject(socket?: string) {
   const directory = await mkdtempDisposable(join(tmpdir(), 'skein-project-'));
