@@ -35,8 +35,13 @@ export async function fetchClusterBackup(
 ): Promise<void> {
   const access = BackupRepository.create({ ...target, path: CLUSTER_REPOSITORY });
   const repository = localRepository(access, new AbortController().signal);
-  const snapshots = await repository.snapshots().catch((error: unknown) => {
+  let unread = '';
+  const onUnread = ({ message }: Error): void => void (unread = message);
+  const snapshots = await repository.snapshots(onUnread).catch((error: unknown) => {
     throw hasFailure(error, 'no-repository') ? new Error('it is not a backup target') : error;
   });
+  if (unread !== '' && snapshots.length === 0) throw new Error(unread);
+  if (unread !== '' && id === undefined)
+    throw new Error(`${unread}; choose another with --id: ${listing(snapshots.slice(-5))}`);
   await repository.restore(choose(snapshots, id).id, directory);
 }

@@ -77,6 +77,10 @@ const MESSAGE_LENGTH_MAX = 400;
 export const printable = (text: string): string =>
   text.replaceAll(/\p{Cc}+/gu, ' ').slice(0, MESSAGE_LENGTH_MAX);
 
+/** Whether `restic snapshots` has left one out. A retention that runs meanwhile may delete some, which is no error. */
+export const isUnreadSnapshot = (text: string): boolean =>
+  /(?:could not|failed to) load snapshot/.test(text) && !/no such file|does not exist/.test(text);
+
 const ABSENT =
   /repository does not exist|unable to open config file.*(?:no such file or directory|(?:key|bucket) does not exist)/i;
 

@@ -9,6 +9,7 @@ import {
   errorOf,
   hasFailure,
   isObject,
+  isUnreadSnapshot,
   jsonOf,
   type Message,
   messagesOf,
@@ -56,7 +57,7 @@ type Call = {
   readonly limit: Limit;
   /** Calling `progressed` restarts the time limit. */
   readonly onOutput?: (line: string, progressed: () => void) => void;
-  readonly onMessage?: (message: Message) => void;
+  readonly onMessage?: ((message: Message) => void) | undefined;
 };
 
 type Limit = { readonly ms: number; readonly text: string; readonly retries: number };
@@ -129,9 +130,21 @@ export class Repository {
     await this.#run({ args: ['init'], limit: SHORT });
   }
 
-  /** The oldest first. */
-  async snapshots(): Promise<Snapshot[]> {
-    const list = await this.#json(['snapshots', '--json', '--no-lock'], SHORT);
+  /**
+   * The oldest first. Restic skips a snapshot that it cannot read, and exits with 0 (BAK23).
+   * @param onUnread receives the error about that, which is otherwise thrown
+   */
+  async snapshots(onUnread?: (error: ResticError) => void): Promise<Snapshot[]> {
+    let unread = '';
+    const list = await this.#json(['snapshots', '--json', '--no-lock'], SHORT, ({ text }) => {
+      if (isUnreadSnapshot(text)) unread ||= text.replace(/^Ignoring "\w*": /, '');
+    });
+    if (unread !== '') {
+      const text = `a backup, which may be the newest, is unreadable: ${unread}`;
+      const error = new ResticError('other', printable(text));
+      if (onUnread === undefined) throw error;
+      onUnread(error);
+    }
     return (Array.isArray(list) ? list : [])
       .filter(isObject)
       .map((each) => ({
@@ -154,7 +167,8 @@ export class Repository {
   /** The size of a snapshot's files, and how much of it is holes. */
   async sizes(id: string): Promise<{ bytes: number; holeBytes: number }> {
     const bytes = await this.#size(id);
-    const snapshot = (await this.snapshots()).find((each) => each.id === id);
+    // Damage to another snapshot must not prevent the restore of this one.
+    const snapshot = (await this.snapshots(() => undefined)).find((each) => each.id === id);
     const tagged = snapshot?.tags.find((tag) => tag.startsWith(DISK_TAG))?.slice(DISK_TAG.length);
     // Older snapshots lack the tag. Counting repeated content once gives the least that they can need.
     const onDisk = /^\d+$/.test(tagged ?? '')
@@ -211,7 +225,7 @@ export class Repository {
   }
 
   async remove(id: string): Promise<void> {
-    await this.#unlocking(() => this.#run({ args: ['forget', id], limit: LONG }));
+    await this.#forget([id]);
   }
 
   /** Removes the host's snapshots that the retention does not keep. `prune` frees their space. */
@@ -226,8 +240,18 @@ export class Repository {
       yearly,
     });
     const flags = rules.map(([unit, count]) => `--keep-${unit}=${count}`);
-    const args = ['forget', '--quiet', `--host=${host}`, '--group-by=host', ...flags];
-    await this.#unlocking(() => this.#run({ args, limit: LONG }));
+    await this.#forget(['--quiet', `--host=${host}`, '--group-by=host', ...flags]);
+  }
+
+  /** Restic 0.17 and 0.18 exit with 0 if the target refuses to delete a snapshot. */
+  async #forget(args: readonly string[]): Promise<void> {
+    let refusal = '';
+    const onMessage = ({ text }: Message): void => {
+      if (text.startsWith('unable to remove snapshot')) refusal ||= text;
+    };
+    await this.#unlocking(() => this.#run({ args: ['forget', ...args], limit: LONG, onMessage }));
+    if (refusal !== '')
+      throw new ResticError('other', printable(`restic: ${refusal}; allow deleting in the target`));
   }
 
   async prune(): Promise<void> {
@@ -301,9 +325,13 @@ export class Repository {
     return run();
   }
 
-  async #json(args: readonly string[], limit: Limit): Promise<unknown> {
+  async #json(
+    args: readonly string[],
+    limit: Limit,
+    onMessage?: Call['onMessage'],
+  ): Promise<unknown> {
     const lines: string[] = [];
-    await this.#run({ args, limit, onOutput: (line) => void lines.push(line) });
+    await this.#run({ args, limit, onMessage, onOutput: (line) => void lines.push(line) });
     const json = jsonOf(lines.join('\n')) ?? jsonOf(lines.at(-1) ?? '');
     if (json !== undefined) return json;
     throw new ResticError('other', `restic ${args[0]} printed no JSON`);

@@ -7,6 +7,7 @@ import { test } from 'node:test';
 import { needsRestic } from '../../../../test/support/backup-programs.ts';
 import { CreateBackupTargetRequest } from '../../../shared/wire/gen/backups.ts';
 import { VolumeBackupSettings, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { fetchClusterBackup } from '../../restore/from-target.ts';
 import { holdBackups, readOnlyTargets } from './hold.ts';
 import { localRepository } from './local-restic.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
@@ -93,4 +94,21 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
       );
     },
   );
+
+  await t.test('[BAK23] a damaged snapshot is reported, and another can be restored', async () => {
+    await writeFile(at('vault', access.path, 'snapshots', 'a'.repeat(64)), 'x'.repeat(200));
+    const { ids, errors, warnings } = await listed({ ...of, target: 'vault' });
+    assert.deepEqual([ids, errors], [found.ids, []]);
+    assert.match(warnings.join(), /may be the newest, is unreadable: .*aaaaaaaa/);
+    assert.equal((await repository.sizes(id)).bytes, 'orders'.length);
+
+    await rename(at('vault', access.path), at('cluster'));
+    const source = { location: root.path, password: access.password, credentials: {} };
+    await assert.rejects(
+      fetchClusterBackup({ ...source, id: undefined }, at('out')),
+      new RegExp(`is unreadable: .* --id: ${id}`),
+    );
+    await fetchClusterBackup({ ...source, id }, at('out'));
+    assert.deepEqual(await readdir(at('out')), ['file']);
+  });
 });

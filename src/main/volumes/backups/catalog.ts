@@ -118,9 +118,11 @@ export async function listBackups(
   const { found, unread } = await repositoriesOf(term, selector, signal);
   for (const { access, isForeign, target, name, recordId } of found) {
     try {
-      for (const { id, timeMs, tags, host } of await (
-        await openRepository(access, signal)
-      ).snapshots()) {
+      const repository = await openRepository(access, signal);
+      const snapshots = await repository.snapshots(({ message }) => {
+        unread.push({ text: `volume ${name} in target ${target}: ${message}`, isExpected: false });
+      });
+      for (const { id, timeMs, tags, host } of snapshots) {
         const tagged = (prefix: string): string =>
           printable(tags.find((tag) => tag.startsWith(prefix))?.slice(prefix.length) ?? '');
         const [node, pauseId] = [tagged(NODE_TAG), tagged(PAUSE_TAG)];

@@ -13,6 +13,7 @@ import {
 } from '../../../../test/support/program-versions.ts';
 import { Repository } from '../../../shared/restic/repository.ts';
 import { BackupRepository } from '../../../shared/wire/gen/backups.ts';
+import { VolumeRetention } from '../../../shared/wire/gen/volume_records.ts';
 
 function site(t: TestContext, credentials: Record<string, string> = {}) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-restic-'));
@@ -31,10 +32,10 @@ function site(t: TestContext, credentials: Record<string, string> = {}) {
       execFileSync('sh', ['-ec', script], { cwd: directory, encoding: 'utf8' }),
     backUp: (isLive: boolean) =>
       repository.backup({ directory, paths: ['_data'], host: 'h', isLive }),
-    /** The script is `restic backup`, and runs in the site. Every call is logged. */
-    standIn: (script: string): void => {
+    /** The script is that command of restic, and runs in the site. Every call is logged. */
+    standIn: (script: string, command = 'backup'): void => {
       const text = `#!/bin/sh\ncd ${directory}; echo "$*" >>calls
-        case " $* " in *" version "*) echo restic 0.16.4;; *" backup "*) ${script};; esac`;
+        case " $* " in *" version "*) echo restic 0.16.4;; *" ${command} "*) ${script};; esac`;
       writeFileSync(join(directory, 'restic'), text, { mode: 0o755 });
       prependPath(t, directory);
     },
@@ -73,6 +74,25 @@ for (const [item, error, expected] of [
     assert.match(sh('cat calls'), /forget 12345678/);
   });
 }
+
+test('[BAK17] a refused removal fails although restic exits with 0', async (t) => {
+  const { standIn, repository } = site(t);
+  standIn('echo unable to remove snapshot/1234 from the repository >&2', 'forget');
+  await assert.rejects(repository.forget('h', VolumeRetention.create()), /unable to remove/);
+  await assert.rejects(repository.remove('1234'), /unable to remove/);
+});
+
+test('[BAK23] a skipped snapshot is an error, unless it was deleted meanwhile', async (t) => {
+  const { standIn, repository, sh } = site(t);
+  standIn(
+    `echo 'Ignoring "12": failed to load snapshot 12:' $(cat cause) >&2; echo []`,
+    'snapshots',
+  );
+  sh('echo invalid data returned >cause');
+  await assert.rejects(repository.snapshots(), /is unreadable: failed to load snapshot 12/);
+  sh('echo The specified key does not exist. >cause');
+  assert.deepEqual(await repository.snapshots(), []);
+});
 
 test('[PRG7] S3 options are flags of restic, and not variables', async (t) => {
   const { standIn, backUp, sh } = site(t, { 's3.bucket-lookup': 'dns', AWS_ACCESS_KEY_ID: 'key' });
