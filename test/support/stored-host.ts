@@ -1,5 +1,5 @@
 /** The fixtures with a whole host: a manager with Docker, its volumes and a backup target, with one of everything. */
-import { mkdirSync, rmSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { BackupFile } from '../../src/main/backup/backup-file.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
@@ -75,6 +75,10 @@ export function makeHome(undo: Undo): void {
   rmSync(HOME, { recursive: true, force: true });
   mkdirSync(HOME);
   undo.add(`remove ${HOME}`, () => rmSync(HOME, { recursive: true }));
+  undo.add("remove libfaketime's files of ended processes", () => {
+    for (const file of globSync('/dev/shm/{faketime_shm,sem.faketime_sem}_*'))
+      if (!existsSync(`/proc/${file.split('_').at(-1)}`)) rmSync(file, { force: true });
+  });
 }
 
 type Options = {
@@ -178,7 +182,8 @@ export class StoredHost {
 function clockAt(nowMs: number): string[] {
   const seconds = Math.round((nowMs - Date.now()) / 1000);
   return [
-    `LD_PRELOAD=${run('faketime', '-m', '-f', '+0', 'printenv', 'LD_PRELOAD').trim()}`,
+    // The loader expands $LIB. The `faketime` command fails if an ended process with its PID has left a semaphore.
+    'LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1',
     `FAKETIME=${seconds < 0 ? '' : '+'}${seconds}`,
     'DONT_FAKE_MONOTONIC=1',
     'FAKETIME_FORCE_MONOTONIC_FIX=0',
