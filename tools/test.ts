@@ -96,21 +96,21 @@ async function build(): Promise<boolean> {
 }
 
 /** Tests that run beside later stages. Their output is printed when they are awaited. */
-const background: (() => Promise<boolean>)[] = [];
+const background = new Map<string, () => Promise<boolean>>();
 
 function startInBackground(name: string, files: readonly string[], options: RunOptions): void {
   const output: string[] = [];
   const running = runFiles(longFirst(files), options, results, (text) => output.push(text));
   print(`\n== ${name}: started in the background\n`);
-  background.push(() =>
+  background.set(name, () =>
     timed(`${name} (waiting for the rest)`, () => running.finally(() => print(output.join('')))),
   );
 }
 
-async function finishBackground(): Promise<boolean> {
-  let hasPassed = true;
-  for (const finish of background.splice(0)) hasPassed = (await finish()) && hasPassed;
-  return hasPassed;
+async function finishBackground(name: string): Promise<boolean> {
+  const finish = background.get(name);
+  background.delete(name);
+  return finish === undefined || finish();
 }
 
 const isLong = (file: string): boolean => LONG.some((pattern) => pattern.test(file));
@@ -167,7 +167,7 @@ async function runStep({ stage, files }: Step, { keepsGoing, isQuick }: Mode): P
       );
       const parts = [
         () => tests({ concurrency: 3, env: e2eEnv }, together),
-        finishBackground,
+        () => finishBackground('part of e2e'),
         async () =>
           alone.length === 0 ||
           timed('part of e2e (one file at a time)', () =>
@@ -199,7 +199,7 @@ async function runPlan(plan: readonly Step[], mode: Mode): Promise<string | unde
   const hadSocket = existsSync(DEFAULT_SOCKET);
   const e2e = plan.find(({ stage }) => stage === 'e2e');
   let started: readonly string[] = [];
-  const failed: Stage[] = [];
+  const failed: string[] = [];
   for (const { stage, files } of plan) {
     if (stage === 'integration' && e2e !== undefined) {
       started = e2e.files.filter((file) => MOSTLY_WAITING.has(file));
@@ -215,10 +215,8 @@ async function runPlan(plan: readonly Step[], mode: Mode): Promise<string | unde
       if (!mode.keepsGoing) break;
     }
   }
-  if (failed.length > 0) {
-    await finishBackground();
-    return `see the errors of ${failed.join(', ')} above`;
-  }
+  for (const name of background.keys()) if (!(await finishBackground(name))) failed.push(name);
+  if (failed.length > 0) return `see the errors of ${failed.join(', ')} above`;
   if (!hadSocket && existsSync(DEFAULT_SOCKET)) {
     return `a test left ${DEFAULT_SOCKET} behind; start every node with --listen-control-api`;
   }
