@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { drainWithVolumes } from '../../../src/main/volumes/moves/begin.ts';
 import { reset, setMode } from '../../../src/main/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { diskPlugin } from '../../../src/shared/model/disk-space.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { stallOf } from '../../../src/shared/model/update-stall.ts';
 import {
@@ -11,6 +12,7 @@ import {
   MOVED_KEEP_MS,
   newestCopyOf,
 } from '../../../src/shared/model/volume-moves.ts';
+import { Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TransferKind, type VolumeJob } from '../../../src/shared/wire/gen/volume_jobs.ts';
 import {
@@ -119,6 +121,28 @@ test('[VMOV6] a target needs room for the volume', async () => {
   await cluster.move(full.engine.id);
   await cluster.settle();
   assert.equal(cluster.record().outcome?.error, `node ${full.engine.id} has 1B free, and needs 2B`);
+});
+
+test('[VMOV6] a move waits briefly for a target with a full disk, and then names the disk', async () => {
+  const cluster = await MovingCluster.withDb();
+  const target = cluster.others()[0] ?? assert.fail();
+  const { id } = target.engine;
+  const report = (full: boolean) =>
+    cluster.write((tx) => {
+      const node = tx.nodes.get(id) ?? assert.fail();
+      const disk = diskPlugin({ kind: 'docker', full });
+      const others = node.description?.engine?.plugins.filter(({ type }) => type !== disk.type);
+      const engine = { ...node.description?.engine, plugins: [...(others ?? []), disk] };
+      tx.nodes.update(Node.create({ ...node, description: { ...node.description, engine } }));
+    });
+  await report(true);
+  await cluster.move(id);
+  await cluster.pass(40);
+  assert.equal(cluster.record().outcome?.error, `node ${id} has a full disk`);
+  await cluster.move(id);
+  await cluster.pass(10);
+  await report(false);
+  await cluster.until('the volume has moved', () => cluster.home() === target);
 });
 
 test('[VMOV6] volumes that tasks tie together move in one operation, and others leave the node one at a time', async () => {

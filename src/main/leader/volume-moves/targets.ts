@@ -1,6 +1,7 @@
 /** Chooses the source and target nodes for a volume's data, or explains a refusal (VMOV6). */
 import { isIPv6 } from 'node:net';
 import { sizeText } from '../../../shared/kit/size-text.ts';
+import { hasFullDisk } from '../../../shared/model/disk-space.ts';
 import { isEngineNode, advertisedAddress } from '../../../shared/model/engines.ts';
 import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../shared/model/host-filters.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
@@ -171,6 +172,8 @@ class Fit {
     const host = this.#hosts.load(this.#view, node);
     const from = this.#hosts.of(this.#home ?? node);
     for (const { service, profile, spread } of this.#tasks) {
+      // A node takes some seconds to report that space has been freed.
+      if (hasFullDisk(host.facts.plugins)) return refusal(node, 'has a full disk', true);
       if (!host.hasRoom(profile))
         return refusal(node, `lacks the resources or host ports that service ${service} reserves`);
       const hasAccess = [HOST_SUPPORT_FILTER, ...HOST_FILTERS].every(({ passes }) =>
