@@ -47,6 +47,9 @@ import { volumesOf } from './volumes.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts } from '../../../../shared/model/readiness.ts';
 
+const PAUSED =
+  'the container is paused; unless its volume is being copied, run "docker unpause" on its node';
+
 export class DockerController implements Controller {
   protected readonly container: NamedContainer;
   readonly #parts: DockerParts;
@@ -240,15 +243,21 @@ export class DockerController implements Controller {
   async #wait(cancellation: Cancellation): Promise<void> {
     const identity = { hostname: this.#spec.hostname, containerId: this.#containerId };
     await this.#parts.networks.show(this.#task, identity, cancellation, !this.#creation.hasCreated);
-    if (this.#showsError && (await this.#existing(cancellation)).State.Running) {
+    const current = this.#showsError ? (await this.#existing(cancellation)).State : undefined;
+    if (current?.Running === true) {
       this.#interruption.reset();
-      // The container has survived an outage of the engine. An empty text clears the task's error.
-      throw new TemporaryError('');
+      // The container has survived a pause or an outage of the engine. An empty text clears the task's error.
+      throw new TemporaryError(current.Paused ? PAUSED : '');
     }
     const { State: state } = await this.#until(
       ({ Running, Health }) => !Running || Health?.Status === 'unhealthy',
       cancellation,
+      { orPaused: true },
     );
+    if (state.Running && state.Paused) {
+      this.#forget();
+      throw new TemporaryError(PAUSED);
+    }
     await this.#failIfUnhealthy(state, cancellation);
     if (state.ExitCode !== 0) throw exitError(state);
   }
@@ -352,12 +361,13 @@ export class DockerController implements Controller {
   async #until(
     holds: (state: Inspected['State']) => boolean,
     cancellation: Cancellation,
+    { orPaused = false } = {},
   ): Promise<Inspected> {
     for (;;) {
       const watched = this.#running.take() ?? (await this.#observe(cancellation));
       const { value: found, watch } = watched;
       const isUnsure = isUnhealthyByPause(found);
-      if (!isUnsure && holds(found.State)) {
+      if ((orPaused && found.State.Paused) || (!isUnsure && holds(found.State))) {
         if (found.State.Running) this.#running.set(watched);
         else watch.stop();
         return found;
@@ -391,7 +401,7 @@ export class DockerController implements Controller {
         });
       }
       if (!this.#hasReportedMounts) void this.#reportMounts(found);
-      await this.#interruption.check(State);
+      await this.#interruption.check(found);
       return { value: found, watch };
     } catch (error) {
       watch.stop();

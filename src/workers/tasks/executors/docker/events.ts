@@ -7,6 +7,9 @@ import type Docker from 'dockerode';
 import { call } from '../../../../shared/host/docker/calls.ts';
 import { NODE_ID_LABEL } from './settings.ts';
 
+/** A shorter pause, such as that of a backup, wakes no waiter. */
+const LONG_PAUSE_MS = 15_000;
+
 /** A wait for the next change of a container; `stop` must be called. */
 export type Watch = {
   readonly changed: Promise<void>;
@@ -25,6 +28,8 @@ export class EngineEvents {
   readonly #docker: Docker;
   readonly #nodeId: string;
   readonly #waiters = new Map<string, Set<Waiter>>();
+  readonly #signals = new Map<string, number>();
+  readonly #pauses = new Map<string, NodeJS.Timeout>();
   #opening: Promise<void> | undefined;
   #stream: Readable | undefined;
 
@@ -64,6 +69,11 @@ export class EngineEvents {
     return this.#stream;
   }
 
+  /** The last signal that the engine has sent to a container since its start. */
+  signalOf(containerName: string): number | undefined {
+    return this.#signals.get(containerName);
+  }
+
   close(): void {
     this.#stream?.destroy();
   }
@@ -73,7 +83,7 @@ export class EngineEvents {
       const filters = JSON.stringify({
         type: ['container'],
         label: [`${NODE_ID_LABEL}=${this.#nodeId}`],
-        event: ['start', 'die', 'health_status', 'unpause', 'destroy'],
+        event: ['start', 'kill', 'die', 'health_status', 'pause', 'unpause', 'destroy'],
       });
       const stream = await call(() => this.#docker.getEvents({ filters }));
       this.#stream = stream instanceof Readable ? stream : new Readable().wrap(stream);
@@ -89,9 +99,7 @@ export class EngineEvents {
     stream.on('data', (chunk: Buffer) => {
       const lines = (rest + chunk.toString()).split('\n');
       rest = lines.pop() ?? '';
-      for (const { Actor, Action } of lines.map(eventOf)) {
-        this.#wake(Actor?.Attributes?.name ?? '', Action, Actor?.Attributes?.exitCode);
-      }
+      for (const event of lines.map(eventOf)) this.#take(event);
     });
     const broken = (): void => {
       if (this.#stream !== stream) return;
@@ -104,6 +112,17 @@ export class EngineEvents {
     stream.once('close', broken);
   }
 
+  #take({ Action: action, Actor }: EngineEvent): void {
+    const { name = '', exitCode, signal } = Actor?.Attributes ?? {};
+    if (action === 'kill') return void this.#signals.set(name, Number(signal));
+    if (action === 'start' || action === 'destroy') this.#signals.delete(name);
+    clearTimeout(this.#pauses.get(name));
+    this.#pauses.delete(name);
+    const wake = (): void => this.#wake(name, action, exitCode);
+    if (action === 'pause') this.#pauses.set(name, setTimeout(wake, LONG_PAUSE_MS).unref());
+    else wake();
+  }
+
   #wake(containerName: string, action?: string, exitCode?: string): void {
     for (const waiter of this.#waiters.get(containerName) ?? []) waiter(action, exitCode);
   }
@@ -111,7 +130,13 @@ export class EngineEvents {
 
 type EngineEvent = {
   readonly Action?: string;
-  readonly Actor?: { readonly Attributes?: { readonly name?: string; readonly exitCode?: string } };
+  readonly Actor?: {
+    readonly Attributes?: {
+      readonly name?: string;
+      readonly exitCode?: string;
+      readonly signal?: string;
+    };
+  };
 };
 
 function eventOf(line: string): EngineEvent {

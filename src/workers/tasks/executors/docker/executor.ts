@@ -1,4 +1,5 @@
 /** Tasks as containers of a Docker Engine on this machine. */
+import { Agent } from 'node:http';
 import { hostname, machine } from 'node:os';
 import type Docker from 'dockerode';
 import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
@@ -86,8 +87,10 @@ export function dockerExecutor(
   const { pulledDir } = options;
   const images = new EngineImages(docker, options.pull, log);
   if (pulledDir !== undefined) images.pulled = new PulledImages(docker, pulledDir, log);
+  const unpooled = { socketPath, agent: new Agent({ keepAlive: false }) };
   const parts: DockerParts = {
     docker,
+    ping: () => call(() => engineClient(unpooled).ping()),
     events,
     logLimit: new LogLimit(events),
     images,

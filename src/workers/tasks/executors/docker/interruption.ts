@@ -1,7 +1,9 @@
 /** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80). */
+import { constants } from 'node:os';
 import type Docker from 'dockerode';
 import { callOptional } from '../../../../shared/host/docker/calls.ts';
 import { FatalError, InterruptedError } from '../../../../shared/host/tasks/errors.ts';
+import { taskName } from '../../../../shared/model/names.ts';
 import { whyRunsOnce } from '../../../../shared/model/run-once.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { EngineEvents } from './events.ts';
@@ -9,16 +11,26 @@ import type { EngineEvents } from './events.ts';
 /** The engine's zero timestamp. */
 export const NEVER = '0001-01-01T00:00:00Z';
 
-type State = Docker.ContainerInspectInfo['State'];
+/** The engine accepts `SIGQUIT`, `quit` and `3`. */
+function stopSignalOf(config: object): number {
+  const isSet = 'StopSignal' in config && config.StopSignal !== '';
+  const text = isSet ? String(config.StopSignal).toUpperCase() : 'TERM';
+  const known = Object.entries(constants.signals).find(
+    ([name]) => name === text || name === `SIG${text}`,
+  );
+  return known?.[1] ?? Number(text);
+}
 
 type Parts = {
   readonly docker: Docker;
+  readonly ping: () => Promise<unknown>;
   readonly events: EngineEvents;
   readonly rebootedTaskIds: ReadonlySet<string> | undefined;
 };
 
 export class Interruption {
   readonly #parts: Parts;
+  readonly #name: string;
   readonly #runsOnce: boolean;
   /** The container is from before a reboot, and has not run since. */
   #wasRebooted: boolean;
@@ -27,6 +39,7 @@ export class Interruption {
 
   constructor(parts: Parts, task: Task) {
     this.#parts = parts;
+    this.#name = taskName(task);
     this.#runsOnce = whyRunsOnce(task) !== undefined;
     this.#wasRebooted = parts.rebootedTaskIds?.has(task.id) ?? false;
   }
@@ -38,11 +51,16 @@ export class Interruption {
   }
 
   /** Takes each inspection of a started container. @throws InterruptedError */
-  async check({ Running, OOMKilled, ExitCode, StartedAt }: State): Promise<void> {
+  async check({ State, Config }: Docker.ContainerInspectInfo): Promise<void> {
+    const { Running, OOMKilled, ExitCode, StartedAt } = State;
     if (Running) return this.reset();
-    // A server exits with 0 when it is stopped, but a job that did so has probably finished.
-    if (OOMKilled || (this.#runsOnce && ExitCode === 0 && StartedAt !== NEVER)) return;
+    // Many programs exit with 0 when they are stopped. Without a sign of that, a job has probably finished.
+    const wasStopped = this.#parts.events.signalOf(this.#name) === stopSignalOf(Config);
+    if (OOMKilled || (this.#runsOnce && ExitCode === 0 && StartedAt !== NEVER && !wasStopped))
+      return;
     if (this.#wasRebooted) throw new InterruptedError('hostRestart', ExitCode);
+    // While Docker 20.10 stops, it still responds on the connections that it has.
+    if (this.#runsOnce && wasStopped) await this.#parts.ping();
     if (await this.#hasEngineRestarted(StartedAt))
       throw new InterruptedError('engineRestart', ExitCode);
   }

@@ -14,6 +14,8 @@ import type { EngineNetworks } from './networks.ts';
 /** What all containers of one engine share. */
 export type DockerParts = {
   readonly docker: EngineClient;
+  /** Pings the engine on a new connection. */
+  readonly ping: () => Promise<unknown>;
   readonly events: EngineEvents;
   readonly images: EngineImages;
   readonly logLimit: LogLimit;

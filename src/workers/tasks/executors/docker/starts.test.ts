@@ -9,6 +9,7 @@ import { RUN_LABEL } from '../../../../shared/model/runs.ts';
 import { AccessStart } from '../../../../shared/wire/gen/access.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { dockerExecutor } from './executor.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 
@@ -22,7 +23,13 @@ const TASK = Task.create({
 
 const go = (): Cancellation => new Cancellation();
 
-type Container = { taskId: string; StartedAt: string; Running: boolean; ExitCode: number };
+type Container = {
+  taskId: string;
+  StartedAt: string;
+  Running: boolean;
+  ExitCode: number;
+  Paused?: boolean;
+};
 
 const running = (taskId = 't1'): Container => ({
   taskId,
@@ -38,13 +45,14 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     hasImage: true,
     canPull: true,
     isDamaged: false,
+    isStopping: false,
     engineStartedAt: '2019-01-01T00:00:00Z',
     events: undefined as ServerResponse | undefined,
   };
   const calls: string[] = [];
-  const emit = (Action: string, exitCode?: string): void =>
+  const emit = (Action: string, exitCode?: string, signal?: string): void =>
     void state.events?.write(
-      `${JSON.stringify({ Action, Actor: { Attributes: { name: taskName(TASK), exitCode } } })}\n`,
+      `${JSON.stringify({ Action, Actor: { Attributes: { name: taskName(TASK), exitCode, signal } } })}\n`,
     );
   const answerDamaged = (call: string, url: string): readonly [status: number, body: unknown] => {
     const listed = { Id: 'c1', State: 'exited', Labels: {}, Mounts: [] };
@@ -84,6 +92,7 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
   };
   const queries: string[] = [];
   const engine = await MockEngine.start(({ url = '' }, response) => {
+    if (state.isStopping && url.endsWith('/_ping')) return void response.destroy();
     const [, , kind = '', second, third] = url.replace(/\?.*/, '').split('/');
     if (kind === 'events') {
       state.events = response;
@@ -240,6 +249,53 @@ test('[DOC80] a restart of the engine is named, also if no worker saw it', async
   await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (137)' });
   state.engineStartedAt = '2021-01-01T00:00:00Z';
   await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.engineRestart });
+});
+
+test('[DOC80] a job that exits with 0 on the stop signal of a stopping engine is not complete', async (t) => {
+  for (const signal of ['15', '1', undefined]) {
+    const task = { ...TASK, jobIteration: { index: 1 } };
+    const { state, emit, controller } = await open(t, { task });
+    await controller.prepare(go());
+    await controller.start(go());
+    if (signal !== undefined) emit('kill', undefined, signal);
+    state.container = exited(0);
+    state.events?.end();
+    const waited = controller.wait(go());
+    await (signal === '15'
+      ? assert.rejects(waited, { message: CAUSE_WORDS.engineRestart })
+      : waited);
+  }
+});
+
+test('[DOC80] a stopped job is not complete while its engine responds only on old connections', async (t) => {
+  const task = { ...TASK, jobIteration: { index: 1 } };
+  const { state, emit, controller } = await open(t, { task });
+  await controller.prepare(go());
+  await controller.start(go());
+  state.isStopping = true;
+  state.container = exited(0);
+  emit('kill', undefined, '15');
+  emit('die');
+  await assert.rejects(controller.wait(go()), TemporaryError);
+});
+
+test("[DOC81] a long pause is the task's error until the container runs again", async (t) => {
+  const { state, emit, controller } = await open(t);
+  await controller.prepare(go());
+  await controller.start(go());
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  using _ = setInterval(() => t.mock.timers.tick(15_000), 10);
+  const errorOf = () =>
+    controller.wait(go()).then(
+      () => 'ended',
+      (error: unknown) => (error instanceof TemporaryError ? error.message : 'fatal'),
+    );
+  state.container = { ...running(), Paused: true };
+  emit('pause');
+  assert.match(await errorOf(), /^the container is paused/);
+  assert.match(await errorOf(), /^the container is paused/);
+  state.container = running();
+  assert.equal(await errorOf(), '');
 });
 
 test('[RUN3] a run whose output a restart of the engine has cut off does not succeed', async (t) => {
