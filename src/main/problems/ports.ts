@@ -1,5 +1,11 @@
-/** Published ports that no node serves, or that have reached a limit. The nodes report them to the leader. */
-import { diagnosePorts, PortMesh, portsOfService } from '../../shared/client/published-ports.ts';
+/** Published ports that no node or task serves, or that have reached a limit. The nodes report them to the leader. */
+import { type Diagnosis, serviceObject, skeinCommand } from '../../shared/client/diagnosis.ts';
+import {
+  diagnosePorts,
+  PortMesh,
+  portsOfService,
+  portTexts,
+} from '../../shared/client/published-ports.ts';
 import { isEngineNode } from '../../shared/model/engines.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
@@ -83,9 +89,26 @@ export class Ports implements ProblemSource {
   }
 }
 
+function diagnoseRefusals(service: Service, mesh: PortMesh, view: View): Diagnosis[] {
+  const ports = portsOfService(service).filter((port) => mesh.refusingTasks(port) > 0);
+  if (ports[0] === undefined) return [];
+  const running = view.tasks
+    .byService(service.id)
+    .filter((row) => row.state === TaskState.RUNNING && row.desiredState === TaskState.RUNNING);
+  if (running.length === 0 || mesh.refusingTasks(ports[0]) < running.length) return [];
+  return [
+    {
+      code: 'port-not-served',
+      object: serviceObject(service),
+      message: `every task refuses connections to port ${portTexts(service, ports).join(', ')}; check that the program listens on the target port and on all addresses`,
+      command: skeinCommand('logs', service.spec.annotations.name),
+    },
+  ];
+}
+
 /** A service without a running task has no use for its ports. */
 function problemsOf(service: Service, mesh: PortMesh, view: View): readonly Found[] {
-  const diagnoses = diagnosePorts(service, mesh);
+  const diagnoses = [...diagnosePorts(service, mesh), ...diagnoseRefusals(service, mesh, view)];
   if (diagnoses.length === 0) return [];
   const tasks = view.tasks.byService(service.id).filter((row) => row.state === TaskState.RUNNING);
   return CODES.flatMap((code): Found[] => {

@@ -26,6 +26,7 @@ class Lab extends LeaderLab {
   fencedVolumes: string[] = [];
   /** What node a reports of port 8080; undefined for nothing. */
   port: string | Error | undefined;
+  refusingTasks = 0;
   readonly disks = new Map([['a', diskWith(50)]]);
   /** What nodes report besides their disks; nothing for an older version. */
   reports: Record<string, Partial<HostReport>> = {};
@@ -57,10 +58,11 @@ class Lab extends LeaderLab {
         else signal.addEventListener('abort', () => reject(new Error('no leader')));
       }),
     call: ({ path, write }) => {
-      const { port: error } = this;
+      const { port: error, refusingTasks } = this;
       if (path !== SERVICES.Routes.ListPorts.path) return write(new Uint8Array());
       if (error instanceof Error) return Promise.reject(error);
-      const nodes = error === undefined ? [] : [{ nodeId: 'a', ports: [{ port: 8080, error }] }];
+      const nodes =
+        error === undefined ? [] : [{ nodeId: 'a', ports: [{ port: 8080, error, refusingTasks }] }];
       return write(ListPortsResponse.encode(ListPortsResponse.create({ nodes })));
     },
   });
@@ -165,6 +167,13 @@ test('[PRB9] [PRB12] a port is not served if nodes say so, or say nothing for 30
   await lab.write((tx) => tx.nodes.update(tx.nodes.get('a') ?? assert.fail()));
   assert.equal(await lab.after(10_000), inUse);
   lab.port = '';
+  assert.equal(await lab.after(3000), '');
+  lab.refusingTasks = 1;
+  assert.match(await lab.after(3000), /^port-not-served.*every task refuses .* \*:8080->80/);
+  await lab.write((tx) => {
+    const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+    tx.tasks.create(Task.create({ id: 'u', serviceId: 's', slot: 2, nodeId: 'a', ...running }));
+  });
   assert.equal(await lab.after(3000), '');
 });
 

@@ -112,6 +112,19 @@ export class PortMesh {
     return [...new Set(states.map(({ error }) => error))].join('; ');
   }
 
+  /** How many tasks behind a port refuse all connections. */
+  refusingTasks(port: PortConfig): number {
+    const states = isMeshPort(port)
+      ? this.#states.get(`${port.publishedPort}/${port.protocol}`)
+      : [];
+    return (states ?? [])
+      .filter(
+        ({ nodeId, refusingTasks }) =>
+          refusingTasks > 0 && this.#nodes.some(({ id }) => id === nodeId),
+      )
+      .reduce((sum, { refusingTasks }) => sum + refusingTasks, 0);
+  }
+
   /** The limit that a served port has reached, with the first node that reports it; empty if none does. */
   warningOf(port: PortConfig): string {
     const states = isMeshPort(port)

@@ -82,6 +82,7 @@ export type MeshPort = {
   readonly connections: number;
   readonly bytes: number;
   readonly refused: number;
+  readonly refusingTasks: number;
 };
 
 export type MeshCalls = GatewayCalls & {

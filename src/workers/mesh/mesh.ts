@@ -32,6 +32,7 @@ import { type HostLimits, hostLimits } from '../../shared/host/peers/port-limits
 import { meshPaths, type PeerPath } from './core/peer-paths.ts';
 import { PeerHealth } from './peer-health.ts';
 import { PublishedPorts } from './published-ports.ts';
+import { RefusingTasks } from './refusing-tasks.ts';
 import { DnsStandby } from './standby.ts';
 import { Tunnels } from './tunnels.ts';
 import { VirtualIps } from './virtual-ips.ts';
@@ -64,7 +65,12 @@ export class Mesh {
     },
   });
   #routedNodes: readonly EdgeNode[] = [];
-  readonly #dialler = new Dialler(this.#backends, this.#peers);
+  readonly #refusing = new RefusingTasks(this.#backends);
+  readonly #dialler = new Dialler(
+    this.#backends,
+    this.#peers,
+    (taskId, isAccepted) => void this.#refusing.dialled(taskId, isAccepted),
+  );
   readonly #requests = new PeerRequests();
   readonly #nftables = new Nftables(runNft, (problem) =>
     this.#lane.send({ t: 'nftables', problem }),
@@ -125,6 +131,7 @@ export class Mesh {
       limits,
       backends: this.#backends,
       dialler: this.#dialler,
+      refusing: this.#refusing,
       lane,
       onChange: () => this.#rules.portsChanged(),
     });
@@ -158,6 +165,7 @@ export class Mesh {
     await this.#rules.close(this.#stopReason);
     this.#ports.close();
     this.#dialler.end();
+    this.#refusing.close();
     this.#standby?.close((this.#stopReason ?? 'restart') === 'restart');
     this.#nameServer.close();
     await this.#tunnels.close(this.#stopReason === 'leave');

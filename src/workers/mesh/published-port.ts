@@ -32,7 +32,7 @@ export class PublishedPort {
   }
 
   /** Undefined until the first attempt to listen has finished. */
-  get state(): MeshPort | undefined {
+  get state(): Omit<MeshPort, 'refusingTasks'> | undefined {
     if (this.#error === undefined) return undefined;
     const { published, protocol } = this.#served;
     const partial = this.#listening.find(({ problem = '' }) => problem !== '')?.problem;

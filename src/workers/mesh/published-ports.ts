@@ -12,6 +12,7 @@ import { LocalAddresses } from './local-addresses.ts';
 import { type HostLimits, PortLimits } from '../../shared/host/peers/port-limits.ts';
 import type { PortHost } from './port-use.ts';
 import { PublishedPort } from './published-port.ts';
+import type { RefusingTasks } from './refusing-tasks.ts';
 import { Traffic } from '../../shared/host/peers/traffic.ts';
 
 /** How often counters are reported. */
@@ -22,6 +23,7 @@ export type PublishedPortsOptions = {
   readonly limits: HostLimits;
   readonly backends: Backends;
   readonly dialler: Dialler;
+  readonly refusing: RefusingTasks;
   readonly lane: Sender<FromMesh | LogMessage>;
   /** Called when a port was opened or closed, or has failed. */
   readonly onChange: () => void;
@@ -127,7 +129,11 @@ export class PublishedPorts {
   }
 
   #report(): void {
-    const ports = [...this.#ports.values()].flatMap(({ state }): MeshPort | [] => state ?? []);
+    const { backends, refusing } = this.#options;
+    const ports = [...this.#ports.values()].flatMap(({ state, served }): MeshPort | [] => {
+      const refusingTasks = backends.here(served).filter(({ key }) => refusing.has(key)).length;
+      return state === undefined ? [] : { ...state, refusingTasks };
+    });
     const text = JSON.stringify(ports);
     if (text === this.#reported) return;
     this.#reported = text;

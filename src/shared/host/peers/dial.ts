@@ -33,7 +33,11 @@ function reach(socket: TaskSocket, host: string, port: number): Promise<Duplex |
   });
 }
 
+/** Gets the result of each connection to a local task. */
+type OnDialled = (taskId: string, isAccepted: boolean) => void;
+
 export class Dialler {
+  readonly #onDialled: OnDialled | undefined;
   readonly #backends: Backends;
   readonly #peers: Peers;
   readonly #companions: CompanionPaths;
@@ -45,7 +49,8 @@ export class Dialler {
   #turn = 0;
   #isEnded = false;
 
-  constructor(backends: Backends, peers: Peers) {
+  constructor(backends: Backends, peers: Peers, onDialled?: OnDialled) {
+    this.#onDialled = onDialled;
     this.#backends = backends;
     this.#peers = peers;
     this.#companions = new CompanionPaths(peers);
@@ -131,6 +136,7 @@ export class Dialler {
       if (backend === undefined) return undefined;
       tried.add(backend.key);
       const found = await this.#go(backend, destination);
+      if (backend.to === 'task') this.#onDialled?.(backend.key, found !== undefined);
       if (found === undefined) this.#suspects.mark(backend.key, performance.now());
       else this.#suspects.clear(backend.key);
       if (found !== undefined) return found;

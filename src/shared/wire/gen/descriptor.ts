@@ -2789,6 +2789,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['bytes', 'bytes', 5, 'uint64', 'optional'],
     ['refused', 'refused', 6, 'uint64', 'optional'],
     ['warning', 'warning', 7, 'string', 'optional'],
+    ['refusing_tasks', 'refusingTasks', 8, 'uint32', 'optional'],
   ],
   'skein.v1.ReportPortsRequest': [
     ['ports', 'ports', 1, 'skein.v1.PortState', 'repeated'],

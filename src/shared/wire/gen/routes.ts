@@ -476,9 +476,10 @@ export type PortState = {
   readonly bytes: number;
   readonly refused: number;
   readonly warning: string;
+  readonly refusingTasks: number;
 };
 
-const KNOWN_PortState: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_PortState: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const PortState: Codec<PortState> = {
   name: 'skein.v1.PortState',
   create(init: Init<PortState> = {}): PortState {
@@ -490,11 +491,16 @@ export const PortState: Codec<PortState> = {
       bytes: init.bytes ?? 0,
       refused: init.refused ?? 0,
       warning: init.warning ?? '',
+      refusingTasks: init.refusingTasks ?? 0,
     };
   },
   encode: (message) => encodeWith(PortState.write, message),
   decode: (bytes) => decodeWith('skein.v1.PortState', PortState.read, bytes),
   write(w: Writer, m: PortState): void {
+    if (m.refusingTasks !== 0) {
+      w.varint(m.refusingTasks);
+      w.varint(64);
+    }
     if (m.warning !== '') {
       w.string(m.warning);
       w.varint(58);
@@ -532,6 +538,7 @@ export const PortState: Codec<PortState> = {
     let _bytes: number = 0;
     let _refused: number = 0;
     let _warning: string = '';
+    let _refusingTasks: number = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -556,6 +563,9 @@ export const PortState: Codec<PortState> = {
         case 58:
           _warning = r.string();
           break;
+        case 64:
+          _refusingTasks = r.uint32();
+          break;
         default:
           r.skip(tag, KNOWN_PortState);
       }
@@ -568,6 +578,7 @@ export const PortState: Codec<PortState> = {
       bytes: _bytes,
       refused: _refused,
       warning: _warning,
+      refusingTasks: _refusingTasks,
     };
   },
 };

@@ -68,6 +68,10 @@ export class Backends {
     if (ids?.delete(taskId) === true && ids.size === 0) this.#byService.delete(task.serviceId);
   }
 
+  portsOf(taskId: string): OpenTask['ports'] {
+    return this.#tasks.get(taskId)?.ports ?? [];
+  }
+
   /** Every port to serve (MSH11). */
   ports(): readonly ServedPort[] {
     const { isLoaded, services } = this.routes;
