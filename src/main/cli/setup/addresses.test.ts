@@ -64,7 +64,7 @@ test('[SET32] a firewall is blamed only when nothing else explains a closed port
     ['10.9.0.1', '', 'refused', /has that address itself/],
     ['192.0.2.1', '', 'unrouted', /has no route/],
     ['192.0.2.1', 'listener=*:7947', 'refused', /: a firewall rejects/],
-    ['192.0.2.1', 'firewall=firewalld', 'unreachable', /firewall-cmd .*7947\/tcp/],
+    ['192.0.2.1', 'firewall=firewalld', 'unreachable', /firewall-cmd .*7947\/tcp.*--zone/],
   ] as const;
   for (const [host, lines, outcome, cause] of cases) {
     const to = hostWith(`own=192.0.2.1 wan; own=10.0.0.1 lan; ${lines}`);

@@ -30,7 +30,11 @@ function firewallFix(
     to.firewall === 'ufw'
       ? `ufw prepend ${ufwRule(protocol, source, [port])}`
       : `firewall-cmd --permanent --add-port=${port}/${protocol} && firewall-cmd --reload`;
-  return `${to.firewall} is active on ${to.name}, where "${command}" opens the port`;
+  const zone =
+    to.firewall === 'ufw'
+      ? ''
+      : ' in the default zone; add --zone if "firewall-cmd --get-active-zones" shows another for that interface or sender';
+  return `${to.firewall} is active on ${to.name}, where "${command}" opens the port${zone}`;
 }
 
 function wrongAddress({ from, to, endpoint: { host }, source }: Path): string | undefined {

@@ -55,7 +55,7 @@ test('[SET20] a program that stays missing is named with its feature', () => {
 test('Docker Engine comes with its command, also where apt leaves out recommended packages', async (t) => {
   const { address } = localSsh(t, {
     'apt-get':
-      'case $* in *docker.io) cp config engine;; esac; case $* in *--install-recommends*) cp config cli;; esac',
+      'case $* in *--no-remove*docker.io) cp config engine;; esac; case $* in *--install-recommends*) cp config cli;; esac',
     systemctl: 'ls cli',
   });
   // This machine may have a dockerd of its own.

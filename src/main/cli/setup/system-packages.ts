@@ -89,7 +89,8 @@ exit $code`;
 export const DOCKER_SCRIPT = `${SHELL_FUNCTIONS}
 has() { command -v "$1" >/dev/null; }
 if has dockerd; then :
-elif has apt-get; then ${APT_UPDATE}; apt_get install --install-recommends docker.io
+elif has apt-get; then ${APT_UPDATE}; apt_get install --install-recommends --no-remove docker.io ||
+  fail 'apt cannot install docker.io; if it conflicts with docker-ce-cli or containerd.io, install docker-ce by hand'
 elif has dnf; then
   if dnf -q info moby-engine >/dev/null 2>&1; then dnf -q -y install moby-engine >&2
   elif dnf -q info docker >/dev/null 2>&1; then dnf -q -y install docker >&2; fi
