@@ -24,20 +24,34 @@ const SYSTEM_PATH =
 
 const NONE: readonly Mount[] = [];
 
-/** The bind mounts whose source may be a directory with data. */
+/** The directory of the host behind a local volume with `o: bind`. */
+export function boundDirectoryOf({ volumeOptions }: Mount): string | undefined {
+  const driver = volumeOptions?.driverConfig;
+  if (driver === undefined || !['', 'local'].includes(driver.name)) return undefined;
+  const { o = '', device = '' } = driver.options;
+  return /(?:^|,)r?bind(?:,|$)/.test(o) && device !== '' ? device : undefined;
+}
+
+/** The mounts whose source may be a directory with data. A volume with `o: bind` gets its directory as its source. */
 export function dataBindsOf(spec: TaskSpec): readonly Mount[] {
   const mounts = mountsOf(spec);
   if (mounts.length === 0) return NONE;
-  return mounts.filter(
-    ({ type, source }) => type === MountType.BIND && !SYSTEM_PATH.test(cleanPath(source)),
-  );
+  return mounts
+    .flatMap((mount) => {
+      if (mount.type === MountType.BIND) return mount;
+      const source = boundDirectoryOf(mount);
+      return source?.startsWith('/') ? { ...mount, source } : [];
+    })
+    .filter(({ source }) => !SYSTEM_PATH.test(cleanPath(source)));
 }
 
-/** The writable volumes with `o: bind`, which are directories of the host. */
+/** The writable volumes with `o: bind`. */
 export const boundVolumesOf = (spec: TaskSpec): readonly { source: string; device: string }[] =>
-  mountsOf(spec).flatMap(({ source, readonly, volumeOptions }) => {
-    const { o = '', device = '' } = volumeOptions?.driverConfig?.options ?? {};
-    return readonly || !/(?:^|,)r?bind(?:,|$)/.test(o) ? [] : { source, device };
+  mountsOf(spec).flatMap((mount) => {
+    const device = boundDirectoryOf(mount);
+    return mount.readonly || device === undefined
+      ? []
+      : { source: mount.source, device: cleanPath(device) };
   });
 
 export const writesDataBind = (spec: TaskSpec): boolean =>

@@ -202,7 +202,9 @@ export class SimulatedEngine {
     }
     for (const { source, volumeOptions } of mountsOf(container.task)) {
       if (this.volumes.has(source)) continue;
-      const [option] = Object.keys(volumeOptions?.driverConfig?.options ?? {});
+      const option = Object.keys(volumeOptions?.driverConfig?.options ?? {}).find(
+        (key) => !['type', 'o', 'device'].includes(key),
+      );
       if (option !== undefined) {
         const err = `create ${source}: invalid option: "${option}"`;
         return this.#set(container, TaskState.REJECTED, err);

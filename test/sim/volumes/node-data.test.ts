@@ -361,3 +361,21 @@ test('[ANON2] a restart prefers the node with the volumes, which outlive the his
   assert.equal(await inherits(() => set(home, DRAIN)), false);
   assert.notDeepEqual(where(), [home]);
 });
+
+test('[BIND2] a task stays with a volume that binds a directory, but not with an NFS share', async () => {
+  for (const [o, stays] of [
+    ['rw,bind', true],
+    ['addr=bind', false],
+  ] as const) {
+    const { deploy, where, set } = await open();
+    const volumeOptions = { driverConfig: { options: { o, device: '/srv/db' } } };
+    await deploy('db', {
+      mounts: [{ type: MountType.VOLUME, source: 'd', target: '/d', volumeOptions }],
+    });
+    const [home = ''] = where();
+    await set(home, DRAIN);
+    assert.equal(where().length, stays ? 0 : 1);
+    await set(home, ACTIVE);
+    assert.equal(where().includes(home), stays);
+  }
+});

@@ -24,7 +24,7 @@ const FIRST_OOM_VICTIM = 1000;
 
 /** These are usually configuration files. A writable bind mount has live data, on which a check could pass. */
 export const keptBindsOf = ({ spec }: Service): readonly Mount[] =>
-  dataBindsOf(spec.task).filter(({ readonly }) => readonly);
+  dataBindsOf(spec.task).filter(({ type, readonly }) => readonly && type === MountType.BIND);
 
 function scratchMounts(service: Service, slot: number, scratch: DrillScratch): readonly Mount[] {
   const binds = keptBindsOf(service);

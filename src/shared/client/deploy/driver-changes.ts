@@ -1,5 +1,4 @@
 /** Warnings about volumes with driver options, which Skein does not track. */
-import { boundVolumesOf } from '../../model/node-data.ts';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Driver, MountType } from '../../wire/gen/types.ts';
@@ -31,22 +30,5 @@ export function driverChangeNotes(
     (volume) =>
       `the new driver or driver options of volume ${volume} do not apply on nodes that already ` +
       `have it: tasks there keep using the old data. Give the volume a new name`,
-  );
-}
-
-const nodeConstraintOf = ({ task }: ServiceSpec): string | undefined =>
-  task.placement?.constraints.find((text) =>
-    /^\s*node\.(?:id|hostname|labels\.\S+?)\s*==/.test(text),
-  );
-
-/** A volume with `o: bind` is a directory of each node, and no task stays with it. */
-export function boundVolumeWarnings(spec: ServiceSpec, old = spec): readonly string[] {
-  const constraint = nodeConstraintOf(spec);
-  const stays = constraint !== undefined && constraint === nodeConstraintOf(old);
-  if (stays || spec.mode?.case !== 'replicated' || spec.mode.value.replicas !== 1n) return [];
-  return boundVolumesOf(spec.task).map(
-    ({ source, device }) =>
-      `service ${spec.annotations.name} may start on another node without the data of volume ${source}, ` +
-      `unless all nodes share ${device}. Mount that path instead, or constrain the service to the node with the data`,
   );
 }

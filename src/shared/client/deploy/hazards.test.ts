@@ -39,10 +39,13 @@ test('[OWN4] a renamed service with data needs --prune', () =>
         deployStack(cluster, renamed, false),
         /together with service shop_db.*--prune/,
       );
-      assert.match(
-        await warned(cluster, writer('pg', mount, { command: 'dump' })),
-        /together with/,
-      );
+      for (const other of [
+        { command: 'dump' },
+        { environment: { QUEUE: 'mail' } },
+        { deploy: { replicas: 2 } },
+        { deploy: { placement: { constraints: ['node.hostname == b'] } } },
+      ])
+        assert.match(await warned(cluster, writer('pg', mount, other)), /together with/);
       assert.equal(await warned(cluster, writer('pg', `${mount}:ro`)), '');
       await deployStack(cluster, renamed);
     }
@@ -69,33 +72,6 @@ test('[OWN4] a renamed service with a bind mount is created when the old tasks h
     };
     await deployStack({ ...cluster, control }, writer('pg', '/srv/d:/d'));
     assert.deepEqual(counts, [0, 0]);
-  }));
-
-test("a volume that is a node's directory needs a constraint", () =>
-  inCluster(async (cluster) => {
-    const bound = { driver_opts: { type: 'none', o: 'bind', device: '/srv/d' } };
-    const on = (node: string) =>
-      writer(
-        'db',
-        'd:/d',
-        { deploy: { placement: { constraints: [`node.hostname == ${node}`] } } },
-        bound,
-      );
-    assert.match(
-      await warned(cluster, writer('db', 'd:/d', {}, bound)),
-      /without the data of volume shop_d/,
-    );
-    assert.equal(
-      await warned(
-        cluster,
-        writer('db', 'd:/d', {}, { driver_opts: { type: 'nfs', o: 'addr=bind', device: ':/d' } }),
-      ),
-      '',
-    );
-    assert.equal(await warned(cluster, on('a')), '');
-    await deployStack(cluster, on('a'));
-    assert.equal(await warned(cluster, on('a')), '');
-    assert.match(await warned(cluster, on('b')), /without the data/);
   }));
 
 test("both stacks' deploys warn if a short name resolves to the other's service", () =>

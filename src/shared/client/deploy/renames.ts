@@ -27,9 +27,19 @@ function commonMounts(a: Service, b: Service): Mount[] {
 }
 
 function programOf({ spec }: Service): unknown {
-  const { image, command, args } = containerOf(spec);
-  return [image.replace(/(?::[^/:@]+)?(?:@.*)?$/, ''), command, args];
+  const { image, command, args, env } = containerOf(spec);
+  return [
+    image.replace(/(?::[^/:@]+)?(?:@.*)?$/, ''),
+    command,
+    args,
+    env.toSorted(),
+    spec.task.placement?.constraints ?? [],
+  ];
 }
+
+/** A program with several replicas already shares its data. */
+const isSingle = ({ spec: { mode } }: Service): boolean =>
+  mode?.case === 'replicated' && mode.value.replicas === 1n;
 
 /** Another program, such as a worker from a second file, may share the data on purpose, and gets only a warning. */
 export function checkKeptWriters(draft: Draft, transitions: readonly Transition[]): void {
@@ -44,7 +54,8 @@ export function checkKeptWriters(draft: Draft, transitions: readonly Transition[
       const text =
         `would write to ${mount.source} together with service ${nameOf(old)}, which is not in the files. ` +
         'If you renamed it, deploy with --prune; to run both, have both in the files';
-      if (deepEqual(programOf(old), programOf(after))) draft.refuseThat('conflict', subject, text);
+      if (isSingle(old) && isSingle(after) && deepEqual(programOf(old), programOf(after)))
+        draft.refuseThat('conflict', subject, text);
       else draft.warnings.push(`service ${subject.name} ${text}`);
     }
   }

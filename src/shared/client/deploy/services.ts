@@ -21,7 +21,6 @@ import { encodeSpec, type PlannedService } from './steps.ts';
 import { keepStoredForm } from './stored-form.ts';
 import { replacedVolumes } from './volumes.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
-import { boundVolumeWarnings } from './driver-changes.ts';
 import { checkKeptWriters, earlierWriters } from './renames.ts';
 import { releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
@@ -41,7 +40,6 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
   checkKeptWriters(draft, transitions);
   if (draft.refusals.length > 0) return { planned: [], remaining: [] };
   for (const { before, after } of transitions) {
-    if (before !== after) draft.warnings.push(...boundVolumeWarnings(after.spec, before?.spec));
     if (before === undefined) continue;
     draft.warnings.push(...replacedVolumes(before.spec, after.spec));
     if (before !== after) draft.warnings.push(...olderDefaultsWarnings(after.spec));

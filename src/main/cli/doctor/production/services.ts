@@ -168,10 +168,11 @@ function* ofOtherData(
     };
   }
   // The cluster knows the kind of a source only for a single replica.
-  for (const { source, readonly } of replicasOf(service) === 1n
+  for (const { source, readonly, volumeOptions } of replicasOf(service) === 1n
     ? []
     : dataBindsOf(service.spec.task)) {
-    if (readonly || data?.directories.some(({ path }) => path === source)) continue;
+    if (readonly || volumeOptions || data?.directories.some(({ path }) => path === source))
+      continue;
     const text = `service ${name} loses the bind mount ${source}, unless that is on shared storage`;
     yield {
       code: 'bind-mount',
@@ -182,6 +183,7 @@ function* ofOtherData(
     };
   }
   for (const { source, device } of boundVolumesOf(service.spec.task)) {
+    if (data?.directories.some(({ path }) => path === device)) continue;
     yield {
       code: 'bind-mount',
       severity: isChosen ? 'note' : 'data-loss',

@@ -3,7 +3,8 @@ import { mkdir, mkdtempDisposable, realpath, symlink, writeFile } from 'node:fs/
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { kindOfSource } from './mount-facts.ts';
+import { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
+import { kindOfSource, mountFactsOf } from './mount-facts.ts';
 
 test('[BIND2] only a directory on a local file system is local', async () => {
   await using scratch = await mkdtempDisposable(join(await realpath(tmpdir()), 'binds-'));
@@ -33,4 +34,17 @@ test('[BIND2] only a directory on a local file system is local', async () => {
   };
   for (const [name, kind] of Object.entries(expected))
     assert.equal(await kindOfSource(at(name), table), kind, name);
+});
+
+test('[BIND2] a volume with o: bind is judged by its device', async () => {
+  const volumeOptions = { driverConfig: { options: { o: 'bind', device: import.meta.filename } } };
+  const spec = ContainerSpec.create({ mounts: [{ source: 'd', target: '/d/', volumeOptions }] });
+  const mount = {
+    Type: 'volume',
+    Name: 'd',
+    Source: tmpdir(),
+    Destination: '/d',
+    RW: true,
+  } as const;
+  assert.deepEqual((await mountFactsOf(spec, [mount]))?.portableTargets, ['/d']);
 });

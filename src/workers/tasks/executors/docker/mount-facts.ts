@@ -1,6 +1,8 @@
 /** What only the node knows about a task's mounts: its anonymous volumes, and what its bind sources are (BIND2). */
 import { readFile, realpath, stat } from 'node:fs/promises';
+import { cleanPath } from '../../../../shared/model/docker-socket.ts';
 import {
+  boundDirectoryOf,
   isWithin,
   MOUNT_REPORT_LIMITS,
   type MountFacts,
@@ -54,7 +56,11 @@ export async function mountFactsOf(
   mounts: readonly ContainerMount[],
 ): Promise<MountFacts | undefined> {
   const anonymous = mounts.filter((mount) => mount.RW && isAnonymous(mount, spec));
-  const binds = mounts.filter(({ Type, RW }) => RW && Type === 'bind');
+  const binds = mounts.flatMap((mount) => {
+    const asked = spec.mounts.find(({ target }) => cleanPath(target) === mount.Destination);
+    const Source = mount.Type === 'bind' ? mount.Source : asked && boundDirectoryOf(asked);
+    return mount.RW && Source !== undefined ? { ...mount, Source } : [];
+  });
   if (anonymous.length + binds.length === 0) return undefined;
   const table = binds.length === 0 ? '' : await readFile('/proc/self/mounts', 'utf8');
   const kinds = await Promise.all(binds.map(({ Source }) => kindOfSource(Source, table)));
