@@ -8,13 +8,17 @@ import {
   requireAccepted,
 } from '../../shared/client/deploy/apply.ts';
 import type { LockOptions, StackLock } from '../../shared/client/deploy/lock.ts';
-import { type ProtectionCheck, protectionCheck } from '../../shared/client/deploy/protection.ts';
+import {
+  type ProtectionCheck,
+  protectionCheck,
+  undoneWarnings,
+} from '../../shared/client/deploy/protection.ts';
 import { applyRelease, type ReleaseOptions } from '../../shared/client/deploy/record.ts';
 import { isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
 import { resuming } from '../../shared/client/deploy/resume.ts';
 import { planRollback, type Rollback } from '../../shared/client/deploy/rollback.ts';
 import type { DesiredStack } from '../../shared/client/deploy/steps.ts';
-import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
+import { deployWarnings, updatedSpecs } from '../../shared/client/deploy/warnings.ts';
 import { hasClientCode } from '../../shared/client/errors.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
@@ -140,6 +144,10 @@ export class LockedStack {
         signal,
         rollsBackRoutes: true,
         suggestsRollback: lockId !== undefined,
+      }).catch(async (error: unknown) => {
+        if (error instanceof NotConverged)
+          terminal.err(warningsOf(await undoneWarnings(cluster, updatedSpecs(planned.plan))));
+        throw error;
       });
     };
     const checkProtection = await protectionCheck(cluster, desired.services);

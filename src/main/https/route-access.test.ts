@@ -270,3 +270,31 @@ clusterTest('[OPT14] a silent entry node has time to reconnect', async (cluster,
   returnsMs = Infinity;
   await assert.rejects(check, /cannot protect a.test on far:/);
 });
+
+clusterTest('[OPT14] a node that fails long after a restriction has it', async (cluster) => {
+  const services = { web: routed('a.test,allow=::1') };
+  await deploy(cluster, { web: routed('a.test') });
+  await deploy(cluster, services);
+  const repeat = async (downAfterSeconds: number) => {
+    const meta = { updatedAt: { seconds: Math.floor(Date.now() / 1000) + downAfterSeconds } };
+    const nodes = [Node.create({ id: 'far', meta, status: { state: NodeStatusState.DOWN } })];
+    const control = { ...cluster.control, ListNodes: async () => ({ nodes }) };
+    await (
+      await protectionCheck({ ...cluster, control }, stackOf(services).services)
+    )();
+  };
+  await assert.rejects(repeat(-3600), /cannot protect a.test on far:/);
+  await assert.doesNotReject(repeat(3600));
+});
+
+clusterTest(
+  'a deploy names a host that a managed record hides from a wildcard',
+  async (cluster) => {
+    const said = async (...routes: string[]) => {
+      const { services } = stackOf({ web: routed('s.a.test,dns=managed', ...routes) });
+      return (await routeWarnings(cluster, services)).map(warningText).join();
+    };
+    assert.match(await said('x.s.a.test'), /does not cover x.s.a.test/);
+    assert.equal(await said('x.s.a.test', '*.s.a.test,dns=managed', 'xs.a.test'), '');
+  },
+);

@@ -19,9 +19,13 @@ import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
 import { driverChangeNotes } from '../../../shared/client/deploy/driver-changes.ts';
-import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
+import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
-import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
+import {
+  protectionCheck,
+  reopenedWarnings,
+  undoneWarnings,
+} from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
@@ -87,6 +91,7 @@ export class ServiceUpdateCommand extends ClientCommand {
         rollback: flags.rollback ? PREVIOUS : NONE,
       });
       this.print(id);
+      if (flags.rollback) warn(warningsOf(reopenedWarnings([service.spec], [next])));
       const warnings = deployWarnings(cluster, { services: [spec] });
       this.terminal.err(warningsOf(await warnings.ofRoutes()));
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
@@ -98,7 +103,14 @@ export class ServiceUpdateCommand extends ClientCommand {
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;
       const waited = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
-      await waitForServices(cluster, [waited], { timeoutMs, progress, rollsBackRoutes: true });
+      await waitForServices(cluster, [waited], {
+        timeoutMs,
+        progress,
+        rollsBackRoutes: true,
+      }).catch(async (error: unknown) => {
+        if (error instanceof NotConverged) warn(warningsOf(await undoneWarnings(cluster, [next])));
+        throw error;
+      });
       await checkProtection();
     });
   }

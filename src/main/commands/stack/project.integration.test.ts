@@ -181,6 +181,7 @@ test('[OPT14] a restriction that misses an entry node fails the command, and sta
   await deploy('web:1', 'a.test:80');
   await assert.rejects(deploy('web:2', 'a.test:80,allow=::1'), failure);
   assert.equal(running('blog_web'), 'web:2');
+  await assert.rejects(deploy('web:2', 'a.test:80,allow=::1'), failure);
   assert.match((await deploy('web:3', 'a.test:80,allow=::1')).stderr, /far is not connected/);
   assert.match((await run('stack:rollback', ['1'])).stderr, /a.test returns to its earlier auth/);
   await assert.rejects(

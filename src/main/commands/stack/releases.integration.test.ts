@@ -35,6 +35,9 @@ const CRASH = 'labels: { skein.sim.run-ms: "0", skein.sim.exit-code: "1" }';
 const PATIENT = 'deploy: { update_config: { monitor: 30s } }';
 const plain = (version: number, more = ''): string =>
   `services: { web: { image: "web:${version}", ${more === CRASH ? PATIENT : QUICK}, ${more} } }`;
+const routed = (route: string, monitor: string, more = ''): string =>
+  `services: { web: { image: web, x-skein: { routes: ["${route}"] }, deploy: {
+    update_config: { monitor: ${monitor}, failure_action: rollback }, rollback_config: { monitor: 200ms } }, ${more} } }`;
 
 const containerNamed = async (name: string) => containerOf((await findService(control, name)).spec);
 const outcomes = async (stack: string) =>
@@ -182,6 +185,22 @@ describe('releases', { concurrency: true }, () => {
     assert.equal((await containerNamed('atomic_web')).image, 'web:1');
     await assert.rejects(containerNamed('atomic_new'), /not found/);
     assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed', 'succeeded']);
+  });
+
+  test('[OPT15] an automatic rollback names the restriction that it undoes, and needs no second one', async () => {
+    await using project = await openProject(socket);
+    await project.deploy(routed('undone.test:80', '200ms'), 'undone');
+    const terminal = new FakeTerminal();
+    const file = await project.write(
+      'compose.yaml',
+      routed('undone.test:80,allow=::1', '30s', CRASH),
+    );
+    await assert.rejects(
+      project.run('stack:deploy', ['-c', file, '--resolve-image=never', 'undone'], terminal),
+      { exitCode: 5 },
+    );
+    assert.match(terminal.stderr, /route undone.test returns to its earlier auth/);
+    await assert.rejects(project.run('stack:rollback', ['undone']), /release, 1, already runs/);
   });
 
   test('after two bad releases, the suggested command returns to the good one', async () => {

@@ -2,7 +2,8 @@
 import { coversHost, labelledRoutes, routeName } from '../../model/http-routes.ts';
 import { isProtected } from '../../model/route-options.ts';
 import type { Route } from '../../model/route-syntax.ts';
-import type { Node } from '../../wire/gen/objects.ts';
+import { millisOf } from '../../model/time.ts';
+import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { NodeStatusState } from '../../wire/gen/types.ts';
 import { absentEntryNodes } from '../absent-entry-nodes.ts';
@@ -10,10 +11,14 @@ import type { Cluster } from '../cluster.ts';
 import { nodeName } from '../diagnosis.ts';
 import { ClientError } from '../errors.ts';
 import { resuming } from './resume.ts';
+import type { Warning } from './volume-warnings.ts';
+import { unlessGone } from './warnings.ts';
 
 /** For nodes that restart, or have not yet found a new leader. */
 const RECONNECT_MS = 15_000;
 const POLL_MS = 500;
+/** A node may have been cut off this long before it is declared down. */
+const UNNOTICED_MS = 60_000;
 
 const routesIn = (specs: readonly ServiceSpec[]): Route[] =>
   specs.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
@@ -47,15 +52,38 @@ export const reopenedWarnings = (
 ): string[] =>
   Array.from(
     new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
-    (name) =>
-      `route ${name} returns to its earlier auth and allow, which may admit clients that are refused now`,
+    (name) => `route ${name} returns to its earlier auth and allow, which may admit more clients`,
   );
 
-async function stillAbsent(cluster: Cluster): Promise<Node[]> {
+/** After a failed rollout of the `sent` specs: the restrictions that an automatic rollback has undone (OPT15). */
+export async function undoneWarnings(
+  { control }: Cluster,
+  sent: readonly ServiceSpec[],
+): Promise<readonly Warning[]> {
+  if (!routesIn(sent).some(isProtected)) return [];
+  const byName = new Map(sent.map((spec) => [spec.annotations.name, spec]));
+  const lookUp = async (): Promise<string[]> => {
+    const stored = (await control.ListServices({})).services.map(({ spec }) => spec);
+    return reopenedWarnings(
+      stored.map((spec) => byName.get(spec.annotations.name) ?? spec),
+      stored,
+    );
+  };
+  return unlessGone('routes', lookUp());
+}
+
+/** The specs at that time, as far as the services remember them. */
+const specsAt = (services: readonly Service[], ms: number): ServiceSpec[] =>
+  services.flatMap(({ meta, spec, previousSpec }) => {
+    if (millisOf(meta.updatedAt) < ms) return spec;
+    return previousSpec ?? (millisOf(meta.createdAt) < ms ? spec : []);
+  });
+
+async function stillAbsent(cluster: Cluster, matters: (node: Node) => boolean): Promise<Node[]> {
   const { clock } = cluster;
   const untilMs = clock.nowMs() + RECONNECT_MS;
   for (;;) {
-    const absent = await resuming(cluster, () => absentEntryNodes(cluster));
+    const absent = (await resuming(cluster, () => absentEntryNodes(cluster))).filter(matters);
     const areDown = absent.every(({ status }) => status.state === NodeStatusState.DOWN);
     if (areDown || clock.nowMs() >= untilMs) return absent;
     await clock.sleep(POLL_MS);
@@ -73,20 +101,29 @@ export async function protectionCheck(
   const own = new Set(routesIn(specs).filter(isProtected).map(routeName));
   if (own.size === 0) return () => Promise.resolve();
   // Only stored routes have the versioned names of their password files.
-  const stored = async (): Promise<Route[]> => {
-    const { services } = await resuming(cluster, () => cluster.control.ListServices({}));
-    return routesIn(services.map(({ spec }) => spec));
-  };
-  const before = await stored();
+  const stored = async (): Promise<readonly Service[]> =>
+    (await resuming(cluster, () => cluster.control.ListServices({}))).services;
+  const before = (await stored()).map(({ spec }) => spec);
   return async () => {
-    const names = new Set(restrictedRoutes(before, await stored()).map(routeName)).intersection(
-      own,
-    );
-    const absent = names.size === 0 ? [] : await stillAbsent(cluster);
+    const services = await stored();
+    const routes = routesIn(services.map(({ spec }) => spec));
+    // A repeated command changes nothing, but the node still lacks the first one's change.
+    const missedSince = (ms: number): string[] =>
+      [before, specsAt(services, ms)]
+        .flatMap((old) => restrictedRoutes(routesIn(old), routes).map(routeName))
+        .filter((name) => own.has(name));
+    const missedBy = ({ status, meta }: Node): string[] => {
+      const isDown = status.state === NodeStatusState.DOWN;
+      return missedSince(
+        (isDown ? millisOf(meta.updatedAt) : cluster.clock.nowMs()) - UNNOTICED_MS,
+      );
+    };
+    const absent = await stillAbsent(cluster, (node) => missedBy(node).length > 0);
     if (absent.length === 0) return;
+    const names = new Set(absent.flatMap(missedBy));
     throw new ClientError('failed', [
       `cannot protect ${[...names].join(', ')} on ${absent.map(nodeName).join(', ')}: not connected to the managers`,
-      'The change is stored, and the other nodes apply it. A disconnected node that still runs keeps its old auth and allow: reconnect it, or make sure that it is off.',
+      'The change is stored, and the other nodes apply it. A disconnected node that still runs keeps its old auth and allow: reconnect it, or turn it off and remove it.',
     ]);
   };
 }

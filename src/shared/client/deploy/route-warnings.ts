@@ -4,7 +4,7 @@ import { coversHost, labelledRoutes, routeName, routesOf } from '../../model/htt
 import { portOptionsOf } from '../../model/port-options.ts';
 import { routeAuthTargets } from '../../model/route-access.ts';
 import { isProtected } from '../../model/route-options.ts';
-import { parseRoute, routeText } from '../../model/route-syntax.ts';
+import { parseRoute, type Route, routeText } from '../../model/route-syntax.ts';
 import { containerOf } from '../../spec/edit.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { absentEntryWarnings } from '../absent-entry-nodes.ts';
@@ -64,6 +64,19 @@ function bypasses({ annotations: { name, labels }, endpoint }: ServiceSpec): str
     });
 }
 
+/** A DNS wildcard does not cover the names below a name that exists (RFC 4592). */
+function hiddenHosts(routes: readonly Route[]): Warning[] {
+  const managed = [...new Set(routes.flatMap(({ dns, host }) => (dns === undefined ? [] : host)))];
+  return [...new Set(routes.map(({ host }) => host))].flatMap((host) => {
+    // A name of two labels has no wildcard above it.
+    const parent = managed.find((name) => host.endsWith(`.${name}`) && name.split('.').length > 2);
+    if (parent === undefined || managed.some((name) => coversHost(name, host))) return [];
+    return {
+      note: `a DNS wildcard above the managed host ${parent} does not cover ${host}; unless that has its own records, set dns: managed for it too`,
+    };
+  });
+}
+
 async function olderNodes({ edge }: Pick<Cluster, 'edge'>): Promise<string[]> {
   const listed = await unless(
     Code.PERMISSION_DENIED,
@@ -100,6 +113,7 @@ export async function routeWarnings(
   const closed = routes.length === 0 ? [] : await hostsInMaintenance(cluster);
   return [
     ...specs.flatMap(bypasses),
+    ...hiddenHosts(routes),
     ...(routes.some(isProtected) ? await olderNodes(cluster) : []),
     ...(await staleAccessWarnings(cluster, specs)),
     ...Array.from(

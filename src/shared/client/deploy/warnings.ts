@@ -45,6 +45,10 @@ export const deployWarnings = (
     unlessGone('volumes', volumeWarnings(cluster, services, 'deploy', volumeProtections)),
 });
 
+/** As they are stored, with the versioned names of their secrets. */
+export const updatedSpecs = ({ steps }: Plan): readonly ServiceSpec[] =>
+  steps.flatMap((step) => (step.op === 'update' ? decodeSpec(ServiceSpec, step.spec) : []));
+
 const newNetworks = ({ steps }: Plan): readonly NetworkSpec[] =>
   steps.flatMap((step) =>
     step.op === 'create' && step.kind === 'network' ? decodeSpec(NetworkSpec, step.spec) : [],

@@ -19,8 +19,8 @@ import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../shared/client/features.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
-import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { protectionCheck, undoneWarnings } from '../../../shared/client/deploy/protection.ts';
+import { deployWarnings, updatedSpecs } from '../../../shared/client/deploy/warnings.ts';
 import { type Warning, warningText } from '../../../shared/client/deploy/volume-warnings.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withStackLock } from '../../../shared/client/deploy/lock.ts';
@@ -140,7 +140,8 @@ export class DeployRun implements FrameSource {
       async (lock) => {
         // The plan is older than the lock. Refusing it is no release.
         await resuming(cluster, () => requireCurrent(cluster, plan));
-        const verify = (applied: Applied) => this.#follow(cluster, desired, applied, lock.signal);
+        const verify = (applied: Applied) =>
+          this.#follow(cluster, { desired, plan }, applied, lock.signal);
         const checkProtection = await protectionCheck(cluster, desired.services);
         const { applied } = await applyRelease(cluster, lock, { plan, replan, restores, verify });
         if (prune) await resuming(cluster, () => removeKeptNetworks(cluster, desired, applied));
@@ -155,7 +156,7 @@ export class DeployRun implements FrameSource {
   /** @throws ClientError if a service does not converge */
   async #follow(
     cluster: Cluster,
-    desired: DesiredStack,
+    { desired, plan }: { readonly desired: DesiredStack; readonly plan: Plan },
     applied: Applied,
     signal: AbortSignal,
   ): Promise<void> {
@@ -190,6 +191,7 @@ export class DeployRun implements FrameSource {
     const cause = failures.find(({ diagnosis }) => diagnosis?.code !== 'dependency-failed');
     const { error } = cause ?? failures[0] ?? {};
     if (error !== undefined) {
+      this.#warn('routes', await undoneWarnings(cluster, updatedSpecs(plan)));
       const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
       throw new ClientError(error.code, clipped(error.message) + more);
     }
