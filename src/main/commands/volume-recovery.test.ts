@@ -8,9 +8,11 @@ import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   SetAsideDataReason,
   VolumeMode,
+  VolumeOperationKind,
   VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
+import { ListNamedVolumesResponse } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import {
   type ControlSocket,
@@ -72,8 +74,74 @@ async function restored(records: Records, ...argv: readonly string[]): Promise<s
   return [...ids, ...error].join(' ');
 }
 
+/** Restores backup `b1` and waits. The record changes to `later` once the command has seen the restore end. */
+async function restoreUntil(later: Init<VolumeRecord>, backupError = ''): Promise<FakeTerminal> {
+  const done = { name: 'data', home: UP, epoch: 2, outcome: { operationId: 'restore' } };
+  const next: Init<VolumeRecord>[] = [];
+  const backups = implement('Backups', {
+    ListBackups: ({ name, recordId }) =>
+      ListBackupsResponse.create({ backups: [{ id: 'b1', name, recordId }] }),
+    Restore: () => {
+      next.push(done);
+      return { started: [{ recordId: 'data', operationId: 'restore' }] };
+    },
+  });
+  const volumes = implement('Volumes', {
+    ListNamedVolumes: () => {
+      const record = next.pop() ?? { ...done, ...later };
+      return ListNamedVolumesResponse.create({
+        volumes: [{ id: 'data', name: 'data', record, backupError }],
+      });
+    },
+  });
+  await using own = await openControlSocket({ hasVolumes: false, services: [backups, volumes] });
+  return await run('backup:restore', ['-y', 'data'], new FakeTerminal(), own);
+}
+
 describe('commands for recovery', () => {
   useCluster();
+
+  test('[VAPI18] a restore fails if its data is replaced during the wait, but not if it moves', async () => {
+    const { MOVED, FAILOVER } = SetAsideDataReason;
+    for (const later of [{}, { epoch: 3, setAside: [{ reason: MOVED, epoch: 2 }] }])
+      assert.match((await restoreUntil(later)).stdout, /^Restored volume data/);
+    for (const data of [
+      { reason: FAILOVER, epoch: 2 },
+      { reason: MOVED, epoch: 1 },
+    ])
+      await assert.rejects(
+        restoreUntil({ epoch: 3, setAside: [data] }),
+        /has replaced the data of volume data/,
+      );
+  });
+
+  test('[VMOV9] ls and failover say that a copy is from before a restore or revert', async () => {
+    const at = timestampOf(2000);
+    const copy = {
+      place: UP,
+      directory: 'c',
+      epoch: 1,
+      capturedAt: timestampOf(1000),
+      verified: true,
+    };
+    const lost = { home: DOWN, epoch: 2, standbys: [copy] };
+    const outcome = { kind: VolumeOperationKind.RESTORE, at };
+    await addRecords(socket, {
+      data: { ...lost, outcome },
+      reverted: { ...lost, setAside: [{ reason: SetAsideDataReason.REVERT, at }] },
+      copied: { ...lost, outcome, standbys: [{ ...copy, epoch: 2 }] },
+      failed: { ...lost, outcome: { ...outcome, error: 'disk full' } },
+      moved: { ...lost, outcome: { at } },
+    });
+    await fails(
+      'volume:failover',
+      ['data'],
+      /undoes the restore of data at 1970-01-01T00:00:02Z.*restore data --id/,
+    );
+    await fails('volume:failover', ['reverted'], /undoes the revert of reverted/);
+    const { stdout } = await run('volume:ls', []);
+    assert.deepEqual(stdout.match(/^\w+(?= .*before the re)/gm), ['data', 'reverted']);
+  });
 
   test('[BAK20] the volumes of a task are restored in one request, and a part of them only by choice', async () => {
     const both = { data: OF_DB, wal: OF_DB, cache: OF_DB };

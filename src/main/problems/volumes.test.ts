@@ -10,6 +10,7 @@ import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeOperationCause,
+  VolumeOperationKind,
   VolumeOperationStep,
   VolumeRecord,
   VolumeRecordState,
@@ -87,6 +88,18 @@ class Lab extends LeaderLab {
     return samples.families().map(({ name, samples: own }) => [name, ...own]);
   }
 }
+
+test('[VMOV9] the advice to fail over says that the copy is from before a restore', async () => {
+  const lab = await new Lab().begin();
+  await lab.record({
+    state: VolumeRecordState.MISSING,
+    epoch: 2,
+    standbys: [{ place: { nodeId: 'b' }, directory: 'c', epoch: 1 }],
+    outcome: { kind: VolumeOperationKind.RESTORE, at: timestampOf(1000) },
+    failoverObstacle: { error: 'no fence' },
+  });
+  assert.match((await lab.after(1)).join(), /no fence\. A failover undoes the restore of shop_db/);
+});
 
 test('[PRB14] a backup that has failed or is overdue', async () => {
   const lab = await new Lab().begin();

@@ -7,6 +7,7 @@ import {
   newestCopyOf,
   operationText,
   operationVerb,
+  undoWarning,
 } from '../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../shared/model/volume-place.ts';
 import {
@@ -124,7 +125,8 @@ function* ofFailover(view: View, { value: record }: Volume, nowMs: number): Iter
   if (obstacle === undefined || operation?.error === '') return;
   const sinceMs = millisOf(obstacle.since);
   if (isLost(view, record)) {
-    const reason = `it does not fail over automatically: ${obstacle.error}`;
+    const warning = undoWarning(record);
+    const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
     yield {
       code: 'failover-blocked',
       sinceMs,

@@ -11,6 +11,7 @@ import {
   type VolumeStandby,
 } from '../wire/gen/volume_records.ts';
 import { durationMs, millisOf } from './time.ts';
+import { secondText } from './volume-failover.ts';
 
 const { CHOOSING, COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
 
@@ -47,6 +48,7 @@ export type Fallback = {
   readonly directory: string;
   readonly atMs: number;
   readonly bytes: number;
+  readonly epoch: number;
   /** A standby copy that an older version of Skein made. */
   readonly isUnverified: boolean;
 };
@@ -60,10 +62,50 @@ export function fallbacksOf(record: VolumeRecord): readonly Fallback[] {
   }));
   const moved = record.setAside.filter(({ reason }) => reason === SetAsideDataReason.MOVED);
   return [...copies, ...moved.map((data) => ({ ...data, isUnverified: false }))]
-    .flatMap(({ place, directory, at, bytes, isUnverified }) =>
-      place === undefined ? [] : [{ place, directory, atMs: millisOf(at), bytes, isUnverified }],
+    .flatMap(({ place, directory, at, bytes, epoch, isUnverified }) =>
+      place === undefined
+        ? []
+        : [{ place, directory, atMs: millisOf(at), bytes, epoch, isUnverified }],
     )
     .toSorted((a, b) => b.atMs - a.atMs);
+}
+
+type Replacement = { readonly verb: 'restore' | 'revert'; readonly atMs: number };
+
+/** The last restore or revert, if the copy has the data from before it. */
+export function replacementAfter(
+  { epoch, setAside, outcome }: VolumeRecord,
+  copy: Pick<Fallback, 'epoch' | 'atMs'>,
+): Replacement | undefined {
+  if (copy.epoch >= epoch) return undefined;
+  const { RESTORE, REVERT } = SetAsideDataReason;
+  const events = setAside
+    .filter(({ reason }) => reason === RESTORE || reason === REVERT)
+    .map(({ reason, at }) => ({ isRevert: reason === REVERT, at }));
+  // The replaced data may have been lost or deleted.
+  if (outcome?.error === '' && (outcome.isRevert || outcome.kind === VolumeOperationKind.RESTORE))
+    events.push({ isRevert: outcome.isRevert, at: outcome.at });
+  return events
+    .map(({ isRevert, at }): Replacement => ({
+      verb: isRevert ? 'revert' : 'restore',
+      atMs: millisOf(at),
+    }))
+    .toSorted((a, b) => b.atMs - a.atMs)
+    .find(({ atMs }) => atMs > copy.atMs);
+}
+
+/** Empty unless a failover to the newest copy, or the newest on that node, would undo a restore or revert. */
+export function undoWarning(record: VolumeRecord, nodeId?: string): string {
+  const copy = fallbacksOf(record).find(
+    ({ place }) => nodeId === undefined || place.nodeId === nodeId,
+  );
+  const undone = copy && replacementAfter(record, copy);
+  if (undone === undefined) return '';
+  const { name } = record;
+  const text = `A failover undoes the ${undone.verb} of ${name} at ${secondText(undone.atMs)}, because the copy is older`;
+  return undone.verb === 'restore'
+    ? `${text}; to repeat the restore instead, run "skein backup restore ${name} --id ID"`
+    : text;
 }
 
 const VERBS = {

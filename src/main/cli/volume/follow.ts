@@ -6,6 +6,7 @@ import { isGone, Outage } from '../../../shared/client/outage.ts';
 import { unlessUnanswered } from '../../../shared/client/unanswered.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { operationText, operationVerb } from '../../../shared/model/volume-moves.ts';
+import { SetAsideDataReason } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { wrap } from '../present/table.ts';
@@ -104,6 +105,22 @@ export class VolumeWatch {
     });
   }
 
+  /** @throws CommandError if anything but a move has replaced the data that the volume had */
+  async requireSameData({ id, name, record: before }: NamedVolume): Promise<void> {
+    const [volume] = await this.volumes([id], () => false);
+    if (volume?.record === undefined) throw new CommandError('the volume was removed meanwhile');
+    const { epoch, setAside } = volume.record;
+    const from = before?.epoch ?? epoch;
+    const moves = setAside.filter(
+      (data) => data.reason === SetAsideDataReason.MOVED && data.epoch >= from,
+    );
+    if (epoch === from + moves.length) return;
+    throw new CommandError(
+      `another operation, such as a failover, has replaced the data of volume ${name} while this command waited; ` +
+        `check the data, and see "skein volume inspect ${name}"`,
+    );
+  }
+
   #show(volumes: readonly NamedVolume[]): void {
     const terminal = this.#terminal;
     if (terminal.live) {
@@ -169,6 +186,9 @@ export async function followOperation(
     throw new CommandError(
       `cannot ${operationVerb(outcome)} volume ${volume.name}: ${outcome.error}`,
     );
-  if (waitsForServices) await watch.services([volume]);
+  if (waitsForServices) {
+    await watch.services([volume]);
+    await watch.requireSameData(volume);
+  }
   return volume;
 }

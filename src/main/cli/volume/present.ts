@@ -5,6 +5,7 @@ import {
   completeCopiesOf,
   newestCopyOf,
   operationText,
+  replacementAfter,
 } from '../../../shared/model/volume-moves.ts';
 import { directoryVolumeName, modeName } from '../../../shared/model/volumes.ts';
 import type { Timestamp } from '../../../shared/wire/gen/well-known.ts';
@@ -63,7 +64,12 @@ function copyText({ record, settings, kept }: VolumeRow): string {
   if (copy === undefined && settings?.copies === undefined) return '';
   const age = copy === undefined ? 'none' : ago(copy.capturedAt);
   const failover = failoverState({ record, settings });
+  const replaced =
+    record &&
+    copy &&
+    replacementAfter(record, { epoch: copy.epoch, atMs: millisOf(copy.capturedAt) });
   const notes = [
+    ...(replaced === undefined ? [] : [`before the ${replaced.verb}`]),
     ...(failover === 'manual' ? [] : [`failover ${failover}`]),
     ...(copy?.verified === false ? ['not verified'] : []),
     ...(record?.copyFailure === undefined ? [] : ['failing']),

@@ -160,6 +160,7 @@ export class BackupRestoreCommand extends ClientCommand {
       return;
     }
     await watch.services([volume]);
+    await watch.requireSameData(volume);
     // The leader runs `after_restore` whenever the first task has started.
     if (volume.usedBy.length === 0 || !volume.settings?.backup?.afterRestore.length) return;
     const hook = `the after_restore command of volume ${volume.name}`;
@@ -177,5 +178,6 @@ export class BackupRestoreCommand extends ClientCommand {
         `the data was restored, but ${hook} failed: ${state.hookError}. Run it again with "skein backup after-restore ${volume.name}"`,
       );
     });
+    await watch.requireSameData(volume);
   }
 }

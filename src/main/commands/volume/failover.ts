@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { millisOf } from '../../../shared/model/time.ts';
+import { undoWarning } from '../../../shared/model/volume-moves.ts';
 import {
   type FailOverVolumeResponse,
   type NamedVolume,
@@ -14,7 +15,7 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
-import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 
@@ -55,7 +56,8 @@ export class VolumeFailoverCommand extends ClientCommand {
         flags.to === undefined ? '' : (await findLiveNode(cluster.control, flags.to)).id;
       const request = { id: volume.id, nodeId };
       const plan = await cluster.volumes.FailOver({ ...request, dryRun: true });
-      const loss = lossText(volume, plan, Date.now());
+      const warnings = undoWarnings(volume, await listVolumes(cluster), plan);
+      const loss = [lossText(volume, plan, Date.now()), ...warnings].join(' ');
       const isJson = flags.format === 'json';
       if (flags['dry-run']) return this.print(isJson ? planJson(plan) : loss);
       if (flags.yes) this.terminal.err(`${loss}\n`);
@@ -90,6 +92,17 @@ const planJson = (plan: FailOverVolumeResponse): string =>
     volumesWithoutCopy: plan.uncopiedNames,
     unverified: plan.unverified,
   });
+
+const undoWarnings = (
+  { hostname }: NamedVolume,
+  volumes: readonly NamedVolume[],
+  { names, source }: FailOverVolumeResponse,
+): readonly string[] =>
+  volumes
+    .filter((each) => each.hostname === hostname && names.includes(each.name))
+    .map(({ record }) => (record === undefined ? '' : undoWarning(record, source?.nodeId)))
+    .filter((warning) => warning !== '')
+    .map((warning) => `${warning}.`);
 
 function lossText(
   { hostname, status }: NamedVolume,

@@ -1,6 +1,11 @@
 /** Where a task's volumes let it run, and why it waits if they let it run nowhere (VOL1, VOL4). */
 import { constraintTest } from '../../../shared/model/constraints.ts';
-import { fallbacksOf, isHalted, operationText } from '../../../shared/model/volume-moves.ts';
+import {
+  fallbacksOf,
+  isHalted,
+  operationText,
+  undoWarning,
+} from '../../../shared/model/volume-moves.ts';
 import { doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -97,7 +102,8 @@ function failoverHint(view: View, record: VolumeRecord): string {
   if (after !== undefined)
     return `. It fails over to its copy once the node has been silent for ${durationText(after)}`;
   const at = secondText(copy.atMs);
-  return `. To use its copy of ${at} on node ${copy.place.hostname}: skein volume failover ${record.name}`;
+  const warning = undoWarning(record);
+  return `${warning && `. ${warning}`}. To use its copy of ${at} on node ${copy.place.hostname}: skein volume failover ${record.name}`;
 }
 
 const hostnameOf = (view: View, { home }: Homed): string =>
