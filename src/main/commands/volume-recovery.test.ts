@@ -1,6 +1,7 @@
 /** `backup restore` for the volumes of one task, `volume confirm` and `volume revert`. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { incompleteBackupText } from '../../shared/model/backups.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { ListBackupsResponse } from '../../shared/wire/gen/backups.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
@@ -113,6 +114,14 @@ describe('commands for recovery', () => {
         restoreUntil({ epoch: 3, setAside: [data] }),
         /has replaced the data of volume data/,
       );
+  });
+
+  test('a restore warns about the incomplete snapshot of the last failed backup', async () => {
+    assert.match(
+      (await restoreUntil({}, incompleteBackupText('b1'))).stderr,
+      /b1 of volume data lacks files/,
+    );
+    assert.equal((await restoreUntil({}, incompleteBackupText('b2'))).stderr, '');
   });
 
   test('[VMOV9] ls and failover say that a copy is from before a restore or revert', async () => {

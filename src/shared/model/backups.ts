@@ -133,3 +133,7 @@ export const SKIPPED_HOOKS =
   'was made without its before and after commands, because no task was running. A dump in it may be old';
 
 export const DEFAULT_DRILL_TIMEOUT_MS = 600_000;
+
+/** Part of a backup's error, in which a restore looks for it. */
+export const incompleteBackupText = (id: string): string =>
+  `backup ${id} is incomplete and could not be removed`;

@@ -84,6 +84,8 @@ export const isUnreadSnapshot = (text: string): boolean =>
 const ABSENT =
   /repository does not exist|unable to open config file.*(?:no such file or directory|(?:key|bucket) does not exist)/i;
 
+const DAMAGED = /Error loading snapshot ([\da-f]+): .*invalid data returned/;
+
 /** The error for a run that has failed with these messages. */
 export function errorOf(exit: number | string, messages: readonly string[]): ResticError {
   const find = (pattern: RegExp): string | undefined => messages.find((each) => pattern.test(each));
@@ -93,6 +95,11 @@ export function errorOf(exit: number | string, messages: readonly string[]): Res
   if (find(ABSENT)) return new ResticError('no-repository', 'the repository does not exist');
   const lock = find(/repository is already locked/)?.replace(/^.*?(?=repository is)/, '');
   if (lock !== undefined) return new ResticError('locked', printable(`the ${lock}`));
+  const damaged = messages.map((each) => DAMAGED.exec(each)?.[1]).find((id) => id !== undefined);
+  if (damaged !== undefined) {
+    const text = `backup ${damaged} is damaged, which stops new backups; move its file snapshots/${damaged}* out of the target`;
+    return new ResticError('other', printable(text));
+  }
   const fatal = find(/^Fatal: /);
   // These two only count the errors before them.
   const isSummary = /There were \d+ errors|repository contains errors/.test(fatal ?? '');

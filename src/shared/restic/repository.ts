@@ -1,6 +1,7 @@
 /** One restic repository, with restic 0.14 or newer. Secrets reach restic through its environment. */
 import { runByLines } from '../host/run.ts';
-import { isS3, shortBackupId, TARGET_ID_FILE } from '../model/backups.ts';
+import { whyOf } from '../kit/why.ts';
+import { incompleteBackupText, isS3, shortBackupId, TARGET_ID_FILE } from '../model/backups.ts';
 import { notInstalled, restoresHoles, versionIn, versionProblem } from '../model/programs.ts';
 import { splitCredentials } from '../model/s3-options.ts';
 import type { BackupRepository } from '../wire/gen/backups.ts';
@@ -220,8 +221,15 @@ export class Repository {
       ? await unread.firstLoss((command) => this.#lines(command, cwd, SHORT))
       : (errors[0] ?? 'it names no file');
     if (cause === undefined) return summary;
-    await this.remove(summary.id);
-    throw new ResticError('other', printable(`restic cannot read every file: ${cause}`));
+    const text = `restic cannot read every file: ${cause}`;
+    await this.remove(summary.id).catch((error: unknown) => {
+      this.#signal.throwIfAborted();
+      throw new ResticError(
+        'other',
+        printable(`${incompleteBackupText(summary.id)} (${whyOf(error)}); ${text}`),
+      );
+    });
+    throw new ResticError('other', printable(text));
   }
 
   async remove(id: string): Promise<void> {

@@ -1,7 +1,7 @@
 /** Chooses the backups that `skein backup restore` restores. */
 import { POLL_MS } from '../../../shared/client/changes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { shortBackupId } from '../../../shared/model/backups.ts';
+import { incompleteBackupText, shortBackupId } from '../../../shared/model/backups.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupSelector, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
@@ -84,6 +84,18 @@ export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: n
       : '';
   return `Volume ${name} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;
 }
+
+/** A target that refuses deletions still lists the snapshot of a failed backup. */
+export const incompleteWarnings = (planned: readonly PlannedRestore[]): string[] =>
+  planned
+    .filter(
+      ({ backup, volume }) =>
+        volume?.backupError.includes(incompleteBackupText(backup.id)) === true,
+    )
+    .map(
+      ({ backup, name }) =>
+        `Warning: backup ${backup.id} of volume ${name} lacks files that could not be read; choose another with --id`,
+    );
 
 /** What `after_restore` writes to a volume that is not restored, such as a database beside its dump, replaces data for which no copy is kept. */
 export function hookWarnings(

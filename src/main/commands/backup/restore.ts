@@ -9,6 +9,7 @@ import {
   chooseBackup,
   consequenceOf,
   hookWarnings,
+  incompleteWarnings,
   type PlannedRestore,
 } from '../../cli/backup/plan.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
@@ -126,6 +127,7 @@ export class BackupRestoreCommand extends ClientCommand {
       .filter(({ volume }) => volume !== undefined)
       .map((restore) => consequenceOf(restore, cluster.clock.nowMs()));
     if (consequences.length > 0) {
+      for (const line of incompleteWarnings(planned)) this.terminal.err(`${line}\n`);
       for (const line of hookWarnings(planned, await listVolumes(cluster)))
         this.terminal.err(`${line}\n`);
       const text = [...consequences, 'The tasks will not see any later changes.'].join(' ');

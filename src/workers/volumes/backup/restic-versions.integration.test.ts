@@ -82,6 +82,22 @@ test('[BAK17] a refused removal fails although restic exits with 0', async (t) =
   await assert.rejects(repository.remove('1234'), /unable to remove/);
 });
 
+test('an incomplete snapshot that cannot be removed is named', async (t) => {
+  const { standIn, backUp, repository } = site(t);
+  standIn(`${failing('_data/kept')}; ${INCOMPLETE}`);
+  t.mock.method(repository, 'remove', () => Promise.reject(new Error('refused')));
+  await assert.rejects(backUp(false), /backup 12345678 is incomplete .*refused.*_data\/kept/);
+});
+
+test('[BAK23] a backup that a damaged snapshot stops names the file to move', async (t) => {
+  const { standIn, backUp, sh } = site(t);
+  standIn(`echo 'Error loading snapshot 12ab: load <snapshot/12ab>:' $(cat cause) >&2; exit 1`);
+  sh('echo invalid data returned >cause');
+  await assert.rejects(backUp(false), /move its file snapshots\/12ab\* out/);
+  sh('echo connection refused >cause');
+  await assert.rejects(backUp(false), /connection refused$/);
+});
+
 test('[BAK23] a skipped snapshot is an error, unless it was deleted meanwhile', async (t) => {
   const { standIn, repository, sh } = site(t);
   standIn(
