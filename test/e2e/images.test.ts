@@ -13,7 +13,8 @@ import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { tar } from '../../src/shared/host/docker/tar.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
-import { run } from '../support/run.ts';
+import { run, tryRun } from '../support/run.ts';
+import { skeinCommand } from '../support/skein-command.ts';
 import { blobOf, configOf, pushImage } from '../support/stored-images.ts';
 import { until } from '../support/until.ts';
 
@@ -103,7 +104,8 @@ test(
       prefix: readonly string[],
     ): Promise<string> => {
       const flags = [
-        '--publish-addr=none',
+        // Volumes move through the mesh port.
+        ...(name.startsWith('beside-c') ? [] : ['--publish-addr=none']),
         '--log-store=0',
         '--executor=docker',
         `--engine-addr=unix://${engine.socketPath}`,
@@ -195,6 +197,32 @@ test(
         );
         await Promise.all(pulls);
         assert.equal(loads(), 0);
+      },
+    );
+
+    await t.test(
+      '[IMG5] a volume moves to a node that lacks the stored image of its task',
+      async () => {
+        const skein = async (line: string): Promise<void> => {
+          const socket = `SKEIN_SOCKET=${lab.controlSocket}`;
+          const { code, stderr } = await tryRun(
+            'env',
+            socket,
+            ...skeinCommand(),
+            ...line.split(' '),
+          );
+          assert.equal(code, 0, stderr);
+        };
+        const { reference, text } = await push();
+        await skein('node update --label-add=data=1 beside-classic');
+        await skein(
+          `service create --name=db --constraint=node.labels.data==1 --mount=src=data,dst=/data --stop-signal=SIGKILL ${reference} /busybox sleep 1000`,
+        );
+        await skein('exec db -- /busybox cp /text /data');
+        await skein('node update --label-add=data=1 beside-containerd');
+        await skein('volume move data beside-containerd');
+        const id = await containerd.engine.docker('ps', '-q', '--filter=volume=data');
+        assert.equal(await containerd.engine.inside(id, '/busybox', 'cat', '/data/text'), text);
       },
     );
 

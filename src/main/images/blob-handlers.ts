@@ -79,7 +79,7 @@ export function imageBlobsHandlers(
 }
 
 export function taskImagesHandlers(
-  { store, confirmRead, nameOf }: ImagesContext,
+  { store, confirmRead, nameOf, tasksMovingTo }: ImagesContext,
   blobs: BlobStore,
   replicas: Replicas,
 ): Handlers<'TaskImages'> {
@@ -93,7 +93,7 @@ export function taskImagesHandlers(
     checkDigests([digest]);
     const find = (): T | undefined =>
       store
-        .view((view) => imagesOfNode(view, nodeId))
+        .view((view) => imagesOfNode(view, nodeId, tasksMovingTo(view, nodeId)))
         .flatMap(partsOf)
         .find((part) => part.digest === digest);
     // The node may have received its task before this manager has.

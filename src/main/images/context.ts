@@ -1,8 +1,10 @@
 /** What the image store uses of its manager. */
 import type { Env } from '../../shared/kit/env.ts';
+import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { Log } from '../log.ts';
 import type { Channel } from '../rpc/client.ts';
 import type { Store } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
 
 export type ImagesContext = {
   readonly store: Pick<Store, 'view' | 'watch' | 'update'>;
@@ -19,6 +21,7 @@ export type ImagesContext = {
   readonly requireSupport: () => Promise<void>;
   /** On the leader: whether a node's companion serves images. Undefined if none is connected. */
   readonly companionServes: (nodeId: string) => boolean | undefined;
+  readonly tasksMovingTo: (view: View, nodeId: string) => readonly Task[];
   readonly env: Env;
   readonly log: Log;
 };

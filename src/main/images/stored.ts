@@ -8,6 +8,7 @@ import {
   storedImageReference,
 } from '../../shared/model/stored-images.ts';
 import { ImageRecord } from '../../shared/wire/gen/images.ts';
+import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import { RecordKind } from '../store/record-kind.ts';
@@ -59,10 +60,14 @@ export function imageUsers(view: View): ReadonlyMap<string, ReadonlySet<string>>
   return users;
 }
 
-/** The stored images of a node's live tasks. */
-export function imagesOfNode(view: View, nodeId: string): ImageRecord[] {
+/** The stored images of a node's live tasks, and of the `coming` ones. */
+export function imagesOfNode(
+  view: View,
+  nodeId: string,
+  coming: readonly Task[] = [],
+): ImageRecord[] {
   const rows = view.tasks.byNode(nodeId).filter(isLive);
-  const specs = new Set(rows.map((row) => row.shared().spec));
+  const specs = new Set([...rows.map((row) => row.shared()), ...coming].map(({ spec }) => spec));
   const digests = new Set([...specs].flatMap((spec) => storedImageOf(spec)?.digest ?? []));
   return [...digests].flatMap((digest) => IMAGES.find(view, digest)[0]?.value ?? []);
 }

@@ -24,6 +24,7 @@ import { Dispatcher } from '../dispatcher/dispatcher.ts';
 import type { History } from '../events/history/history.ts';
 import { EventsService } from '../events/service.ts';
 import { GossipSeed } from '../engines/gossip/seed.ts';
+import { tasksMovingTo } from '../volumes/moves/jobs.ts';
 import { ImagesComponent } from '../images/component.ts';
 import type { Component } from '../kit/components.ts';
 import { REAL_TURNS } from '../kit/turns.ts';
@@ -431,6 +432,7 @@ export class ManagerComponents {
       nameOf: (nodeId) => managers.nameOf(nodeId),
       requireSupport: () => gate.require([{ feature: 'images', of: 'managers' }]),
       companionServes: (nodeId) => this.#companions?.servesImages(nodeId),
+      tasksMovingTo,
       env: clusterEnv,
     });
   }

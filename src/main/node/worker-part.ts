@@ -453,6 +453,7 @@ export class WorkerPart implements Component {
       transferSocket: this.#transferSocket ?? '',
       markersDir: join(this.#directory, 'volumes'),
       hostRoot: '/',
+      imageEndpoint: async () => (await this.#loadImageEndpoint()).address(),
       leases: this.leases,
       identity: () => security.identity,
       meshPort: async () => (await this.mesh?.thread.port()) ?? 0,

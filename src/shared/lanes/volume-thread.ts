@@ -34,6 +34,8 @@ export type VolumeThreadCalls = {
 export type VolumeMainCalls = {
   /** The node `caller` asks this standby to renew a lease. */
   grant(request: LeaseRequest & { readonly caller: string }): boolean;
+  /** The address at which this node serves the cluster's stored images. Fails with ABORTED. */
+  imageEndpoint(): string;
 };
 
 export type ToVolumeThread =

@@ -72,6 +72,7 @@ export class VolumeHost {
       directory,
       log,
     };
+    const endpoint = (): Promise<string> => this.#main.call('imageEndpoint', undefined);
     const work = new JobWork({
       engine,
       markersDir,
@@ -80,7 +81,7 @@ export class VolumeHost {
       server: this.#server,
       identity: () => this.#identity ?? fail('the node has no certificate'),
       restore: async (...order) => (await this.#backups()).restore(this.#tools, ...order),
-      pull: (task, signal) => pullImage({ docker, log }, task, signal),
+      pull: (task, signal) => pullImage({ docker, endpoint, log }, task, signal),
     });
     this.#jobs = new Jobs({
       run: (running) => work.run(running),

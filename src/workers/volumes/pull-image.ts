@@ -4,12 +4,19 @@ import type { Task } from '../../shared/wire/gen/objects.ts';
 import { Cancellation } from '../../shared/host/tasks/cancellation.ts';
 import { EngineImages, imageReference } from '../../shared/host/docker/images.ts';
 import { callOptional } from '../../shared/host/docker/calls.ts';
+import type { AskForImageEndpoint } from '../../shared/host/docker/stored-images.ts';
 import { checkBindMounts } from './check-mounts.ts';
 import type { VolumeLog } from './tools.ts';
 
+type PullParts = {
+  readonly docker: Docker;
+  readonly endpoint: AskForImageEndpoint;
+  readonly log: VolumeLog;
+};
+
 /** @throws if the engine then lacks the image, or the source of a bind mount */
 export async function pullImage(
-  { docker, log }: { readonly docker: Docker; readonly log: VolumeLog },
+  { docker, endpoint, log }: PullParts,
   task: Task,
   signal: AbortSignal,
 ): Promise<void> {
@@ -19,6 +26,7 @@ export async function pullImage(
     info: (fields, text) => log('info', text, fields),
     warn: (fields, text) => log('warn', text, fields),
   });
+  images.endpoint = endpoint;
   const cancellation = new Cancellation();
   signal.throwIfAborted();
   signal.addEventListener('abort', () => cancellation.cancel(), { once: true });

@@ -62,6 +62,7 @@ export class Membership {
       log,
     ));
     const volumes = (this.#volumes = new VolumeWork({
+      imageEndpoint: () => Promise.resolve(IMAGE_STORE.domain),
       engineSocket,
       directory,
       transferSocket,

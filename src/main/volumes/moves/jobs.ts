@@ -187,6 +187,18 @@ function comingTasks(view: View, volumes: readonly Volume[]): readonly Task[] {
   return [...new Map(tasks).values()];
 }
 
+/** The tasks whose volumes are moving to this node, which pulls their images first. */
+export const tasksMovingTo = (view: View, nodeId: string): readonly Task[] =>
+  comingTasks(
+    view,
+    volumeRecords
+      .all(view)
+      .filter(
+        ({ value: { operation } }) =>
+          operation?.kind === MOVE && operation.target?.nodeId === nodeId,
+      ),
+  );
+
 function copyJobs(view: View, copied: readonly Volume[]): readonly NodeJob[] {
   return [...Map.groupBy(copied, ({ value }) => value.copyRun?.id).values()].flatMap((members) => {
     const run = members[0]?.value.copyRun;

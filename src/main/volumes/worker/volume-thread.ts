@@ -1,7 +1,7 @@
 /** The main side of the volumes thread, which starts with the node's first job, backup or lease. */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { Caller, Responder, threadStopped } from '../../../shared/lanes/calls.ts';
+import { abortedWith, Caller, Responder, threadStopped } from '../../../shared/lanes/calls.ts';
 import { identityMessage, type ThreadCredentials } from '../../../shared/lanes/common.ts';
 import {
   type FromVolumeThread,
@@ -31,6 +31,7 @@ const CRASHES_MAX = 3;
 export type VolumeThreadOptions = {
   readonly data: VolumeThreadData;
   readonly identity: () => ThreadCredentials;
+  readonly imageEndpoint: () => Promise<string>;
   readonly onStatuses: () => void;
   /** Undefined on a node that keeps no leases. */
   readonly grant?: ((caller: string, request: LeaseRequest) => Promise<boolean>) | undefined;
@@ -138,9 +139,14 @@ export class VolumeThread {
         lane.send(identityMessage(this.#options.identity()));
         lane.send(this.#jobsMessage());
         if (this.#servesLeases) lane.send({ t: 'leases' });
-        this.#responder = new Responder<VolumeMainCalls>(lane, {
-          grant: ({ caller, ...request }) => this.#options.grant?.(caller, request) ?? false,
-        });
+        this.#responder = new Responder<VolumeMainCalls>(
+          lane,
+          {
+            grant: ({ caller, ...request }) => this.#options.grant?.(caller, request) ?? false,
+            imageEndpoint: this.#options.imageEndpoint,
+          },
+          { failureOf: abortedWith },
+        );
       },
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
       onEnd: () => this.#onEnd(),

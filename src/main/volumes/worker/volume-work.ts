@@ -40,6 +40,7 @@ export type VolumeWorkOptions = {
   readonly markersDir: string | undefined;
   readonly hostRoot: string;
   readonly identity: () => ThreadCredentials;
+  readonly imageEndpoint: () => Promise<string>;
   /** 0 if the node has no mesh port. */
   readonly meshPort: () => Promise<number>;
   /** Undefined in a companion. */
@@ -65,6 +66,7 @@ export class VolumeWork {
     this.thread = new VolumeThread({
       data: { engineSocket, directory, transferSocket, markersDir, hostRoot },
       identity,
+      imageEndpoint: options.imageEndpoint,
       grant: options.leases?.grant.bind(options.leases),
       onStatuses: () => this.#onChange(),
       log,
