@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
+import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
+import { Node } from '../../shared/wire/gen/objects.ts';
 import {
   SetAsideDataReason,
   VolumeMode,
@@ -231,6 +233,37 @@ describe('commands for moves and copies', () => {
     assert.deepEqual(discarded(), ['old']);
     await run('volume:rm', ['--yes', 'kept']);
     assert.deepEqual(discarded(), ['c1', 'due', 'old']);
+  });
+
+  test('[VAPI7] set-aside data follows a host that has joined again, and node rm names what it forgets', async () => {
+    const description = { hostname: 'h', engine: { plugins: [{ type: HOST_PLUGIN, name: 'e' }] } };
+    await socket.store.update((tx) => {
+      for (const id of ['old', 'new']) tx.nodes.create(Node.create({ id, description }));
+      volumeDiscards.create(tx, 'd', {
+        nodeId: 'old',
+        recordId: 'kept',
+        name: 'kept',
+        directory: 'd',
+        round: 0,
+      });
+    });
+    const place = { nodeId: 'old', hostname: 'h' };
+    const setAside = [
+      { place, directory: 'a' },
+      { place, directory: 'b', pending: true },
+    ];
+    await addRecord('kept', { setAside, standbys: [{ ...COPY, place }] });
+    assert.match((await run('node:rm', ['--force', 'old'])).stderr, /there: kept.skein-c1$/m);
+    assert.deepEqual(
+      recordOf('kept').setAside.map((data) => data.place?.nodeId),
+      ['new', 'old'],
+    );
+    assert.deepEqual(recordOf('kept').home, UP);
+    assert.equal(
+      socket.store.view((view) => volumeDiscards.get(view, 'd')?.value.nodeId),
+      'new',
+    );
+    assert.match((await run('node:rm', ['--force', 'new'])).stderr, /there: kept.skein-a$/m);
   });
 
   test('[VAPI7] a node that is down may be removed once its volumes have copies elsewhere', async () => {

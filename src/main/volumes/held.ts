@@ -1,12 +1,16 @@
 /** The volumes whose data the cluster loses together with a node (VAPI7). */
 import { completeCopiesOf } from '../../shared/model/volume-moves.ts';
 import { isSticky } from '../../shared/model/volumes.ts';
-import { type VolumeRecord, VolumeRecordState } from '../../shared/wire/gen/volume_records.ts';
+import {
+  type SetAsideData,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { nodesOfMachine } from './machines.ts';
 import { isUp } from './moves/wishes.ts';
-import { placeOf, volumeRecords } from './stored.ts';
+import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 
 const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boolean =>
   completeCopiesOf(record).some(
@@ -44,8 +48,17 @@ export function heldText(names: readonly string[]): string {
 export function handOverRecords(tx: Transaction, nodeId: string): void {
   const heir = nodesOfMachine(tx, nodeId).find(({ id }) => id !== nodeId);
   if (heir === undefined) return;
+  const place = placeOf(heir);
+  // Pending data still has the volume's name, under which the heir may now have the live data.
+  const isInherited = (data: SetAsideData): boolean =>
+    data.place?.nodeId === nodeId && !data.pending;
   for (const { id, value } of volumeRecords.all(tx)) {
-    if (value.home?.nodeId === nodeId)
-      volumeRecords.update(tx, id, { ...value, home: placeOf(heir) });
+    const isHome = value.home?.nodeId === nodeId;
+    if (!isHome && !value.setAside.some(isInherited)) continue;
+    const setAside = value.setAside.map((data) => (isInherited(data) ? { ...data, place } : data));
+    volumeRecords.update(tx, id, { ...value, home: isHome ? place : value.home, setAside });
+  }
+  for (const { id, value } of volumeDiscards.all(tx)) {
+    if (value.nodeId === nodeId) volumeDiscards.update(tx, id, { ...value, nodeId: heir.id });
   }
 }

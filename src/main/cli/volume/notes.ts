@@ -1,7 +1,7 @@
 /** Warnings and hints about volumes, for the commands that list and drain (VAPI14). */
 import { operationText } from '../../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
-import { isSticky, modeName } from '../../../shared/model/volumes.ts';
+import { directoryVolumeName, isSticky, modeName } from '../../../shared/model/volumes.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -11,6 +11,7 @@ import {
   boundServices,
   type Warning,
 } from '../../../shared/client/deploy/volume-warnings.ts';
+import { unlessGone } from '../../../shared/client/deploy/warnings.ts';
 import { warningsOf } from '../present/plan.ts';
 import { failedOverText, recentFailoverOf } from '../../../shared/model/volume-failover.ts';
 
@@ -53,6 +54,46 @@ export function workNotes({
       : []),
     ...(failover ? [`volume ${name} ${failedOverText(failover)}`] : []),
   ];
+}
+
+/** The engine volumes of standby copies and of data that was set aside, each with its node. */
+const keptVolumes = (
+  volumes: readonly NamedVolume[],
+): { name: string; nodeId: string | undefined }[] =>
+  volumes.flatMap(({ name, record }) => {
+    const { standbys = [], setAside = [] } = record ?? {};
+    const spares = standbys.map(({ place, spareDirectory }) => ({
+      place,
+      directory: spareDirectory,
+    }));
+    return [...standbys, ...spares, ...setAside.filter(({ pending }) => !pending)]
+      .filter(({ directory }) => directory !== '')
+      .map(({ place, directory }) => ({
+        name: directoryVolumeName(name, directory),
+        nodeId: place?.nodeId,
+      }));
+  });
+
+/** After a node's removal: its data that no other node has inherited. */
+export async function forgottenNotes(
+  cluster: Cluster,
+  before: readonly NamedVolume[],
+  node: { readonly id: string; readonly name: string },
+): Promise<string> {
+  const names = new Set(
+    keptVolumes(before).flatMap(({ name, nodeId }) => (nodeId === node.id ? name : [])),
+  );
+  if (names.size === 0) return '';
+  const lookUp = async (): Promise<string[]> => {
+    for (const { name, nodeId } of keptVolumes(await allVolumes(cluster)))
+      if (nodeId !== node.id) names.delete(name);
+    if (names.size === 0) return [];
+    return [
+      `Skein no longer tracks the standby copies and set-aside data on ${node.name}. ` +
+        `They stay on that host until you run "docker volume rm" there: ${[...names].join(', ')}`,
+    ];
+  };
+  return warningsOf(await unlessGone('volumes', lookUp()));
 }
 
 /** What draining this node does to the services whose data only it has. */

@@ -7,6 +7,8 @@ import { skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { withdrawBeforeRemoval } from '../../cli/dns/wait.ts';
+import { forgottenNotes } from '../../cli/volume/notes.ts';
+import { allVolumes } from '../../../shared/client/deploy/volume-warnings.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 
 export class NodeRmCommand extends RemovalCommand {
@@ -32,6 +34,7 @@ export class NodeRmCommand extends RemovalCommand {
     const isRemovable =
       node.managerStatus === undefined && (force || node.status.state === NodeStatusState.DOWN);
     const warnings = isRemovable ? await withdrawBeforeRemoval(cluster, id) : '';
+    const volumes = isRemovable ? await allVolumes(cluster) : [];
     await control.RemoveNode({ nodeId: id, force }).catch((error: unknown) => {
       if (!hasCode(error, Code.FAILED_PRECONDITION)) throw error;
       // These are SwarmKit's texts, which have only the ID and no next step.
@@ -50,5 +53,6 @@ export class NodeRmCommand extends RemovalCommand {
     });
     const { socket } = await this.selection();
     this.terminal.err(warnings + (await recordHosts(socket, [{ node, role: 'removed' }])));
+    this.terminal.err(await forgottenNotes(cluster, volumes, { id, name }));
   }
 }
