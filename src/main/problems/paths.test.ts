@@ -38,6 +38,11 @@ async function setUp() {
   });
   return {
     report: (id: string, ...paths: SilentPath[]) => reports.set(id, paths, context.nowMs()),
+    rejoin: (id: string) =>
+      lab.write((tx) => {
+        const { description } = tx.nodes.get(id) ?? assert.fail();
+        tx.nodes.create(Node.create({ id: 'new', description, status: { state: READY } }));
+      }),
     silentHosts: () => [...context.store.view((view) => reports.silentHosts(view))],
     setStatus: (id: string, state: NodeStatusState, message = '') =>
       lab.write((tx) =>
@@ -82,6 +87,14 @@ test('[PEER6] a path from or to a node that is down or restarts is no problem of
   assert.deepEqual(await after(2000), []);
   await setStatus('a', DOWN);
   assert.deepEqual(await after(20_000), []);
+});
+
+test('[PEER6] the old node of a host that has joined again is named as such', async () => {
+  const { report, after, setStatus, rejoin } = await setUp();
+  await setStatus('c', NodeStatusState.UNKNOWN);
+  await rejoin('c');
+  report('new', MESH);
+  assert.match((await after(7000)).join(), /^c: its host has joined again/);
 });
 
 test('[HBT11] a host counts as silent only if two ready nodes say so', async () => {

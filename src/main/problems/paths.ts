@@ -7,7 +7,9 @@ import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import type { BrokenPath } from '../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
+import { nodesOfMachine } from '../volumes/machines.ts';
 import { ask } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import { isDown } from './nodes.ts';
@@ -53,6 +55,13 @@ function byLikelyCause(paths: readonly BrokenPath[]): ReadonlyMap<string, readon
   );
 }
 
+/** Whether the node's host is now in the cluster under another ID, as after a restore. */
+const hasRejoined = (node: Node, view: View): boolean =>
+  node.status.state !== NodeStatusState.READY &&
+  nodesOfMachine(view, node.id).some(
+    (other) => other.status.state === NodeStatusState.READY && nodeName(other) === nodeName(node),
+  );
+
 function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: number): Found {
   const sentence = ({ toNodeId, path }: BrokenPath, others: string): string => {
     const port = `${path?.isTunnel === true ? 'UDP' : 'TCP'} port ${path?.port}`;
@@ -77,6 +86,10 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
       `${parts.toSorted().join('; ')}. Such requests go to other replicas, and fail if there ` +
       `is none; check this host, and the firewalls and the network between the hosts. A sender behind NAT may need --mesh-allow (docs/networks.md)${probes}`,
     command: skeinCommand('doctor'),
+    ...(hasRejoined(node, view) && {
+      reason: 'its host has joined again as another node; remove this old node once it is down',
+      command: skeinCommand('node', 'rm', node.id),
+    }),
   };
 }
 
