@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { apply } from '../../shared/client/deploy/apply.ts';
 import { planDeploy } from '../../shared/client/deploy/plan.ts';
-import { protectionCheck } from '../../shared/client/deploy/protection.ts';
+import { protectionCheck, rollbackWarnings } from '../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
 import { routeWarnings } from '../../shared/client/deploy/route-warnings.ts';
 import { warningText } from '../../shared/client/deploy/volume-warnings.ts';
@@ -298,3 +298,11 @@ clusterTest(
     assert.equal(await said('x.s.a.test', '*.s.a.test,dns=managed', 'xs.a.test'), '');
   },
 );
+
+test('a rollback warns if a host that stays routed loses its managed DNS records', () => {
+  const { services } = stackOf({ web: routed('a.test,dns=managed') });
+  const said = (route: string) =>
+    rollbackWarnings(services, stackOf({ web: routed(route) }).services).join();
+  assert.match(said('a.test'), /^route a.test loses dns=managed/);
+  assert.deepEqual([said('a.test,dns=managed'), said('b.test')], ['', '']);
+});

@@ -3,7 +3,7 @@ import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.t
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { protectionCheck, reopenedWarnings } from '../../../shared/client/deploy/protection.ts';
+import { protectionCheck, rollbackWarnings } from '../../../shared/client/deploy/protection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { progressOn } from '../../cli/progress.ts';
@@ -28,7 +28,7 @@ export class ServiceRollbackCommand extends ClientCommand {
       const checkProtection = await protectionCheck(cluster, [previousSpec ?? spec]);
       await control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec, rollback });
       this.print(id);
-      this.terminal.err(warningsOf(reopenedWarnings([spec], [previousSpec ?? spec])));
+      this.terminal.err(warningsOf(rollbackWarnings([spec], [previousSpec ?? spec])));
       if (flags.detach) return;
       const waited = { id, name: spec.annotations.name, acceptsRollback: true };
       const progress = progressOn(this.terminal, flags.quiet);

@@ -23,7 +23,7 @@ import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/wait.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import {
   protectionCheck,
-  reopenedWarnings,
+  rollbackWarnings,
   undoneWarnings,
 } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
@@ -91,7 +91,7 @@ export class ServiceUpdateCommand extends ClientCommand {
         rollback: flags.rollback ? PREVIOUS : NONE,
       });
       this.print(id);
-      if (flags.rollback) warn(warningsOf(reopenedWarnings([service.spec], [next])));
+      if (flags.rollback) warn(warningsOf(rollbackWarnings([service.spec], [next])));
       const warnings = deployWarnings(cluster, { services: [spec] });
       this.terminal.err(warningsOf(await warnings.ofRoutes()));
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {

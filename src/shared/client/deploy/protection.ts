@@ -46,7 +46,7 @@ const restrictedRoutes = (before: readonly Route[], after: readonly Route[]): Ro
   });
 
 /** A rollback restores old passwords and allow lists along with the code. */
-export const reopenedWarnings = (
+const reopenedWarnings = (
   current: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
 ): string[] =>
@@ -54,6 +54,25 @@ export const reopenedWarnings = (
     new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
     (name) => `route ${name} returns to its earlier auth and allow, which may admit more clients`,
   );
+
+/** What a user's rollback undoes in the routes. */
+export function rollbackWarnings(
+  current: readonly ServiceSpec[],
+  restored: readonly ServiceSpec[],
+): string[] {
+  const managed = (specs: readonly ServiceSpec[]): Set<string> =>
+    new Set(routesIn(specs).flatMap(({ host, dns }) => (dns === 'managed' ? host : [])));
+  const routed = new Set(routesIn(restored).map(({ host }) => host));
+  const unmanaged = managed(current).difference(managed(restored)).intersection(routed);
+  return [
+    ...reopenedWarnings(current, restored),
+    ...Array.from(
+      unmanaged,
+      (host) =>
+        `route ${host} loses dns=managed, so its DNS records may no longer follow the healthy nodes`,
+    ),
+  ];
+}
 
 /** After a failed rollout of the `sent` specs: the restrictions that an automatic rollback has undone (OPT15). */
 export async function undoneWarnings(
