@@ -113,6 +113,11 @@ test(
       await lab.startWorkerIn(prefix, name, ...flags);
       return (await lab.swarm.readyNode(name, TIMEOUT_MS)).id;
     };
+    const skein = async (line: string): Promise<void> => {
+      const socket = `SKEIN_SOCKET=${lab.controlSocket}`;
+      const { code, stderr } = await tryRun('env', socket, ...skeinCommand(), ...line.split(' '));
+      assert.equal(code, 0, stderr);
+    };
     const loads = (): number =>
       readFileSync(join(lab.folder(''), 'worker.log'), 'utf8').split('loading it instead').length -
       1;
@@ -203,16 +208,6 @@ test(
     await t.test(
       '[IMG5] a volume moves to a node that lacks the stored image of its task',
       async () => {
-        const skein = async (line: string): Promise<void> => {
-          const socket = `SKEIN_SOCKET=${lab.controlSocket}`;
-          const { code, stderr } = await tryRun(
-            'env',
-            socket,
-            ...skeinCommand(),
-            ...line.split(' '),
-          );
-          assert.equal(code, 0, stderr);
-        };
         const { reference, text } = await push();
         await skein('node update --label-add=data=1 beside-classic');
         await skein(

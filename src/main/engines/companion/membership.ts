@@ -51,7 +51,6 @@ export class Membership {
     const { engineSocket, listen, logStoreBytes, onRemove, log } = options;
     this.#log = log;
     const { recordsDirectory: directory, key, instance } = state;
-    const { randBelow } = realEnv;
     this.#identity = identity;
     const telemetry = new Telemetry({ directory, key, logStoreBytes, engineSocket, log });
     const transferSocket = transferSocketIn(directory);
@@ -87,7 +86,7 @@ export class Membership {
       identity: () => this.#identity,
       // Right after joining, the engine knows a manager only by its address.
       isManager: (id) => this.#managers.some(({ nodeId }) => nodeId === id || nodeId === ''),
-      randBelow,
+      randBelow: realEnv.randBelow,
       log,
     });
     const endpoint = this.#newImageEndpoint(log);
@@ -106,7 +105,7 @@ export class Membership {
         this.#isDuplicate = isDuplicate;
         this.#relink();
       },
-      randBelow,
+      randBelow: realEnv.randBelow,
       log,
     });
     this.#components = [
