@@ -121,7 +121,10 @@ describe('commands for recovery', () => {
       (await restoreUntil({}, incompleteBackupText('b1'))).stderr,
       /b1 of volume data lacks files/,
     );
-    assert.equal((await restoreUntil({}, incompleteBackupText('b2'))).stderr, '');
+    assert.match(
+      (await restoreUntil({}, incompleteBackupText('b2'))).stderr,
+      /^Volume data will go back to backup b1 of 1970.*\n$/,
+    );
   });
 
   test('[VMOV9] ls and failover say that a copy is from before a restore or revert', async () => {

@@ -131,6 +131,7 @@ export class BackupRestoreCommand extends ClientCommand {
       for (const line of hookWarnings(planned, await listVolumes(cluster)))
         this.terminal.err(`${line}\n`);
       const text = [...consequences, 'The tasks will not see any later changes.'].join(' ');
+      if (yes) this.terminal.err(`${text}\n`);
       await confirm({ yes }, text);
     }
     const restores = planned.map(({ backup, volume, name }) => ({

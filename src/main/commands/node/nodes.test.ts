@@ -79,7 +79,8 @@ describe('commands for nodes', () => {
     });
     await fails('node:retire', ['engine', '--yes'], /it is a Docker Engine.*docker swarm leave/);
     await fails('node:retire', ['lost', '--yes'], /host was not found.*--no-uninstall$/);
-    await run('node:retire', ['lost', '--yes', '--no-uninstall']);
+    const { stderr } = await run('node:retire', ['lost', '--yes', '--no-uninstall']);
+    assert.match(stderr, /DNS records that you manage/);
     await fails('node:inspect', ['lost'], /not found/);
   });
 });

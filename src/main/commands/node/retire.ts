@@ -77,7 +77,9 @@ export class NodeRetireCommand extends ClientCommand {
       const other = isOwn ? await otherManager(node, managers, locator) : undefined;
       if (node.managerStatus !== undefined) terminal.err(twoManagersWarning(managers.length));
       const retirement = { node, host, locator, force, deletesData, timeoutMs, terminal };
-      await confirm(flags, await consequenceOf(retirement));
+      const consequence = await consequenceOf(retirement);
+      if (flags.yes) terminal.err(`${consequence}\n`);
+      await confirm(flags, consequence);
 
       if (other !== undefined)
         await recordHosts(socket, [
