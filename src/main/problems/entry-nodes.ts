@@ -1,8 +1,8 @@
 /** What entry nodes report to the leader: listeners that cannot be opened or are overloaded, and routes that reach no task. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
-import { ANY_ROUTE, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import { ANY_ROUTE, LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
-import type { EdgeListener, EntryNode } from '../../shared/wire/gen/edge.ts';
+import type { EdgeListener, EdgeOutage, EntryNode } from '../../shared/wire/gen/edge.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
@@ -85,10 +85,7 @@ function outageProblems(view: View, nodes: readonly EntryNode[]): Found[] {
     return {
       ...aboutService(service),
       code: 'route-unreachable',
-      reason:
-        first.reason === TIMEOUTS_REASON
-          ? `requests on ${nodeName(node)} get 504, because ${TIMEOUTS_REASON} on port ${first.port}; check whether the program hangs or its container is paused`
-          : `requests on ${nodeName(node)} get 503, because no task accepts them on port ${first.port}: ${first.reason}; check that the program listens on that port and on all addresses, and that a Docker Engine node has its companion`,
+      reason: `requests on ${nodeName(node)} get ${outageText(first)}`,
       command: skeinCommand('route', 'ls'),
     };
   });
@@ -110,3 +107,11 @@ export const unreachableRoutes = (context: Context): ProblemSource => ({
     };
   },
 });
+
+function outageText({ port, reason }: EdgeOutage): string {
+  if (reason === TIMEOUTS_REASON)
+    return `504, because ${reason} on port ${port}; check whether the program hangs or its container is paused`;
+  if (reason === LOSSES_REASON)
+    return `502, because ${reason} on port ${port}; check the service's log`;
+  return `503, because no task accepts them on port ${port}: ${reason}; check that the program listens on that port and on all addresses, and that a Docker Engine node has its companion`;
+}

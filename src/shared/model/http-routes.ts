@@ -17,6 +17,8 @@ export const DEFAULT_PORT = 80;
 
 /** The reason that an entry node reports for a port whose tasks accept requests, and never respond. */
 export const TIMEOUTS_REASON = 'the tasks do not respond in time';
+/** The same for tasks that close the connection, or do not speak HTTP. */
+export const LOSSES_REASON = 'the tasks send no valid response';
 
 /** See route-fallbacks.ts. */
 export const isFallbackLabel = (key: string): boolean => /^com\.skein\.route\.\d+\.[ab]$/.test(key);

@@ -239,7 +239,8 @@ export class Exchange implements Receiver, IncomingEvents {
   #fail(failure: Failure, reason: string): void {
     if (this.#isOver) return;
     const response = ANSWERS[failure];
-    if (failure === 'timeout' && !this.#hasHead) this.#context.outages.timedOut(this.#request);
+    if ((failure === 'timeout' || failure === 'lost') && !this.#hasHead)
+      this.#context.outages.unanswered(this.#request, failure);
     if (failure !== 'invalid') {
       this.#client.trace.error = reason;
       this.#context.onFailure(this.#request.serviceId, response.status, reason);

@@ -4,7 +4,7 @@ import { TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/ca/testing/identities.ts';
-import { TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
 
 test('[EDG16] three timeouts in a row are an outage, until a task responds', async () => {
   await using edge = await TestEdge.start(await testCluster(), { route: { timeoutMs: 100 } });
@@ -19,5 +19,19 @@ test('[EDG16] three timeouts in a row are an outage, until a task responds', asy
   await hang();
   await until('the outage begins', TIMEOUT_MS, () => outages()?.[0]?.reason === TIMEOUTS_REASON);
   await respond();
+  await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
+});
+
+test('[EDG16] so are three requests whose connections the task closes', async () => {
+  await using edge = await TestEdge.start(await testCluster());
+  await edge.task(({ url, socket }, response) =>
+    url === '/closes' ? socket.destroy() : response.end(),
+  );
+  const client = edge.client('HTTP/2');
+  const outages = () => edge.received.findLast((message) => message.t === 'outages')?.outages;
+  for (let count = 0; count < 3; count += 1)
+    assert.equal((await client.fetch('/closes')).status, 502);
+  await until('the outage begins', TIMEOUT_MS, () => outages()?.[0]?.reason === LOSSES_REASON);
+  assert.equal((await client.fetch('/')).status, 200);
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });

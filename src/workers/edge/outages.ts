@@ -1,13 +1,14 @@
 /** The routed ports on which no task has answered a request lately, for `skein problems` (EDG16). */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
-import { TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
 import type { EdgeBackends, EdgeOutage } from '../../shared/wire/gen/edge.ts';
 
 /** Without requests, nothing shows that an outage has ended. */
 const FORGET_MS = 300_000;
 const MAX = { outages: 100, reason: 200 } as const;
-/** A single slow request is no outage. */
-const TIMEOUTS_MIN = 3;
+/** A single failed request is no outage. */
+const FAILURES_MIN = 3;
+const REASONS = { timeout: TIMEOUTS_REASON, lost: LOSSES_REASON } as const;
 
 type Entry = { readonly outage: EdgeOutage; readonly timer: NodeJS.Timeout };
 type Destination = Pick<EdgeOutage, 'serviceId' | 'port'>;
@@ -17,7 +18,7 @@ const keyOf = ({ serviceId, port }: Destination): string => `${serviceId}:${port
 export class Outages {
   readonly #entries = new Map<string, Entry>();
   /** Since each port's last response. */
-  readonly #timeouts = new Map<string, number>();
+  readonly #failures = new Map<string, number>();
   readonly #report: (outages: readonly EdgeOutage[]) => void;
 
   /** `report` gets all outages, whenever one begins or ends. */
@@ -35,10 +36,10 @@ export class Outages {
     this.#changed();
   }
 
-  timedOut(destination: Destination): void {
-    const count = (this.#timeouts.get(keyOf(destination)) ?? 0) + 1;
-    this.#timeouts.set(keyOf(destination), count);
-    if (count >= TIMEOUTS_MIN) this.begin(destination, TIMEOUTS_REASON);
+  unanswered(destination: Destination, failure: keyof typeof REASONS): void {
+    const count = (this.#failures.get(keyOf(destination)) ?? 0) + 1;
+    this.#failures.set(keyOf(destination), count);
+    if (count >= FAILURES_MIN) this.begin(destination, REASONS[failure]);
   }
 
   has(destination: Destination): boolean {
@@ -46,7 +47,7 @@ export class Outages {
   }
 
   end(destination: Destination): void {
-    if (this.#timeouts.size > 0) this.#timeouts.delete(keyOf(destination));
+    if (this.#failures.size > 0) this.#failures.delete(keyOf(destination));
     const known = this.#entries.size === 0 ? undefined : this.#entries.get(keyOf(destination));
     if (known === undefined) return;
     clearTimeout(known.timer);
@@ -56,7 +57,7 @@ export class Outages {
 
   keepOnly(routes: readonly Destination[]): void {
     const keys = new Set(routes.map(keyOf));
-    for (const key of this.#timeouts.keys()) if (!keys.has(key)) this.#timeouts.delete(key);
+    for (const key of this.#failures.keys()) if (!keys.has(key)) this.#failures.delete(key);
     for (const [key, { outage }] of this.#entries) if (!keys.has(key)) this.end(outage);
   }
 
