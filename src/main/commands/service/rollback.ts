@@ -4,6 +4,7 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { protectionCheck, rollbackWarnings } from '../../../shared/client/deploy/protection.ts';
+import { replacedVolumes } from '../../../shared/client/deploy/volumes.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { progressOn } from '../../cli/progress.ts';
@@ -29,6 +30,7 @@ export class ServiceRollbackCommand extends ClientCommand {
       await control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec, rollback });
       this.print(id);
       this.terminal.err(warningsOf(rollbackWarnings([spec], [previousSpec ?? spec])));
+      this.terminal.err(warningsOf(replacedVolumes(spec, previousSpec ?? spec)));
       if (flags.detach) return;
       const waited = { id, name: spec.annotations.name, acceptsRollback: true };
       const progress = progressOn(this.terminal, flags.quiet);

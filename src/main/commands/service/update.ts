@@ -26,6 +26,7 @@ import {
   rollbackWarnings,
   undoneWarnings,
 } from '../../../shared/client/deploy/protection.ts';
+import { replacedVolumes } from '../../../shared/client/deploy/volumes.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
@@ -92,6 +93,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       });
       this.print(id);
       if (flags.rollback) warn(warningsOf(rollbackWarnings([service.spec], [next])));
+      warn(warningsOf(replacedVolumes(service.spec, next)));
       const warnings = deployWarnings(cluster, { services: [spec] });
       this.terminal.err(warningsOf(await warnings.ofRoutes()));
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {

@@ -8,7 +8,9 @@ import { readStack } from '../../stack/in-memory.ts';
 import { Node, Task } from '../../wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
-import { planDeploy } from './plan.ts';
+import { plan, planDeploy } from './plan.ts';
+import { routeWarnings } from './route-warnings.ts';
+import { readState } from './state.ts';
 import type { DesiredStack } from './steps.ts';
 import { deployStack } from './testing/deploy.ts';
 
@@ -113,4 +115,64 @@ test("a first deploy warns of volumes that differ from Docker Compose's", () =>
       deployStack(cluster, stack(file, 'cal')),
       /belongs to stack Cal, whose name differs only in case/,
     );
+  }));
+
+test('a path that gets another volume says where its data stays', () =>
+  inCluster(async (cluster) => {
+    await deployStack(cluster, writer('db', '/srv/d:/d'));
+    assert.match(await warned(cluster, writer('db', 'd:/d')), /stays in .srv.d of its node/);
+    await deployStack(cluster, writer('db', 'd:/d'));
+    assert.equal(await warned(cluster, writer('db', 'd:/d', { image: 'pg:2' })), '');
+    assert.match(
+      await warned(cluster, writer('db', 'd:/d', {}, { name: 'other' })),
+      /gets volume other at .d. Its data stays in volume shop_d/,
+    );
+  }));
+
+const routed = (services: Record<string, unknown[]>): DesiredStack =>
+  stack({
+    services: Object.fromEntries(
+      Object.entries(services).map(([name, routes]) => [
+        name,
+        { image: 'a', 'x-skein': { routes } },
+      ]),
+    ),
+  });
+
+test('[OPT16] a protected path below a public one moves only during maintenance', () =>
+  inCluster(async (cluster) => {
+    const [site, admin] = ['a.test:80', 'a.test/admin:80,allow=::1'];
+    await deployStack(cluster, routed({ old: [admin] }));
+    await deployStack(cluster, routed({ admin: [admin] }));
+    await deployStack(cluster, routed({ web: [site], admin: [admin] }));
+    for (const desired of [
+      routed({ web: [site], renamed: [admin] }),
+      routed({ web: [site, admin], admin: [] }),
+    ]) {
+      await assert.rejects(deployStack(cluster, desired), /route maintenance a.test on/);
+      const state = { ...(await readState(cluster, desired)), maintenance: ['a.test'] };
+      assert.deepEqual(plan(desired, state, { prune: true }).refusals, []);
+    }
+    await deployStack(cluster, routed({ renamed: [site], admin: [admin] }));
+  }));
+
+test('routes that loop, or that lose their tokens, are named', () =>
+  inCluster(async (cluster) => {
+    const auth = { forward: 'http://web:9', headers: ['Authorization'] };
+    const { services } = routed({
+      web: [
+        { host: 'a.test', redirect: 'b.test' },
+        { host: 'b.test', redirect: 'a.test' },
+        { host: 'c.test', redirect: 'a.test' },
+        { host: 'ui.test', port: 80, auth },
+        'api.test:80',
+        'other.test:81',
+      ],
+    });
+    assert.deepEqual(await routeWarnings(cluster, services), [
+      {
+        note: "route api.test removes its clients' Authorization header, because another route to port 80 has it in auth.headers",
+      },
+      'routes a.test and b.test redirect to each other',
+    ]);
   }));

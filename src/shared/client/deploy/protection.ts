@@ -1,5 +1,5 @@
 /** Fails a command whose new `auth` or `allow` has not reached an entry node that may still serve the old routes (OPT14). */
-import { coversHost, labelledRoutes, routeName } from '../../model/http-routes.ts';
+import { routeName } from '../../model/http-routes.ts';
 import { isProtected } from '../../model/route-options.ts';
 import type { Route } from '../../model/route-syntax.ts';
 import { millisOf } from '../../model/time.ts';
@@ -10,6 +10,7 @@ import { absentEntryNodes } from '../absent-entry-nodes.ts';
 import type { Cluster } from '../cluster.ts';
 import { nodeName } from '../diagnosis.ts';
 import { ClientError } from '../errors.ts';
+import { admitsMore, match, routesIn } from './route-matching.ts';
 import { resuming } from './resume.ts';
 import type { Warning } from './volume-warnings.ts';
 import { unlessGone } from './warnings.ts';
@@ -19,24 +20,6 @@ const RECONNECT_MS = 15_000;
 const POLL_MS = 500;
 /** A node may have been cut off this long before it is declared down. */
 const UNNOTICED_MS = 60_000;
-
-const routesIn = (specs: readonly ServiceSpec[]): Route[] =>
-  specs.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
-
-/** The route that gets the requests for this host and path (EDG1). */
-const match = (routes: readonly Route[], { host, path }: Route): Route | undefined =>
-  routes
-    .filter((each) => coversHost(each.host, host))
-    .filter((each) => each.path === '/' || `${path}/`.startsWith(`${each.path}/`))
-    .toSorted(
-      (a, b) => Number(b.host === host) - Number(a.host === host) || b.path.length - a.path.length,
-    )[0];
-
-/** Whether the old route may admit a request that the new one refuses. */
-const admitsMore = (old: Route, { authBasic, authForward, allow }: Route): boolean =>
-  (authBasic !== undefined && authBasic !== old.authBasic) ||
-  (authForward !== undefined && authForward !== old.authForward) ||
-  (allow !== undefined && old.allow?.every((subnet) => allow.includes(subnet)) !== true);
 
 /** A route that is added or removed also moves requests from or to the route above it. */
 const restrictedRoutes = (before: readonly Route[], after: readonly Route[]): Route[] =>
@@ -52,7 +35,10 @@ const reopenedWarnings = (
 ): string[] =>
   Array.from(
     new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
-    (name) => `route ${name} returns to its earlier auth and allow, which may admit more clients`,
+    (name) =>
+      routesIn(restored).some((route) => routeName(route) === name)
+        ? `route ${name} returns to its earlier auth and allow, which may admit more clients`
+        : `route ${name} is removed, and the route that gets its requests may admit more clients`,
   );
 
 /** What a user's rollback undoes in the routes. */

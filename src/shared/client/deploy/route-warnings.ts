@@ -77,6 +77,31 @@ function hiddenHosts(routes: readonly Route[]): Warning[] {
   });
 }
 
+/** Identity headers are removed on every route to their port. */
+function droppedTokens({ annotations }: ServiceSpec): Warning[] {
+  const routes = labelledRoutes(annotations.labels);
+  const ports = routes.flatMap(({ authHeaders, port }) =>
+    authHeaders?.some((name) => name.toLowerCase() === 'authorization') ? port : [],
+  );
+  return routes
+    .filter(
+      ({ authForward, redirect, port }) =>
+        authForward === undefined && redirect === '' && ports.includes(port),
+    )
+    .map((route) => ({
+      note: `route ${routeName(route)} removes its clients' Authorization header, because another route to port ${route.port} has it in auth.headers`,
+    }));
+}
+
+function redirectLoops(routes: readonly Route[]): string[] {
+  const targets = new Map(routes.map((route) => [routeName(route), route.redirect]));
+  return [...targets].flatMap(([name, target]) =>
+    name < target && targets.get(target) === name
+      ? `routes ${name} and ${target} redirect to each other`
+      : [],
+  );
+}
+
 async function olderNodes({ edge }: Pick<Cluster, 'edge'>): Promise<string[]> {
   const listed = await unless(
     Code.PERMISSION_DENIED,
@@ -113,6 +138,8 @@ export async function routeWarnings(
   const closed = routes.length === 0 ? [] : await hostsInMaintenance(cluster);
   return [
     ...specs.flatMap(bypasses),
+    ...specs.flatMap(droppedTokens),
+    ...redirectLoops(routes),
     ...hiddenHosts(routes),
     ...(routes.some(isProtected) ? await olderNodes(cluster) : []),
     ...(await staleAccessWarnings(cluster, specs)),

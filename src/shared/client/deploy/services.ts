@@ -22,7 +22,7 @@ import { keepStoredForm } from './stored-form.ts';
 import { replacedVolumes } from './volumes.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
 import { checkKeptWriters, earlierWriters } from './renames.ts';
-import { releasingRoutes } from './routes.ts';
+import { checkMovedRoutes, releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
 import { olderDefaultsWarnings, withRoutedDefaults } from '../../model/routed-updates.ts';
 
@@ -38,6 +38,7 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
   const transitions = transitionsOf(draft, objects);
   checkServices(draft, transitions, objects.networks);
   checkKeptWriters(draft, transitions);
+  checkMovedRoutes(draft, transitions);
   if (draft.refusals.length > 0) return { planned: [], remaining: [] };
   for (const { before, after } of transitions) {
     if (before === undefined) continue;

@@ -1,5 +1,7 @@
 /** Reads everything that a plan depends on. Reading changes nothing in the cluster. */
 import { serviceNeeds } from '../../model/features.ts';
+import { labelledRoutes } from '../../model/http-routes.ts';
+import { isProtected } from '../../model/route-options.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import { Code, hasCode, isOutOfSequence } from '../../rpc/errors.ts';
 import { ofStack } from '../../stack/labels.ts';
@@ -10,6 +12,7 @@ import type { SetVolumeSettingsResponse } from '../../wire/gen/volumes.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Cluster, Control } from '../cluster.ts';
 import { managerFeatures, requireFeature } from '../features.ts';
+import { hostsInMaintenance } from '../maintenance.ts';
 import { hasCommand } from '../runnable.ts';
 import type { DesiredStack } from './steps.ts';
 import { DIGEST_LABEL, fileName } from './versions.ts';
@@ -50,6 +53,8 @@ export type ClusterState = {
   readonly volumeSettings?: ReadonlyMap<string, SettingsCheck>;
   /** The stack that created a volume, by the name of the volume. */
   readonly volumeOwners?: ReadonlyMap<string, string>;
+  /** The hosts in maintenance. Empty if no desired route is protected. */
+  readonly maintenance?: readonly string[];
 };
 
 export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {
@@ -65,6 +70,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const surplus = networks.filter(({ spec }) => !wanted.has(spec.annotations.name));
   const mayRemove = ofStack(stack, [...secrets, ...configs, ...surplus]).length > 0;
   const usesFeatures = desired.services.some((spec) => serviceNeeds(spec).length > 0);
+  const routes = desired.services.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
   return {
     networks,
     secrets,
@@ -79,6 +85,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     volumeModes: await checkModes(cluster, desired),
     volumeSettings: await checkSettings(cluster, desired),
     volumeOwners: await readVolumeOwners(cluster, desired),
+    maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
   };
 }
 

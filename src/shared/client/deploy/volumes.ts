@@ -5,7 +5,7 @@ import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../model/volumes.ts
 import { containerOf } from '../../spec/edit.ts';
 import { settingsTexts } from '../../spec/volume-settings.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { MountType } from '../../wire/gen/types.ts';
+import { type Mount, MountType } from '../../wire/gen/types.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
@@ -117,14 +117,23 @@ export function planVolumes(draft: Draft): void {
   }
 }
 
-/** Warnings for the volumes that bind mounts replace, as when `./data` has become `$PWD/data`. */
+/** Warnings for a path that gets other data: another volume, a bind mount in place of a volume, or the reverse. */
 export function replacedVolumes(before: ServiceSpec, after: ServiceSpec): readonly string[] {
-  const volumes = containerOf(before).mounts.filter(
-    ({ type, source, readonly }) => type === MountType.VOLUME && source !== '' && !readonly,
-  );
-  return containerOf(after).mounts.flatMap(({ type, source, target }) => {
-    const volume = volumes.find((each) => each.target === target);
-    if (type !== MountType.BIND || volume === undefined) return [];
-    return `service ${after.annotations.name} gets ${source} of its node at ${target}. Its data stays in volume ${volume.source}, and is not copied`;
-  });
+  const written = containerOf(before).mounts.filter((mount) => hasSource(mount) && !mount.readonly);
+  return containerOf(after)
+    .mounts.filter(hasSource)
+    .flatMap((mount) => {
+      const old = written.find(
+        ({ target, source }) => target === mount.target && source !== mount.source,
+      );
+      if (old === undefined || (old.type === MountType.BIND && mount.type === MountType.BIND))
+        return [];
+      return `service ${after.annotations.name} gets ${sourceText(mount)} at ${mount.target}. Its data stays in ${sourceText(old)}, and is not copied`;
+    });
 }
+
+const hasSource = ({ type, source }: Mount): boolean =>
+  source !== '' && (type === MountType.VOLUME || type === MountType.BIND);
+
+const sourceText = ({ type, source }: Mount): string =>
+  type === MountType.BIND ? `${source} of its node` : `volume ${source}`;
