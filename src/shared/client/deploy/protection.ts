@@ -41,15 +41,16 @@ const reopenedWarnings = (
         : `route ${name} is removed, and the route that gets its requests may admit more clients`,
   );
 
+const managedHosts = (specs: readonly ServiceSpec[]): Set<string> =>
+  new Set(routesIn(specs).flatMap(({ host, dns }) => (dns === 'managed' ? host : [])));
+
 /** What a user's rollback undoes in the routes. */
 export function rollbackWarnings(
   current: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
 ): string[] {
-  const managed = (specs: readonly ServiceSpec[]): Set<string> =>
-    new Set(routesIn(specs).flatMap(({ host, dns }) => (dns === 'managed' ? host : [])));
   const routed = new Set(routesIn(restored).map(({ host }) => host));
-  const unmanaged = managed(current).difference(managed(restored)).intersection(routed);
+  const unmanaged = managedHosts(current).difference(managedHosts(restored)).intersection(routed);
   return [
     ...reopenedWarnings(current, restored),
     ...Array.from(
