@@ -121,6 +121,11 @@ test('[VMOV6] a target needs room for the volume', async () => {
   await cluster.move(full.engine.id);
   await cluster.settle();
   assert.equal(cluster.record().outcome?.error, `node ${full.engine.id} has 1B free, and needs 2B`);
+  await cluster.move(full.engine.id);
+  await cluster.pass(20);
+  full.abilities = { ...full.abilities, freeBytes: 1000 };
+  full.revive();
+  await cluster.until('a late report of free space counts', () => cluster.home() === full);
 });
 
 test('[VMOV6] a move waits briefly for a target with a full disk, and then names the disk', async () => {

@@ -216,6 +216,7 @@ export function operate(context: Context, id: string, operation: VolumeOperation
   const route = routeOf(context, members, operation);
   if (!('problem' in route))
     return { write: (tx) => beginCopying(tx, context, operation.id, route) };
-  if (route.isBrief && !context.hasWaited()) return after(context, POLL_MS);
+  if ((route.isBrief || route.lacksSpace === true) && !context.hasWaited())
+    return after(context, POLL_MS);
   return carryOut(context, members, { do: 'fail', error: route.problem });
 }

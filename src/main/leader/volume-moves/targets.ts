@@ -33,6 +33,8 @@ export type Refusal = {
   readonly problem: string;
   /** It usually passes within seconds. */
   readonly isBrief: boolean;
+  /** This may last, but a node takes some seconds to report that space has been freed. */
+  readonly lacksSpace?: boolean;
 };
 
 export type End = { readonly place: VolumePlace; readonly address: string };
@@ -44,6 +46,11 @@ type Program = 'rsync' | 'restic' | undefined;
 const refusal = (node: Node, text: string, isBrief = false): Refusal => ({
   problem: `node ${placeOf(node).hostname} ${text}`,
   isBrief,
+});
+
+const noSpace = (node: Node, text: string): Refusal => ({
+  ...refusal(node, text),
+  lacksSpace: true,
 });
 
 /** The node as one end of a job, if it is up and has the program. */
@@ -130,7 +137,7 @@ function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   const { freeBytes = 0, rootOwner } = reports.abilitiesOf(node.id) ?? {};
   const needed = Math.ceil(bytes * ROOM_FACTOR);
   if (needed > freeBytes)
-    return refusal(node, `has ${sizeText(freeBytes)} free, and needs ${sizeText(needed)}`);
+    return noSpace(node, `has ${sizeText(freeBytes)} free, and needs ${sizeText(needed)}`);
   const sourceOwner = reports.abilitiesOf(search.sourceId ?? '')?.rootOwner ?? rootOwner;
   if (sourceOwner !== rootOwner) return refusal(node, 'has another userns-remap setting');
   return search.volumes.map((each) => whyOccupied(view, node, each)).find(Boolean) ?? end;
@@ -172,8 +179,7 @@ class Fit {
     const host = this.#hosts.load(this.#view, node);
     const from = this.#hosts.of(this.#home ?? node);
     for (const { service, profile, spread } of this.#tasks) {
-      // A node takes some seconds to report that space has been freed.
-      if (hasFullDisk(host.facts.plugins)) return refusal(node, 'has a full disk', true);
+      if (hasFullDisk(host.facts.plugins)) return noSpace(node, 'has a full disk');
       if (!host.hasRoom(profile))
         return refusal(node, `lacks the resources or host ports that service ${service} reserves`);
       const hasAccess = [HOST_SUPPORT_FILTER, ...HOST_FILTERS].every(({ passes }) =>
@@ -213,6 +219,7 @@ export function findTarget(context: Context, search: Search): End | Refusal {
   return {
     problem: reasons.join('; ') || 'there is no other node',
     isBrief: refusals.some(({ isBrief }) => isBrief),
+    lacksSpace: refusals.some(({ lacksSpace }) => lacksSpace === true),
   };
 }
 
