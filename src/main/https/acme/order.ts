@@ -14,7 +14,7 @@ const POLL = { firstMs: 250, maxMs: 10_000, totalMs: 180_000 };
 export class OrderFailed extends AcmeError {}
 
 export type OrderRun = {
-  readonly client: AcmeClient;
+  readonly client: Pick<AcmeClient, 'post'>;
   readonly host: string;
   readonly solver: Solver;
   readonly signal: AbortSignal;
@@ -30,11 +30,16 @@ async function challengeOf({ client, solver }: OrderRun, order: unknown): Promis
   return answered.find(isOwn) ?? answered[0] ?? challenges.find(isOwn);
 }
 
+const hasFailedOnce = (challenge: unknown): boolean =>
+  textOf(challenge, 'status') === 'processing' && problemText(fieldOf(challenge, 'error')) !== '';
+
 async function answerChallenge(run: OrderRun, order: unknown): Promise<void> {
   const challenge = await challengeOf(run, order);
   if (challenge === undefined)
     throw new OrderFailed(`the authority offers no ${run.solver.type.toUpperCase()} challenge`);
-  if (textOf(challenge, 'status') !== 'pending') return;
+  // An authority that retries keeps a failed challenge `processing`, and takes a new answer (RFC 8555, 8.2).
+  const isRetried = hasFailedOnce(challenge) && textOf(challenge, 'type') === run.solver.type;
+  if (textOf(challenge, 'status') !== 'pending' && !isRetried) return;
   await run.solver.prepare(textOf(challenge, 'token'));
   await run.client.post(requiredText(challenge, 'url'), {});
 }
@@ -80,6 +85,8 @@ async function pollOrder(run: OrderRun, { url, keyPem }: CertificateOrder): Prom
     const waitMs = Math.max(backoffMs(POLL, polls), retryAfterMs);
     waitedMs += waitMs;
     if (waitedMs > POLL.totalMs) {
+      if (status === 'pending' && hasFailedOnce(await challengeOf(run, order)))
+        throw await failureOf(run, order);
       throw new AcmeError(`the authority has not completed the order: it is ${oneLine(status)}`);
     }
     await sleep(waitMs, undefined, { signal });
