@@ -4,9 +4,13 @@ import { Webhook } from '../../../test/support/webhook.ts';
 import { AlertMessage, StoredAlert } from '../../shared/wire/gen/alerts.ts';
 import { post, type PostOptions } from './webhook.ts';
 
-const send = (url: string, options: Partial<PostOptions> = {}): Promise<string | undefined> =>
+const send = (
+  url: string,
+  options: Partial<PostOptions> = {},
+  type = 'ntfy',
+): Promise<string | undefined> =>
   post(
-    StoredAlert.create({ alert: { name: 'team', type: 'ntfy' }, url }),
+    StoredAlert.create({ alert: { name: 'team', type }, url }),
     AlertMessage.create({ id: 'm1', type: 'test' }),
     {
       clusterId: 'c',
@@ -49,4 +53,10 @@ test('HTTP_PROXY and NO_PROXY apply', async () => {
   await send(url, { proxyEnv: { HTTP_PROXY: proxy.url(), NO_PROXY: '127.0.0.1' } });
   const paths = [proxy, webhook].map(({ received }) => received.map(({ path }) => path));
   assert.deepEqual(paths, [[url], ['/hook']]);
+});
+
+test('Discord is asked to confirm that it has saved the message', async () => {
+  using webhook = await Webhook.start();
+  await send(webhook.url('/hook?thread_id=1'), {}, 'discord');
+  assert.equal(webhook.received[0]?.path, '/hook?thread_id=1&wait=true');
 });

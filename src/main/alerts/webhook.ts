@@ -72,8 +72,11 @@ export async function post(
   });
   const signature = signingKey.length > 0 && signatureOf(signingKey, message.id, body, nowMs);
   try {
+    const target = new URL(url);
+    // Otherwise Discord reports success for a message that it does not save.
+    if (alert.type === 'discord') target.searchParams.set('wait', 'true');
     const { status } = await httpRequest(
-      new URL(url),
+      target,
       { method: 'POST', headers: { ...headers, ...signature, 'user-agent': 'skein' }, body },
       { signal, timeoutMs, proxyEnv, bodyBytesMax: 'unread' },
     );
