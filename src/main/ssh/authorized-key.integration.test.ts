@@ -17,7 +17,7 @@ for (const [files, isRead] of [
   test(`a key is ${isRead ? 'installed' : 'refused'} if sshd reads ${files} for this user`, async (t) => {
     const { address, directory } = localSsh(t, {
       id: 'echo ana',
-      sshd: `case $* in '-G -C user=ana,'*) echo "authorizedkeysfile ${files}";; *) exit 1;; esac`,
+      sshd: `case $* in '-G -T -C user=ana,'*) echo "authorizedkeysfile ${files}";; *) exit 1;; esac`,
     });
     const installed = installKey(address, 'ci', KEY);
     await (isRead ? installed : assert.rejects(installed, /sshd reads another file/));

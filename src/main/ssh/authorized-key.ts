@@ -52,10 +52,10 @@ export function authorizedLine(token: string, key: PublicKey, socket?: string): 
   return `restrict,command="${command}" ${key.type} ${key.base64}`;
 }
 
-/** Only sshd can evaluate `Match` blocks. Its `-T` needs root, and `-G` needs OpenSSH 9.3. */
+/** Only sshd can evaluate `Match` blocks. `-C` needs `-T`, which needs root unless `-G` (OpenSSH 9.3) is given. */
 const REQUIRE_FILE = `user=$(id -un); set -- $SSH_CONNECTION
 login="user=$user,host=$1,addr=$1,laddr=$3,lport=$4"
-setting=$({ sshd -T -C "$login" || sshd -G -C "$login" || cat /etc/ssh/sshd_config.d/*.conf /etc/ssh/sshd_config; } 2>/dev/null |
+setting=$({ sshd -T -C "$login" || sshd -G -T -C "$login" || cat /etc/ssh/sshd_config.d/*.conf /etc/ssh/sshd_config; } 2>/dev/null |
   grep -i '^[[:space:]]*AuthorizedKeysFile' | head -n 1)
 [ -z "$setting" ] || printf '%s\\n' "$setting" | tr -s '="[:space:]' '\\n' | sed "s|%u|$user|g; s|^%h/||; s|^[~.]/||" |
   grep -qxF -e .ssh/authorized_keys -e ~/.ssh/authorized_keys || { echo "sshd reads another file: $setting" >&2; exit 1; }`;
