@@ -212,7 +212,7 @@ describe('address records', { skip: knotMissing(), concurrency: true }, () => {
 
   test('Cloudflare: a new host is proxied if the nearest wildcard is', async () => {
     for (const [host, isProxied] of [
-      [`a.b.${ZONE}`, true],
+      [`a.${ZONE}`, true],
       [`a.direct.${ZONE}`, false],
     ] as const) {
       using api = new CloudflareStandIn(ZONE);

@@ -83,7 +83,7 @@ export class Cloudflare implements Provider {
   async change({ name, type, put, remove }: RecordChange): Promise<void> {
     const [path, all] = [await this.#recordsPath(), await this.read(name)];
     const records = all.filter((each) => each.type === type);
-    const proxied = type !== 'TXT' && (await this.#isProxied(name, all));
+    const proxied = type !== 'TXT' && put.length > 0 && (await this.#isProxied(name, all));
     const ttl = this.#stored.provider.ttlSeconds;
     for (const value of put) {
       const old = records.find((each) => each.value === value);
@@ -116,7 +116,12 @@ export class Cloudflare implements Provider {
       parent = parent.slice(parent.indexOf('.') + 1);
       records = await this.read(`*.${parent}`);
     }
-    return records.some((each) => each.proxied);
+    const isProxied = records.some((each) => each.proxied);
+    const isDeep = name.slice(0, -this.#stored.provider.zone.length - 1).includes('.');
+    if (!isProxied || !isDeep || own.length > 0) return isProxied;
+    throw new Error(
+      `a proxied wildcard covers ${name}, but Cloudflare's default certificate does not; add an A record for it, proxied or not, and run "skein dns adopt ${name}"`,
+    );
   }
 
   /** Several accounts can have a zone of this name, and only the active one is served. */
