@@ -26,7 +26,7 @@ import type { PasswordCalls } from '../../shared/lanes/passwords.ts';
 import { clientAddress, isForwardedSecure } from './core/forwarded.ts';
 import type { Admission } from './options/authenticator.ts';
 import { routedHeaders, RouteOptions, withHsts } from './options/route-options.ts';
-import { checkRoute } from './route-check.ts';
+import { checkRoute, responds } from './route-check.ts';
 
 /** A warning about one service or limit is logged at most this often. */
 const WARNING_EVERY_MS = 60_000;
@@ -81,7 +81,10 @@ export class Edge {
     this.#context = {
       destinations: new Destinations(this.#gateway, this.#peers, new BusyTasks(send)),
       limits,
-      outages: new Outages((outages) => send({ t: 'outages', outages })),
+      outages: new Outages(
+        (outages) => send({ t: 'outages', outages }),
+        (port) => responds(this.#context, this.#router.routes, port),
+      ),
       onFailure: (serviceId, status, reason) => this.#failed(serviceId, status, reason),
     };
     this.#options = new RouteOptions(this.#context, (check) =>

@@ -22,16 +22,24 @@ test('[EDG16] three timeouts in a row are an outage, until a task responds', asy
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });
 
-test('[EDG16] so are three requests whose connections the task closes', async () => {
+test('[EDG16] so are three closed connections, unless the task responds to a probe', async () => {
   await using edge = await TestEdge.start(await testCluster());
+  const task = { isBroken: false, responses: 0 };
   await edge.task(({ url, socket }, response) =>
-    url === '/closes' ? socket.destroy() : response.end(),
+    task.isBroken || url === '/.env'
+      ? socket.destroy()
+      : response.end(String((task.responses += 1))),
   );
   const client = edge.client('HTTP/2');
   const outages = () => edge.received.findLast((message) => message.t === 'outages')?.outages;
-  for (let count = 0; count < 3; count += 1)
-    assert.equal((await client.fetch('/closes')).status, 502);
-  await until('the outage begins', TIMEOUT_MS, () => outages()?.[0]?.reason === LOSSES_REASON);
+  const drop = async () => assert.equal((await client.fetch('/.env')).status, 502);
+  await until('two probes are answered', TIMEOUT_MS, () => drop().then(() => task.responses >= 2));
+  assert.equal(outages(), undefined);
+  task.isBroken = true;
+  await until('the outage begins', TIMEOUT_MS, () =>
+    drop().then(() => outages()?.[0]?.reason === LOSSES_REASON),
+  );
+  task.isBroken = false;
   assert.equal((await client.fetch('/')).status, 200);
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });

@@ -12,25 +12,34 @@ const REASONS = { timeout: TIMEOUTS_REASON, lost: LOSSES_REASON } as const;
 
 type Entry = { readonly outage: EdgeOutage; readonly timer: NodeJS.Timeout };
 type Destination = Pick<EdgeOutage, 'serviceId' | 'port'>;
+type Probe = (destination: Destination) => Promise<boolean>;
 
 const keyOf = ({ serviceId, port }: Destination): string => `${serviceId}:${port}`;
+
+const kindOf = ({ reason }: EdgeOutage): string =>
+  reason === TIMEOUTS_REASON || reason === LOSSES_REASON ? reason : '';
 
 export class Outages {
   readonly #entries = new Map<string, Entry>();
   /** Since each port's last response. */
   readonly #failures = new Map<string, number>();
+  readonly #probing = new Set<string>();
+  readonly #responds: Probe;
   readonly #report: (outages: readonly EdgeOutage[]) => void;
 
   /** `report` gets all outages, whenever one begins or ends. */
-  constructor(report: (outages: readonly EdgeOutage[]) => void) {
+  constructor(report: (outages: readonly EdgeOutage[]) => void, responds: Probe) {
     this.#report = report;
+    this.#responds = responds;
   }
 
   begin({ serviceId, port }: Destination, reason: string): void {
     const outage = { serviceId, port, reason: reason.slice(0, MAX.reason) };
     const known = this.#entries.get(keyOf(outage));
-    if (known !== undefined) return void known.timer.refresh();
-    if (this.#entries.size >= MAX.outages) return;
+    if (known !== undefined && kindOf(known.outage) === kindOf(outage))
+      return void known.timer.refresh();
+    if (known === undefined && this.#entries.size >= MAX.outages) return;
+    clearTimeout(known?.timer);
     const timer = setTimeout(() => this.end(outage), FORGET_MS).unref();
     this.#entries.set(keyOf(outage), { outage, timer });
     this.#changed();
@@ -39,7 +48,19 @@ export class Outages {
   unanswered(destination: Destination, failure: keyof typeof REASONS): void {
     const count = (this.#failures.get(keyOf(destination)) ?? 0) + 1;
     this.#failures.set(keyOf(destination), count);
-    if (count >= FAILURES_MIN) this.begin(destination, REASONS[failure]);
+    if (count < FAILURES_MIN) return;
+    if (failure === 'timeout' || this.has(destination)) this.begin(destination, REASONS[failure]);
+    else void this.#confirmLosses(destination);
+  }
+
+  /** An application may drop some requests on purpose, such as a scanner's. */
+  async #confirmLosses(destination: Destination): Promise<void> {
+    const key = keyOf(destination);
+    if (this.#probing.has(key)) return;
+    this.#probing.add(key);
+    const responds = await this.#responds(destination).finally(() => this.#probing.delete(key));
+    if (responds) this.end(destination);
+    else if (this.#failures.has(key)) this.begin(destination, LOSSES_REASON);
   }
 
   has(destination: Destination): boolean {

@@ -49,6 +49,21 @@ async function statusFrom(backend: Backend, request: TaskRequest): Promise<numbe
   return promise.finally(() => attempt.abort());
 }
 
+/** Whether a task responds to one request for a route to this port. */
+export async function responds(
+  { destinations }: ExchangeContext,
+  routes: readonly EdgeRoute[],
+  { serviceId, port }: Pick<EdgeRoute, 'serviceId' | 'port'>,
+): Promise<boolean> {
+  const route = routes.find(
+    (each) => each.serviceId === serviceId && each.port === port && each.redirect === '',
+  );
+  if (route === undefined) return false;
+  const request = requestFor(route);
+  const backend = destinations.next(request);
+  return backend !== undefined && typeof (await statusFrom(backend, request)) === 'number';
+}
+
 /** The route may have no visitor yet whose request would end the outage. */
 async function watchOutage(
   { destinations, limits, outages }: ExchangeContext,
