@@ -12,10 +12,18 @@ import { theCluster } from './lookup.ts';
 
 const WAIT_MS = 20_000;
 
-/** The hosts in maintenance; none for a token that cannot read the cluster's settings. */
-export async function hostsInMaintenance({ control }: Pick<Cluster, 'control'>): Promise<string[]> {
+/** A deployer cannot read the cluster's settings, and gets the hosts that all entry nodes report. */
+export async function hostsInMaintenance({
+  control,
+  edge,
+}: Pick<Cluster, 'control' | 'edge'>): Promise<string[]> {
   const listed = await unless(Code.PERMISSION_DENIED, control.ListClusters({}));
-  return listed?.clusters.flatMap(({ spec }) => maintenanceHosts(spec)) ?? [];
+  if (listed !== undefined) return listed.clusters.flatMap(({ spec }) => maintenanceHosts(spec));
+  const { nodes = [] } = (await unless(Code.PERMISSION_DENIED, edge.ListEntryNodes({}))) ?? {};
+  const [first = [], ...others] = nodes
+    .filter(({ listeners }) => listeners.length > 0)
+    .map(({ guards }) => guards?.maintenance ?? []);
+  return first.filter((host) => others.every((hosts) => hosts.includes(host)));
 }
 
 /** Resolves when the entry nodes have the change, with the names of those that are too old for the page. */

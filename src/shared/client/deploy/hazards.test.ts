@@ -4,13 +4,14 @@ import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import type { Store } from '../../../main/store/transaction.ts';
+import { Code, RpcError } from '../../rpc/errors.ts';
 import { readStack } from '../../stack/in-memory.ts';
+import { ListEntryNodesResponse } from '../../wire/gen/edge.ts';
 import { Node, Task } from '../../wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
-import { plan, planDeploy } from './plan.ts';
+import { planDeploy } from './plan.ts';
 import { routeWarnings } from './route-warnings.ts';
-import { readState } from './state.ts';
 import type { DesiredStack } from './steps.ts';
 import { deployStack } from './testing/deploy.ts';
 
@@ -142,6 +143,18 @@ const routed = (services: Record<string, unknown[]>): DesiredStack =>
 test('[OPT16] a protected path below a public one moves only during maintenance', () =>
   inCluster(async (cluster) => {
     const [site, admin] = ['a.test:80', 'a.test/admin:80,allow=::1'];
+    const nodes = [{ listeners: [{}], guards: { maintenance: ['a.test'] } }];
+    const deployer: Cluster = {
+      ...cluster,
+      control: {
+        ...cluster.control,
+        ListClusters: () => Promise.reject(new RpcError(Code.PERMISSION_DENIED, 'denied')),
+      },
+      edge: {
+        ...cluster.edge,
+        ListEntryNodes: async () => ListEntryNodesResponse.create({ nodes }),
+      },
+    };
     await deployStack(cluster, routed({ old: [admin] }));
     await deployStack(cluster, routed({ admin: [admin] }));
     await deployStack(cluster, routed({ web: [site], admin: [admin] }));
@@ -150,8 +163,8 @@ test('[OPT16] a protected path below a public one moves only during maintenance'
       routed({ web: [site, admin], admin: [] }),
     ]) {
       await assert.rejects(deployStack(cluster, desired), /route maintenance a.test on/);
-      const state = { ...(await readState(cluster, desired)), maintenance: ['a.test'] };
-      assert.deepEqual(plan(desired, state, { prune: true }).refusals, []);
+      const { refusals } = await planDeploy(deployer, desired, { prune: true });
+      assert.deepEqual(refusals, []);
     }
     await deployStack(cluster, routed({ renamed: [site], admin: [admin] }));
   }));
