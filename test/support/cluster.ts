@@ -38,13 +38,17 @@ export type ClusterOptions = {
   readonly flags?: readonly string[];
 };
 
-/** A TCP port of the loopback that was free a moment ago. */
+const givenPorts = new Set<number>();
+
+/** A TCP port of the loopback that was free a moment ago. Each is returned once, as its user may listen much later. */
 export async function freePort(): Promise<number> {
   const server = createServer();
   await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
   const address = server.address();
   await new Promise((resolve) => void server.close(resolve));
   if (address === null || typeof address === 'string') throw new Error('no TCP port');
+  if (givenPorts.has(address.port)) return freePort();
+  givenPorts.add(address.port);
   return address.port;
 }
 
