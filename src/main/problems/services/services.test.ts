@@ -361,3 +361,13 @@ test('[PRB60] a task that may not restart after a reboot is a problem that names
     assert.match(fleet.only.reason, /host was restarted.*restart policy allows no/);
   }
 });
+
+test('a routed server that exits with 0, and is not restarted, is a problem', async () => {
+  const fleet = new Watched();
+  const annotations = { labels: { 'com.skein.route.0': 'a.test:80' } };
+  const task = { restart: { condition: ON_FAILURE } };
+  await fleet.deploy('runs', { ...replicas(1), task, annotations }, 60_000);
+  await fleet.report(TaskState.COMPLETE, '');
+  await fleet.pass(5000);
+  assert.deepEqual(fleet.seen, ['', 'stopped web']);
+});

@@ -68,6 +68,8 @@ export type SlotState = {
   readonly rows: readonly TaskRow[];
   readonly rules: Rules;
   readonly nodeOf: (row: TaskRow) => Node | undefined;
+  /** The service has a route or a published port, so its tasks are not meant to finish. */
+  readonly isServer: boolean;
   readonly previous: Finding | undefined;
   readonly nowMs: number;
 };
@@ -238,7 +240,8 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
 }
 
 /** A task that did not fail, and that its restart policy does not replace although the service wants one. */
-function stoppedOf({ head, attempts, rules }: Attempts): Finding | undefined {
-  if (rules.isJob || hasFinished(head) || restartOf(attempts, rules).again) return undefined;
+function stoppedOf({ head, attempts, rules, isServer }: Attempts): Finding | undefined {
+  if (rules.isJob || (hasFinished(head) && !isServer) || restartOf(attempts, rules).again)
+    return undefined;
   return { code: 'stopped', sinceMs: lastReportMs(head), taskId: head.id };
 }
