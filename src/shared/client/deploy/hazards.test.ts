@@ -124,6 +124,10 @@ test('a path that gets another volume says where its data stays', () =>
     assert.match(await warned(cluster, writer('db', 'd:/d')), /stays in .srv.d of its node/);
     await deployStack(cluster, writer('db', 'd:/d'));
     assert.equal(await warned(cluster, writer('db', 'd:/d', { image: 'pg:2' })), '');
+    const renamed = await planDeploy(cluster, writer('pg', 'd:/d', {}, { name: 'new' }), {
+      prune: true,
+    });
+    assert.match(String(renamed.warnings), /shop_pg gets volume new .* stays in volume shop_d/);
     assert.match(
       await warned(cluster, writer('db', 'd:/d', {}, { name: 'other' })),
       /gets volume other at .d. Its data stays in volume shop_d/,

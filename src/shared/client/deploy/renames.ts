@@ -8,6 +8,7 @@ import type { Service } from '../../wire/gen/objects.ts';
 import { type Mount, MountType } from '../../wire/gen/types.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
+import { replacedVolumes } from './volumes.ts';
 
 /** Empty for a job, and for a service without tasks. */
 function writtenBy({ spec }: Service): Mount[] {
@@ -26,10 +27,11 @@ function commonMounts(a: Service, b: Service): Mount[] {
   return writtenBy(a).filter(({ source }) => sources.has(source));
 }
 
-function programOf({ spec }: Service): unknown {
-  const { image, command, args, env } = containerOf(spec);
+function programOf(service: Service): unknown {
+  const { spec } = service;
+  const { command, args, env } = containerOf(spec);
   return [
-    image.replace(/(?::[^/:@]+)?(?:@.*)?$/, ''),
+    repositoryOf(service),
     command,
     args,
     env.toSorted(),
@@ -70,4 +72,20 @@ export function earlierWriters(transitions: readonly Transition[]): Service[] {
       ? old
       : [],
   );
+}
+
+const repositoryOf = ({ spec }: Service): string =>
+  containerOf(spec).image.replace(/(?::[^/:@]+)?(?:@.*)?$/, '');
+
+/** A new service that replaces a pruned one with the same image may have lost its volume in the same edit. */
+export function renameWarnings(transitions: readonly Transition[]): string[] {
+  const servicesThatAre = (wanted: Transition['role']): Service[] =>
+    transitions.flatMap(({ role, after }) => (role === wanted ? after : []));
+  const removed = Map.groupBy(servicesThatAre('removed'), repositoryOf);
+  return servicesThatAre('created').flatMap((service) => {
+    const candidates = removed.get(repositoryOf(service)) ?? [];
+    if (containerOf(service.spec).mounts.length === 0) return [];
+    const old = candidates.find((each) => commonMounts(service, each).length > 0) ?? candidates[0];
+    return old === undefined ? [] : replacedVolumes(old.spec, service.spec);
+  });
 }

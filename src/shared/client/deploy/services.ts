@@ -21,7 +21,7 @@ import { encodeSpec, type PlannedService } from './steps.ts';
 import { keepStoredForm } from './stored-form.ts';
 import { replacedVolumes } from './volumes.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
-import { checkKeptWriters, earlierWriters } from './renames.ts';
+import { checkKeptWriters, earlierWriters, renameWarnings } from './renames.ts';
 import { checkMovedRoutes, releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
 import { olderDefaultsWarnings, withRoutedDefaults } from '../../model/routed-updates.ts';
@@ -45,6 +45,7 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
     draft.warnings.push(...replacedVolumes(before.spec, after.spec));
     if (before !== after) draft.warnings.push(...olderDefaultsWarnings(after.spec));
   }
+  draft.warnings.push(...renameWarnings(transitions));
   const writer = new ServiceSteps(draft, objects);
   for (const old of earlierWriters(transitions)) writer.remove(old, { awaitsTasks: true });
   for (const move of orderOf(transitions)) {
