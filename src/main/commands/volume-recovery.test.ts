@@ -20,6 +20,7 @@ import {
   FakeTerminal,
   openControlSocket,
 } from '../cli/testing/control-socket.ts';
+import { partialBackupWarnings } from '../cli/backup/plan-volumes.ts';
 import { implement } from '../rpc/service.ts';
 import { volumeRecords } from '../volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
@@ -237,4 +238,18 @@ describe('commands for recovery', () => {
     assert.equal(recordOf('data').operation?.id, recordOf('wal').operation?.id ?? 'none');
     await fails('volume:revert', ['wal'], /is being reverted/);
   });
+});
+
+test("a backup of only some of a task's volumes names the others that have backups", () => {
+  const { volumes } = ListNamedVolumesResponse.create({
+    volumes: ['data', 'wal', 'cache'].map((name) => ({
+      id: name,
+      name,
+      usedBy: ['db'],
+      record: { ...OF_DB, name, source: name, home: UP, mode: VolumeMode.FOLLOW },
+      settings: name === 'cache' ? {} : { backup: {} },
+    })),
+  });
+  assert.match(String(partialBackupWarnings(volumes.slice(0, 1), volumes)), /^volume wal of/);
+  assert.deepEqual(partialBackupWarnings(volumes.slice(0, 2), volumes), []);
 });

@@ -1,12 +1,13 @@
 /** `skein backup create`. */
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { partialBackupWarnings } from '../../cli/backup/plan-volumes.ts';
 import { backupJson } from '../../cli/backup/present.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
-import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
 import { backupDataNotes } from '../../cli/volume/node-data.ts';
 
 export class BackupCreateCommand extends ClientCommand {
@@ -47,6 +48,8 @@ export class BackupCreateCommand extends ClientCommand {
           volumes.flatMap(({ usedBy }) => usedBy),
         ),
       );
+      for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
+        this.terminal.err(`Warning: ${warning}\n`);
       const recordIds = volumes.map(({ id }) => id);
       return cluster.backups.CreateBackup({ recordIds, target: flags.target ?? '' });
     });
