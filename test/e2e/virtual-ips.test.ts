@@ -15,10 +15,11 @@ import { NODE_MOUNTS } from '../support/web.ts';
 
 const TIMEOUT_MS = 120_000;
 
-/** Answers TCP and UDP on port 80 with the name of its node. */
+/** Answers TCP and UDP on port 80 with the name of its node. Port 81 then keeps the connection. */
 const SERVER = `
   const { NODE } = process.env;
   require('node:net').createServer((client) => client.on('error', () => {}).end(NODE)).listen(80);
+  require('node:net').createServer((client) => client.on('error', () => {}).resume().write(NODE)).listen(81);
   const udp = require('node:dgram').createSocket('udp4').bind(80);
   udp.on('message', (_, { port, address }) => udp.send(NODE, port, address));
   process.on('SIGTERM', () => process.exit());
@@ -38,6 +39,19 @@ const CLIENT = `
   (async () => {
     for (const port of ports) console.log(String((await (protocol === 'tcp' ? tcp : udp)(port))[0]));
     process.exit(0);
+  })();
+`;
+
+/** Keeps writing to the task on host b, and prints the error that ends the connection. */
+const LASTING_CLIENT = `
+  (function open() {
+    const socket = require('node:net').connect(81, process.argv[1]);
+    socket.on('error', ({ code }) => (console.log(code), process.exit()));
+    socket.once('data', (node) => {
+      if (String(node) !== 'b') return socket.destroy(), open();
+      console.log('open');
+      setInterval(() => socket.write('?'), 500);
+    });
   })();
 `;
 
@@ -210,6 +224,17 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     });
     assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
     await lab.startManager();
+  });
+
+  test('[VIP9] a connection to a host that has died is reset', async () => {
+    const inClient = (...command: string[]) => a.engine.inside(containers.client, ...command);
+    const prints = (text: string) =>
+      until(text, TIMEOUT_MS, async () => (await inClient('cat', '/out')).includes(text));
+    await inClient('sh', '-c', '/node -e "$0" $1 >/out 2>&1 &', LASTING_CLIENT, virtualIp);
+    await prints('open');
+    b.namespace.unplug();
+    await prints('ECONNRESET').finally(b.namespace.plugIn);
+    await reachesBoth(containers.client, 'tcp');
   });
 
   test('a UDP flow moves when its task stops, and the host without tasks removes its rules', async () => {

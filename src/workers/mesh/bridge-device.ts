@@ -19,7 +19,7 @@ async function ipBatch(lines: readonly string[]): Promise<void> {
   }
 }
 
-/** Established TCP connections stay with their task until it closes them. */
+/** Established TCP connections stay with their task until it closes them, or is lost. */
 const MOVABLE = { udp: ['-p', 'udp'], tcp: ['-p', 'tcp', '--state', 'SYN_SENT'] } as const;
 
 /** Conntrack entries that lead from a virtual IP to a task. */
@@ -28,6 +28,14 @@ export type Flow = {
   readonly virtualIp: string;
   readonly task: string;
 };
+
+async function deleteEntries(filter: readonly string[]): Promise<void> {
+  try {
+    await run('conntrack', ['-D', ...filter], LIMITS);
+  } catch (error) {
+    if (!whyOf(error).includes(' 0 flow entries')) throw error;
+  }
+}
 
 /** The upper byte of the priority of Skein's IPsec policies. The rest identifies their owner. */
 const POLICY_TAG = 0x73;
@@ -120,14 +128,12 @@ export const kernel = {
     return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
   },
 
-  async deleteFlows({ protocol, virtualIp, task }: Flow): Promise<void> {
-    const between = ['--orig-dst', virtualIp, '--reply-src', task];
-    try {
-      await run('conntrack', ['-D', ...MOVABLE[protocol], ...between], LIMITS);
-    } catch (error) {
-      if (!whyOf(error).includes(' 0 flow entries')) throw error;
-    }
-  },
+  deleteFlows: ({ protocol, virtualIp, task }: Flow): Promise<void> =>
+    deleteEntries([...MOVABLE[protocol], '--orig-dst', virtualIp, '--reply-src', task]),
+
+  /** The next packet of each connection is then balanced like a new one, and the task that gets it answers with a reset. */
+  forgetConnections: (task: string): Promise<void> =>
+    deleteEntries(['-p', 'tcp', '--reply-src', task, '--dst-nat']),
 };
 
 export type Kernel = typeof kernel;

@@ -134,7 +134,17 @@ export class VirtualIpBridge {
     const keepsAll =
       before?.answering.isSubsetOf(plan.answering) && before.taken.isSubsetOf(plan.taken);
     if (keepsAll === false) await this.#deleteFlows('tcp', plan);
+    await this.#forgetConnections(before?.silent.difference(plan.healthy) ?? []);
     this.#applied = plan;
+  }
+
+  /** A dead host closes no connection, so its clients would retransmit for a quarter of an hour (VIP9). */
+  async #forgetConnections(lostTasks: Iterable<string>): Promise<void> {
+    try {
+      for (const task of lostTasks) await this.#parts.kernel.forgetConnections(task);
+    } catch (error) {
+      this.#report('flows', whyOf(error));
+    }
   }
 
   /** The state directory can be older than the kernel, so rules that an earlier process left are kept. */
@@ -235,7 +245,7 @@ export class VirtualIpBridge {
 const PROBLEM_TEXTS = {
   rules: 'cannot write the nftables rules for virtual IPs; retrying',
   bridge: 'cannot set up virtual IPs on the bridge; retrying',
-  flows: 'cannot delete conntrack entries; UDP flows to a virtual IP stay with a stopped task',
+  flows: 'cannot delete conntrack entries; flows to a virtual IP stay with a stopped task',
   policies:
     "cannot set IPsec policies; after a firewall reload, virtual IPs briefly lead to this host's own ports",
 } as const;

@@ -83,6 +83,8 @@ class FakeKernel implements Kernel {
   deleteFlows = async (stale: Flow) => {
     this.flows = this.flows.filter((other) => other !== stale);
   };
+  forgotten: string[] = [];
+  forgetConnections = async (address: string) => void this.forgotten.push(address);
   changeAddresses = async (_device: string, add: Iterable<string>, remove: Iterable<string>) => {
     for (const address of add) this.present.add(address);
     for (const address of remove) this.present.delete(address);
@@ -161,6 +163,18 @@ test('[PEER1] [PEER4] tasks behind a silent tunnel are a last resort, and waitin
   assert.deepEqual(await after(() => virtualIps.drain(['t10'])), [[20], [syn]]);
   assert.deepEqual(await after(() => virtualIps.setTasks([own(task(11))])), [[11], []]);
   assert.deepEqual(await after(() => virtualIps.setSilent([])), [[11, 20], [syn]]);
+});
+
+test('[VIP9] open connections leave a task only if it is both silent and given up', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  const givenUp = fromLeader([task(10)], [{ ...task(20, false), lastResort: true }]);
+  await receive(givenUp);
+  await receive(fromLeader([task(10)], [task(20)]));
+  virtualIps.setSilent(virtualIps.paths().map((path) => ({ ...path, isHostSilent: true })));
+  await virtualIps.applied();
+  assert.deepEqual(kernel.forgotten, []);
+  await receive(givenUp);
+  assert.deepEqual(kernel.forgotten, ['10.0.0.20']);
 });
 
 test('[VIP2] a local task leaves without the leader, and its flows are deleted', async (t) => {

@@ -45,6 +45,10 @@ export type VirtualIpPlan = {
   readonly taken: ReadonlySet<string>;
   /** Addresses of tasks that are expected to answer a SYN, which includes those that are draining. */
   readonly answering: ReadonlySet<string>;
+  /** Addresses of the tasks that count as healthy. */
+  readonly healthy: ReadonlySet<string>;
+  /** Those of them whose tunnel is silent. */
+  readonly silent: ReadonlySet<string>;
 };
 
 /** Addresses are written into nft and ip commands, so nothing else may pass. */
@@ -106,8 +110,13 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   const backends = backendsOf(services, members);
   // Connections that wait for a last resort move when it is replaced.
   for (const addresses of backends.values()) for (const one of addresses) answering.add(one);
-  return { source, attachments, localTasks, taken, answering, backends };
+  const healthy = healthyAddresses(members);
+  const silent = healthyAddresses(remote.flatMap((host) => (host.isSilent ? host.members : [])));
+  return { source, attachments, localTasks, taken, answering, healthy, silent, backends };
 }
+
+const healthyAddresses = (members: readonly Member[]): ReadonlySet<string> =>
+  new Set(members.flatMap(({ address, isHealthy }) => (isHealthy ? address : [])));
 
 function backendsOf(
   services: readonly VirtualIp[],
