@@ -90,12 +90,13 @@ export class Ports implements ProblemSource {
 }
 
 function diagnoseRefusals(service: Service, mesh: PortMesh, view: View): Diagnosis[] {
-  const ports = portsOfService(service).filter((port) => mesh.refusingTasks(port) > 0);
-  if (ports[0] === undefined) return [];
+  const suspects = portsOfService(service).filter((port) => mesh.refusingTasks(port) > 0);
+  if (suspects.length === 0) return [];
   const running = view.tasks
     .byService(service.id)
     .filter((row) => row.state === TaskState.RUNNING && row.desiredState === TaskState.RUNNING);
-  if (running.length === 0 || mesh.refusingTasks(ports[0]) < running.length) return [];
+  const ports = suspects.filter((port) => mesh.refusingTasks(port) >= running.length);
+  if (running.length === 0 || ports.length === 0) return [];
   return [
     {
       code: 'port-not-served',

@@ -69,7 +69,7 @@ export class Mesh {
   readonly #dialler = new Dialler(
     this.#backends,
     this.#peers,
-    (taskId, isAccepted) => void this.#refusing.dialled(taskId, isAccepted),
+    (...result) => void this.#refusing.dialled(...result),
   );
   readonly #requests = new PeerRequests();
   readonly #nftables = new Nftables(runNft, (problem) =>

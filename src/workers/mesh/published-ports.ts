@@ -131,7 +131,9 @@ export class PublishedPorts {
   #report(): void {
     const { backends, refusing } = this.#options;
     const ports = [...this.#ports.values()].flatMap(({ state, served }): MeshPort | [] => {
-      const refusingTasks = backends.here(served).filter(({ key }) => refusing.has(key)).length;
+      const refusingTasks = backends
+        .here(served)
+        .filter(({ key }) => refusing.has(key, served)).length;
       return state === undefined ? [] : { ...state, refusingTasks };
     });
     const text = JSON.stringify(ports);

@@ -24,17 +24,24 @@ test('[MSH3] a port reports its task that refuses connections', async () => {
   await until('the report', 3 * TIMEOUT_MS, () => mesh.ports[0]?.refusingTasks === 1);
 });
 
-test('[MSH3] a task counts as refusing only while it listens on none of its ports', async () => {
+test('[MSH3] a port counts as refusing only if all ports of its task refuse, or if it has worked before', async () => {
   const [unused, used] = [await freePort(), await freePort()];
   const common = { protocol: 0, host: '127.0.0.1', published: 0, options: NO_PORT_OPTIONS };
   const ports = [unused, used].map((port) => ({ ...common, port, target: port }));
+  const [first = assert.fail()] = ports;
   const tasks = new RefusingTasks({ portsOf: () => ports }, () => sleep(10));
-  const checked = tasks.dialled('t', false);
-  assert.equal(tasks.has('t'), false);
-  await until('it counts', TIMEOUT_MS, () => tasks.has('t'));
+  const checked = tasks.dialled('t', first, false);
+  assert.equal(tasks.has('t', first), false);
+  await until('it counts', TIMEOUT_MS, () => tasks.has('t', first));
   await using _ = (await taskCalled('t', used)).server;
   await checked;
-  assert.equal(tasks.has('t'), false);
-  await tasks.dialled('t', false);
-  assert.equal(tasks.has('t'), false);
+  assert.equal(tasks.has('t', first), false);
+  await tasks.dialled('t', first, false);
+  assert.equal(tasks.has('t', first), false);
+  await tasks.dialled('t', first, true);
+  const rechecked = tasks.dialled('t', first, false);
+  await until('the closed port counts', TIMEOUT_MS, () => tasks.has('t', first));
+  assert.equal(tasks.has('t', { ...first, target: used }), false);
+  tasks.close();
+  await rechecked;
 });

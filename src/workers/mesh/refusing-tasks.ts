@@ -1,6 +1,6 @@
 /**
- * The local tasks that listen on none of their published ports (MSH3). A client's failed connection only starts the
- * check, so neither a flood nor a visit to a port that the program does not use makes a task count.
+ * The local tasks that listen on none of their published ports, or have closed one (MSH3). A client's failed connection
+ * only starts the check, so neither a flood nor a visit to a port that the program does not use makes a task count.
  */
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,6 +11,10 @@ import type { LocalPort } from '../../shared/lanes/mesh.ts';
 import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
 
 const CONNECT_MS = 1000;
+
+type Target = Pick<LocalPort, 'protocol' | 'target'>;
+
+const isTcp = ({ protocol }: Target): boolean => protocol === PortConfigProtocol.TCP;
 
 /** A timeout is no refusal: the task may only be busy. */
 function isRefused({ host, port }: LocalPort): Promise<boolean> {
@@ -25,7 +29,9 @@ function isRefused({ host, port }: LocalPort): Promise<boolean> {
 export class RefusingTasks {
   readonly #backends: Pick<Backends, 'portsOf'>;
   readonly #pause: () => Promise<void>;
-  readonly #suspects = new Map<string, { isConfirmed: boolean }>();
+  /** By task ID: the target ports that were found to refuse. */
+  readonly #suspects = new Map<string, Set<number>>();
+  readonly #accepted = new WeakSet<LocalPort>();
 
   constructor(
     backends: Pick<Backends, 'portsOf'>,
@@ -35,33 +41,38 @@ export class RefusingTasks {
     this.#pause = pause;
   }
 
-  has(taskId: string): boolean {
-    return this.#suspects.get(taskId)?.isConfirmed === true;
+  has(taskId: string, port: Target): boolean {
+    return this.#suspects.get(taskId)?.has(port.target) === true && isTcp(port);
   }
 
   /** Takes the result of each connection to a local task. Resolves when the check that it has started is over. */
-  async dialled(taskId: string, isAccepted: boolean): Promise<void> {
-    if (isAccepted) this.#suspects.delete(taskId);
+  async dialled(taskId: string, port: Target, isAccepted: boolean): Promise<void> {
+    if (!isTcp(port)) return;
+    if (isAccepted) {
+      const used = this.#backends
+        .portsOf(taskId)
+        .find((one) => isTcp(one) && one.target === port.target);
+      if (used !== undefined) this.#accepted.add(used);
+      this.#suspects.get(taskId)?.delete(port.target);
+    }
     if (isAccepted || this.#suspects.has(taskId)) return;
-    const suspect = { isConfirmed: false };
-    this.#suspects.set(taskId, suspect);
-    const isCurrent = (): boolean => this.#suspects.get(taskId) === suspect;
-    do {
+    this.#suspects.set(taskId, new Set());
+    while (this.#suspects.has(taskId)) {
       await this.#pause();
-      suspect.isConfirmed = isCurrent() && (await this.#refusesAll(taskId));
-    } while (suspect.isConfirmed);
-    if (isCurrent()) this.#suspects.delete(taskId);
+      const ports = await this.#refusingPorts(taskId);
+      if (this.#suspects.delete(taskId) && ports.length > 0)
+        this.#suspects.set(taskId, new Set(ports.map((one) => one.target)));
+    }
   }
 
   close(): void {
     this.#suspects.clear();
   }
 
-  async #refusesAll(taskId: string): Promise<boolean> {
+  async #refusingPorts(taskId: string): Promise<readonly LocalPort[]> {
     const ports = this.#backends.portsOf(taskId);
-    for (const port of ports) {
-      if (port.protocol !== PortConfigProtocol.TCP || !(await isRefused(port))) return false;
-    }
-    return ports.length > 0;
+    const refusing: LocalPort[] = [];
+    for (const port of ports) if (isTcp(port) && (await isRefused(port))) refusing.push(port);
+    return refusing.filter((port) => refusing.length === ports.length || this.#accepted.has(port));
   }
 }

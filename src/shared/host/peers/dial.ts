@@ -34,7 +34,7 @@ function reach(socket: TaskSocket, host: string, port: number): Promise<Duplex |
 }
 
 /** Gets the result of each connection to a local task. */
-type OnDialled = (taskId: string, isAccepted: boolean) => void;
+type OnDialled = (taskId: string, destination: Destination, isAccepted: boolean) => void;
 
 export class Dialler {
   readonly #onDialled: OnDialled | undefined;
@@ -136,7 +136,7 @@ export class Dialler {
       if (backend === undefined) return undefined;
       tried.add(backend.key);
       const found = await this.#go(backend, destination);
-      if (backend.to === 'task') this.#onDialled?.(backend.key, found !== undefined);
+      if (backend.to === 'task') this.#onDialled?.(backend.key, destination, found !== undefined);
       if (found === undefined) this.#suspects.mark(backend.key, performance.now());
       else this.#suspects.clear(backend.key);
       if (found !== undefined) return found;
