@@ -244,12 +244,17 @@ test("[DRL1] a drill restores a task's volumes from one pause, and retries after
   assert.deepEqual(world.commands, ['load', 'load', 'load', 'check']);
   assert.deepEqual(world.proofs(), ['d1', 'w1']);
   world.backups.wal.push(snapshot('w3', 3));
-  await world.set('wal', { drill: DRILL });
+  await world.set('wal', { drill: DRILL, noPause: true });
   assert.equal(await world.drill(), 'd2 on b');
   assert.deepEqual(world.proofs(), ['d2', 'w1'], 'only its own check proves a volume that has one');
 });
 
 const FAULTS: readonly (readonly [string, (world: World) => unknown, RegExp])[] = [
+  [
+    'backups from different pauses',
+    ({ backups }) => (backups.wal = [snapshot('w2', 2)]),
+    /from different times; run: skein backup create data wal/,
+  ],
   [
     'an empty backup',
     ({ backups }) => backups.data.push(snapshot('d2', 2, EMPTY_VOLUME_HOST)),
