@@ -237,7 +237,11 @@ export class Repository {
   }
 
   /** Removes the host's snapshots that the retention does not keep. `prune` frees their space. */
-  async forget(host: string, keep: VolumeRetention): Promise<void> {
+  async forget(
+    host: string,
+    keep: VolumeRetention,
+    keptTags: readonly string[] = [],
+  ): Promise<void> {
     const { last, hourly, daily, weekly, monthly, yearly } = keep;
     const rules = Object.entries({
       last: Math.max(1, last),
@@ -248,6 +252,7 @@ export class Repository {
       yearly,
     });
     const flags = rules.map(([unit, count]) => `--keep-${unit}=${count}`);
+    flags.push(...keptTags.map((tag) => `--keep-tag=${tag}`));
     await this.#forget(['--quiet', `--host=${host}`, '--group-by=host', ...flags]);
   }
 

@@ -31,7 +31,7 @@ const areSiblings = (a: NamedVolume, b: NamedVolume): boolean =>
   shareTask(a.record, b.record) &&
   (a.usedBy.length + b.usedBy.length === 0 || a.usedBy.some((each) => b.usedBy.includes(each)));
 
-/** A restore needs a task's volumes from one pause, and partial backups count towards the retention. */
+/** A restore needs a task's volumes from one pause. */
 export function partialBackupWarnings(
   chosen: readonly NamedVolume[],
   all: readonly NamedVolume[],
@@ -43,7 +43,7 @@ export function partialBackupWarnings(
     .filter((other) => chosen.some((each) => areSiblings(each, other)))
     .map(
       (other) =>
-        `volume ${referenceOf(other, all)} of the same task is left out, so this backup can be restored only with --separately, and the retention may delete a complete one for it; name both volumes`,
+        `volume ${referenceOf(other, all)} of the same task is left out, so this backup can be restored only with --separately; name both volumes`,
     );
 }
 

@@ -16,6 +16,7 @@ import type {
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../../volumes/backup-hooks.ts';
+import { captureGroups } from '../../volumes/backups/core/groups.ts';
 import { existingTarget, volumeAccess } from '../../volumes/backups/stored.ts';
 import { bindingsOf, claimantOfSlot } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
@@ -79,6 +80,10 @@ const isEmpty = ({ host }: Snapshot): boolean => host === EMPTY_VOLUME_HOST;
 const pauseOf = (snapshot: Snapshot | undefined): string | undefined =>
   snapshot?.tags.find((tag) => tag.startsWith(PAUSE_TAG));
 
+const areBackedUpTogether = (members: readonly Member[]): boolean =>
+  new Set(members.map(({ backup }) => backup.schedule)).size === 1 &&
+  captureGroups(members.map(({ value, backup }) => ({ record: value, backup }))).length === 1;
+
 /** The subject's comes first. Another volume that has only empty backups has none, and starts empty. */
 export async function chooseSnapshots(
   { store, open }: DrillTerm,
@@ -119,6 +124,12 @@ export async function chooseSnapshots(
   const pause = histories
     .flatMap(({ newest }) => pauseOf(newest) ?? [])
     .find((tag) => indexes.every((index) => index.has(tag)));
+  // Backups of older versions have no pause.
+  const names = histories.flatMap(({ newest, of }) => (pauseOf(newest) ? of.name : []));
+  if (pause === undefined && names.length === histories.length && areBackedUpTogether(members))
+    throw new Error(
+      `the newest backups of volumes ${names.join(', ')} are from different times; run: ${skeinCommand('backup', 'create', ...names)}`,
+    );
   const snapshots: VolumeSnapshot[] = [];
   for (const { repository, newest, byPause, of } of histories) {
     const { id } = byPause.get(pause ?? '') ?? newest;

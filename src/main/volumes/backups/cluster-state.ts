@@ -72,6 +72,18 @@ function causeOf(error: unknown, name: string): string {
   return `its repository was deleted; run "skein backup target rm --force ${name}", and create the target again`;
 }
 
+const existing = async (paths: readonly string[]): Promise<string[]> =>
+  (
+    await Promise.all(
+      paths.map((path) =>
+        access(path).then(
+          () => [path],
+          () => [],
+        ),
+      ),
+    )
+  ).flat();
+
 export class ClusterState {
   readonly #term: Term;
   /** By target ID. A new leader saves the state again, and prunes with its second backup. */
@@ -129,8 +141,8 @@ export class ClusterState {
     await writeFile(join(scratch.path, IMAGE_LIST), present.map((path) => `${path}\0`).join(''));
     const files = { directory: scratch.path, paths: [CLUSTER_FILE], pathsFile: IMAGE_LIST };
     const { id: snapshotId } = await repository.backup({ ...files, host });
-    // No older backup is removed for one that is incomplete.
-    if (absent > 0)
+    // No older backup is removed for one that is incomplete. Restic skips a path that is gone when it starts.
+    if (absent > 0 || (await existing(present)).length < present.length)
       throw new Error('the manager lacks layers of stored images; see "skein image ls"');
     await repository.forget(host, RETENTION);
     let prunedMs = saved?.prunedMs ?? 0;
@@ -145,15 +157,7 @@ export class ClusterState {
   async #imageFiles(): Promise<{ present: string[]; absent: number }> {
     const { store, imagesDirectory } = this.#term;
     const files = store.view((view) => blobFilesInUse(view, resolve(imagesDirectory)));
-    const exists = await Promise.all(
-      files.map((path) =>
-        access(path).then(
-          () => true,
-          () => false,
-        ),
-      ),
-    );
-    const present = files.filter((_, at) => exists[at]);
+    const present = await existing(files);
     return { present, absent: files.length - present.length };
   }
 

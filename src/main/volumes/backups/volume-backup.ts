@@ -20,6 +20,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../backup-hooks.ts';
 import { awaitsAfterRestore, backupStateOf, changeBackupState } from '../backup-state.ts';
+import { groupOf } from '../moves/groups.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain, nextDue } from './core/due.ts';
 import { writableTarget } from './hold.ts';
@@ -88,6 +89,11 @@ function readyRecord(view: View, { id }: Member): VolumeRecord {
   return record;
 }
 
+const siblingIds = (view: View, { id, record }: Member): string[] =>
+  groupOf(view, { id, value: record })
+    .filter((other) => other.id !== id && settingsOf(view, other.value)?.backup !== undefined)
+    .map((other) => other.id);
+
 async function askNode(term: Term, group: Group, signal: AbortSignal): Promise<NodeBackupResponse> {
   const [first] = group;
   const { before, after, noPause } = first.backup;
@@ -105,7 +111,8 @@ async function askNode(term: Term, group: Group, signal: AbortSignal): Promise<N
       // An older node counts empty backups in the retention.
       const keep = backupStateOf(tx, member.id)?.wasEmpty ? { ...asked, last: 999_999 } : asked;
       const volume = { recordId: member.id, name };
-      return { ...volume, epoch, repository: volumeAccess(target, volume), keep, exclude };
+      const repository = volumeAccess(target, volume);
+      return { ...volume, epoch, repository, keep, exclude, siblingIds: siblingIds(tx, member) };
     });
     const node = homeClient(term, home);
     // Before the backup, so that it is found even if this leader never learns of its end.

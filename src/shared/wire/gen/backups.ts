@@ -2392,9 +2392,10 @@ export type NodeBackupVolume = {
   readonly repository: BackupRepository;
   readonly keep: VolumeRetention;
   readonly exclude: readonly string[];
+  readonly siblingIds: readonly string[];
 };
 
-const KNOWN_NodeBackupVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_NodeBackupVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const NodeBackupVolume: Codec<NodeBackupVolume> = {
   name: 'skein.v1.NodeBackupVolume',
   create(init: Init<NodeBackupVolume> = {}): NodeBackupVolume {
@@ -2405,12 +2406,17 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
       repository: BackupRepository.create(init.repository),
       keep: VolumeRetention.create(init.keep),
       exclude: [...(init.exclude ?? [])],
+      siblingIds: [...(init.siblingIds ?? [])],
     };
   },
   encode: (message) => encodeWith(NodeBackupVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeBackupVolume', NodeBackupVolume.read, bytes),
   write(w: Writer, m: NodeBackupVolume): void {
     let mark = 0;
+    for (let i = m.siblingIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.siblingIds[i]!);
+      w.varint(58);
+    }
     for (let i = m.exclude.length - 1; i >= 0; i -= 1) {
       w.string(m.exclude[i]!);
       w.varint(50);
@@ -2444,6 +2450,7 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
     let _repository: BackupRepository | undefined;
     let _keep: VolumeRetention | undefined;
     const _exclude: string[] = [];
+    const _siblingIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2467,6 +2474,9 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
         case 50:
           _exclude.push(r.string());
           break;
+        case 58:
+          _siblingIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_NodeBackupVolume);
       }
@@ -2478,6 +2488,7 @@ export const NodeBackupVolume: Codec<NodeBackupVolume> = {
       repository: _repository ?? BackupRepository.create(),
       keep: _keep ?? VolumeRetention.create(),
       exclude: _exclude,
+      siblingIds: _siblingIds,
     };
   },
 };

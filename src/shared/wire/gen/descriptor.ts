@@ -1738,6 +1738,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['repository', 'repository', 4, 'skein.v1.BackupRepository', 'optional'],
     ['keep', 'keep', 5, 'skein.v1.VolumeRetention', 'optional'],
     ['exclude', 'exclude', 6, 'string', 'repeated'],
+    ['sibling_ids', 'siblingIds', 7, 'string', 'repeated'],
   ],
   'skein.v1.NodeBackupRequest': [
     ['volumes', 'volumes', 1, 'skein.v1.NodeBackupVolume', 'repeated'],

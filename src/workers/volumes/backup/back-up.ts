@@ -32,10 +32,25 @@ function anchored(directory: string, pattern: string): string {
   return `${negation}${root}${rest.startsWith('/') ? '' : '/**/'}${rest}`;
 }
 
+/** Precedes the record ID of another volume of the same capture. */
+const WITH_TAG = 'with=';
+
+/** The pause tags of the newest backups that were captured with each of the volume's siblings, and with all (BAK24). */
+async function sharedPauses({ volume, repository }: Opened): Promise<string[]> {
+  if (volume.siblingIds.length === 0) return [];
+  const snapshots = await repository.snapshots();
+  return [volume.siblingIds, ...volume.siblingIds.map((id) => [id])].flatMap(
+    (ids) =>
+      snapshots
+        .findLast(({ tags }) => ids.every((id) => tags.includes(WITH_TAG + id)))
+        ?.tags.find((tag) => tag.startsWith(PAUSE_TAG)) ?? [],
+  );
+}
+
 async function store(
   { volume, repository }: Opened,
   captured: string,
-  { hostname, noPause }: NodeBackupRequest,
+  { hostname, noPause, volumes }: NodeBackupRequest,
   pauseId: string,
 ): Promise<Stored> {
   try {
@@ -44,13 +59,18 @@ async function store(
     const options = {
       directory,
       paths: [DATA],
-      tags: [`${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`, PAUSE_TAG + pauseId],
+      tags: [
+        `${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`,
+        PAUSE_TAG + pauseId,
+        ...volumes.flatMap((other) => (other === volume ? [] : WITH_TAG + other.recordId)),
+      ],
       exclude: volume.exclude.map((pattern) => anchored(directory, pattern)),
       isLive: noPause,
     };
     const summary = await repository.backup({ ...options, host: VOLUME_HOST });
     if (summary.bytes > 0) {
-      const cleanUp = () => repository.forget(VOLUME_HOST, volume.keep);
+      const cleanUp = async (): Promise<void> =>
+        repository.forget(VOLUME_HOST, volume.keep, await sharedPauses({ volume, repository }));
       return { result: NodeBackupResponseResult.create(summary), cleanUp };
     }
     // Only restic knows what the patterns leave, and it cannot change the host of a snapshot.
@@ -103,8 +123,12 @@ export async function backUp(
   const onHookSkipped = (): void => void (skippedHooks = true);
   const stored = await captureAndStore(tools, { ...request, onHookSkipped }, opened, signal);
   const results: NodeBackupResponseResult[] = [];
-  for (const { result, cleanUp } of stored)
-    results.push({ ...result, forgetError: (await cleanUp?.().then(() => '', whyOf)) ?? '' });
+  // After a failure, the last complete set of backups is an older one.
+  const isComplete = stored.every(({ result }) => result.error === '');
+  for (const { result, cleanUp } of stored) {
+    const cleaning = isComplete || result.bytes === 0 ? cleanUp?.() : undefined;
+    results.push({ ...result, forgetError: (await cleaning?.then(() => '', whyOf)) ?? '' });
+  }
   signal.throwIfAborted();
   return { results, skippedHooks };
 }

@@ -62,9 +62,13 @@ class Site {
 
   get tools(): VolumeTools {
     return {
-      capture: async () => {
+      capture: async ({ volumes }) => {
         this.captures += 1;
-        return { directories: [this.volume], atMs: 0, [Symbol.asyncDispose]: async () => {} };
+        return {
+          directories: volumes.map(() => this.volume),
+          atMs: 0,
+          [Symbol.asyncDispose]: async () => {},
+        };
       },
       exec: () => assert.fail('no hook is run'),
       hostPath: (path) => path,
@@ -138,6 +142,24 @@ async function survivesStaleLock(site: Site): Promise<void> {
   assert.equal(sh(await site.restore(id), 'cat orders'), 'ORDERS\n');
 }
 
+async function keepsLastSet({ tools, repository }: Site): Promise<void> {
+  const keep = { last: 1 };
+  const data = { recordId: 'data', siblingIds: ['wal'], repository, keep };
+  const wal = { recordId: 'wal', repository: { ...repository, path: 'volumes/wal' }, keep };
+  const ids = [];
+  for (const volumes of [[data, wal], [data]]) {
+    const request = NodeBackupRequest.encode(NodeBackupRequest.create({ volumes }));
+    const { results } = NodeBackupResponse.decode(await answer(tools, 'Backup', request, signal));
+    assert.equal(results[0]?.forgetError, '');
+    ids.push(results[0].id);
+  }
+  const kept = await (await openRepository(tools, repository, signal)).snapshots();
+  assert.deepEqual(
+    kept.map(({ id }) => id),
+    ids,
+  );
+}
+
 async function keepsDataOverEmptiness(site: Site): Promise<void> {
   const repository = await openRepository(site.tools, site.repository, signal);
   const before = await repository.snapshots();
@@ -177,6 +199,7 @@ test('with the restic of the host', needsRestic, async (t) => {
   const site = new Site(root.path);
   await t.test('[BAK6] a restore has all attributes', () => restoresEverything(site));
   await t.test('[BAK7] retention works after a killed run', () => survivesStaleLock(site));
+  await t.test('[BAK24] a backup of one volume displaces no set', () => keepsLastSet(site));
   await t.test('[BAK17] empty backups displace no other', () => keepsDataOverEmptiness(site));
   await t.test('[BAK8] a wrong target is refused first', () => refusesBeforeCapture(site));
   await t.test('[BAK9] maintenance finds damage', () => findsDamage(site));
