@@ -228,13 +228,13 @@ test('[DOC80] a container that a reboot has ended or lost can start again, and i
   }
 });
 
-test('[DOC80] a job that exited with code 0 before a reboot is complete', async (t) => {
+test('[DOC80] a job that exited with code 0 while its host shut down is not complete', async (t) => {
   const task = { ...TASK, jobIteration: { index: 1 } };
   const { state, controller } = await open(t, { task, wasRebooted: true });
   state.container = { ...exited(0), StartedAt: NEVER };
   await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
   state.container = exited(0);
-  await controller.wait(go());
+  await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
 });
 
 test('[DOC80] a restart of the engine is named, also if no worker saw it', async (t) => {
