@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { durationOf } from '../../../shared/model/time.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { Placement, RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import {
+  NodeStatusState,
+  Placement,
+  RestartPolicyRestartCondition,
+} from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { Fleet } from '../services/testing/fleet.ts';
 
@@ -82,4 +86,15 @@ test('[SCD3] a run that finds no node is waited for, until the job is changed', 
   await fleet.pass(10 * MINUTE);
   assert.equal(notes(fleet)[1], 'run of 20 given up: no suitable node');
   assert.equal(fleet.created, 2, fleet.print());
+});
+
+test('[SCD4] a run whose node has died has failed, and the next one starts', async () => {
+  const fleet = new Fleet();
+  void fleet.apply(`done ${5 * MINUTE}`, every('*/10 * * * *'));
+  await fleet.pass(8 * MINUTE);
+  const nodeId = fleet.store.head((view) => view.tasks.byService('web')[0]?.nodeId ?? '');
+  fleet.setNode(nodeId, NodeStatusState.DOWN, NodeSpecAvailability.ACTIVE);
+  await fleet.pass(10 * MINUTE);
+  assert.equal(fleet.created, 2, fleet.print());
+  assert.match(notes(fleet).join(), /^run of 20 failed: removed from its node/);
 });

@@ -10,7 +10,7 @@ import {
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { Fleet } from './testing/fleet.ts';
 
-const { ON_FAILURE } = RestartPolicyRestartCondition;
+const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 
 const job = (total: number, concurrent: number, maxAttempts = 0): Init<ServiceSpec> => ({
   mode: {
@@ -91,6 +91,15 @@ test('[SVC19] the tasks of a lost node run elsewhere', async () => {
   fleet.setNode('n1', NodeStatusState.DOWN, NodeSpecAvailability.ACTIVE);
   await fleet.pass(60_000);
   assert.equal(fleet.completed, 4, fleet.print());
+});
+
+test('[SVC1] with the restart condition none, a task that a drain interrupts does not run twice', async () => {
+  const fleet = new Fleet();
+  void fleet.apply('done 9000', { ...job(3, 3), task: { restart: { condition: NONE } } });
+  await fleet.pass(5000);
+  fleet.setNode('n1', NodeStatusState.READY, NodeSpecAvailability.DRAIN);
+  await fleet.pass(60_000);
+  assert.deepEqual([fleet.created, fleet.completed], [3, 2], fleet.print());
 });
 
 test('[SVC19] a global job runs once on each node, also on one that joins later', async () => {

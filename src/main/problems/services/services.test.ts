@@ -235,6 +235,15 @@ test('[PRB3] [PRB5] a failed job is a problem, and so is the service that waits 
   assert.deepEqual(fleet.problems, []);
 });
 
+test('[PRB5] a job that a drain has interrupted, and that may not run again, has failed', async () => {
+  const fleet = new Watched();
+  await fleet.deploy('runs', { ...JOB, task: { restart: { condition: NONE } } }, 5000);
+  for (const id of ['n1', 'n2', 'n3']) fleet.setNode(id, NodeStatusState.READY, DRAIN);
+  await fleet.pass(30_000);
+  assert.equal(fleet.only.code, 'job-failed');
+  assert.match(fleet.only.reason, /not replaced/);
+});
+
 test('[PRB5] a scheduled job stays failed while its next run is open', async () => {
   const fleet = new Watched();
   const annotations = { labels: { [SCHEDULE_LABEL]: '* * * * *' } };

@@ -241,7 +241,11 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
 
 /** A task that did not fail, and that its restart policy does not replace although the service wants one. */
 function stoppedOf({ head, attempts, rules, isServer }: Attempts): Finding | undefined {
-  if (rules.isJob || (hasFinished(head) && !isServer) || restartOf(attempts, rules).again)
-    return undefined;
-  return { code: 'stopped', sinceMs: lastReportMs(head), taskId: head.id };
+  const isDone = rules.isJob ? head.state === TaskState.COMPLETE : hasFinished(head) && !isServer;
+  if (isDone || restartOf(attempts, rules).again) return undefined;
+  return {
+    code: rules.isJob ? 'job-failed' : 'stopped',
+    sinceMs: lastReportMs(head),
+    taskId: head.id,
+  };
 }

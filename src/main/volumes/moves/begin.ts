@@ -101,7 +101,7 @@ export function whyImmovable(view: View, group: readonly Volume[]): string | und
 function whyNotRestarted(view: View, group: readonly Volume[]): string | undefined {
   const once = slotsOfAll(view, group).find(
     ({ service: { id, spec }, slot }) =>
-      spec.mode?.case === 'replicated' &&
+      (spec.mode?.case === 'replicated' || spec.mode?.case === 'replicatedJob') &&
       spec.task.restart?.condition === RestartPolicyRestartCondition.NONE &&
       view.tasks.bySlot(id, slot).some(({ state }) => state === TaskState.RUNNING),
   );

@@ -6,7 +6,7 @@ import { restartOf } from './restart.ts';
 import type { SlotKey } from './ledger.ts';
 import type { Rules } from './rules.ts';
 import { slotOf } from './survey.ts';
-import { hasEnded, isWanted, newestFirst } from './tasks.ts';
+import { hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
 
 /** The outcome of tasks that run to completion. */
 export type Outcome =
@@ -100,8 +100,8 @@ export function failureOf(
     (row) => !rules.isJob || rules.isFresh(row, nodeOf(row)),
   );
   const [newest] = present;
-  if (newest === undefined || !hasEnded(newest) || !rules.isFresh(newest, nodeOf(newest))) {
-    return undefined;
-  }
+  if (newest === undefined || !rules.isFresh(newest, nodeOf(newest))) return undefined;
+  // A dead node reports no end, and a schedule must not wait for one.
+  if (!hasEnded(newest) && (isWanted(newest) || !isDead(nodeOf(newest)))) return undefined;
   return restartOf(present, rules).again ? undefined : newest.err || newest.message;
 }

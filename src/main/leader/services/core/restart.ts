@@ -64,9 +64,9 @@ export function restartOf(
   const condition = policy === undefined ? ANY : policy.condition;
   if (wasInterrupted(newest)) return condition === NONE ? NEVER : AT_ONCE;
   // It may have run, and must run only once. Exceptions: a global service runs again on a node that
-  // returns, and a job runs to completion.
-  if (!endedByItself(newest))
-    return condition === NONE && !isGlobal && !isJob ? NOT_TWICE : AT_ONCE;
+  // returns, and a job's task that has not started yet is replaced.
+  const mayRunAgain = isGlobal || (isJob && newest.state < TaskState.STARTING);
+  if (!endedByItself(newest)) return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;
   if (condition === NONE) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
   const maxAttempts = policy?.maxAttempts ?? 0;

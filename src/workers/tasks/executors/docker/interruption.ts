@@ -54,11 +54,11 @@ export class Interruption {
   async check({ State, Config }: Docker.ContainerInspectInfo): Promise<void> {
     const { Running, OOMKilled, ExitCode, StartedAt } = State;
     if (Running) return this.reset();
-    // Many programs exit with 0 when they are stopped. Without a sign of that, a job has probably finished.
-    const wasStopped = this.#parts.events.signalOf(this.#name) === stopSignalOf(Config);
-    if (OOMKilled || (this.#runsOnce && ExitCode === 0 && StartedAt !== NEVER && !wasStopped))
-      return;
+    if (OOMKilled) return;
+    // Many programs exit with 0 when they are stopped, and a host that shuts down stops Skein before them.
     if (this.#wasRebooted) throw new InterruptedError('hostRestart', ExitCode);
+    const wasStopped = this.#parts.events.signalOf(this.#name) === stopSignalOf(Config);
+    if (this.#runsOnce && ExitCode === 0 && StartedAt !== NEVER && !wasStopped) return;
     // While Docker 20.10 stops, it still responds on the connections that it has.
     if (this.#runsOnce && wasStopped) await this.#parts.ping();
     if (await this.#hasEngineRestarted(StartedAt))
