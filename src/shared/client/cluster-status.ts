@@ -114,6 +114,10 @@ function whyStopped(status: Counted, own: ManagerReport): string | undefined {
   }
   if (answering < needed) return lostQuorum(status);
   if (leader !== undefined) return undefined;
+  const hasUnknownLeader =
+    own.leader !== 0n && !members.some(({ raftId }) => raftId === own.leader);
+  if (hasUnknownLeader || own.lastIndex === 0)
+    return "This manager has just joined, and is still copying the cluster's state. Try again in a few seconds.";
   return 'There is no leader: an election is in progress. Try again in a few seconds.';
 }
 

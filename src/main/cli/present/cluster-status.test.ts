@@ -67,6 +67,14 @@ m3        10.0.0.3:2377   follower   4      90       79        80     11    64 K
   );
 });
 
+test('a new manager that does not know the other members yet reports no election', () => {
+  for (const leader of [0n, 1n])
+    assert.match(
+      statusOf(report(2, { leader, lastIndex: leader === 0n ? 0 : 1 })).problem ?? '',
+      /has just joined/,
+    );
+});
+
 const engine = (n: number): Init<PeerReport> => ({
   member: member(n),
   hostname: `m${n}`,
