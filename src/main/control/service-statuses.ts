@@ -14,7 +14,7 @@ import { endedByItself, hasEnded, isWanted } from '../leader/services/core/tasks
 import type { Handlers } from '../rpc/service.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
-import { wasInterrupted } from '../../shared/model/task-cause.ts';
+import { isPaused, wasInterrupted } from '../../shared/model/task-cause.ts';
 
 type ServiceStatus = ListServiceStatusesResponseServiceStatus;
 
@@ -60,7 +60,7 @@ export function runningTest(view: View): (task: TaskRow) => boolean {
     down.set(nodeId, isNow);
     return isNow;
   };
-  return (task) => task.state === TaskState.RUNNING && !isDown(task.nodeId);
+  return (task) => task.state === TaskState.RUNNING && !isDown(task.nodeId) && !isPaused(task);
 }
 
 function status(view: View, serviceId: string): ServiceStatus {

@@ -453,3 +453,26 @@ test('a rollback after an exit with code 0 names that task', () => {
   assert.match(problem, /web\.1: exited with code 0/);
   assert.equal(failedTask?.id, 'd1');
 });
+
+const judgeServer = (task: Seen, condition: RestartPolicyRestartCondition): Judgement => {
+  const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+  const spec = {
+    mode,
+    task: { restart: { condition } },
+    endpoint: { ports: [{ targetPort: 80 }] },
+  };
+  return new Convergence().observe(check([task], { spec }), 0);
+};
+
+test('a server that has exited with 0 fails, and one that is paused is not ready', () => {
+  for (const condition of [NONE, ON_FAILURE]) {
+    const { outcome, ready } = judgeServer(
+      { id: 'a', state: COMPLETE, desired: SHUTDOWN },
+      condition,
+    );
+    assert.deepEqual([outcome, ready], ['failed', 0]);
+  }
+  const paused = judgeServer({ id: 'a', state: RUNNING, err: 'the container is paused' }, ANY);
+  assert.deepEqual([paused.outcome, paused.ready], ['waiting', 0]);
+  assert.match(paused.problem, /is paused/);
+});

@@ -7,6 +7,7 @@
  */
 import { needsOf } from '../model/depends-on.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
+import { isServer } from '../model/servers.ts';
 import { durationMs, millisOf } from '../model/time.ts';
 import type { Service, Task } from '../wire/gen/objects.ts';
 import {
@@ -18,7 +19,7 @@ import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
-import { awaitsService, taskCause, wasInterrupted } from '../model/task-cause.ts';
+import { awaitsService, isPaused, taskCause, wasInterrupted } from '../model/task-cause.ts';
 
 /** A snapshot of a service. */
 export type Observation = {
@@ -232,7 +233,12 @@ function lastOfSlot(
   count: Count,
 ): Task | undefined {
   const { condition, maxAttempts = 0 } = service.spec.task.restart ?? {};
-  if (condition !== RestartPolicyRestartCondition.NONE && maxAttempts === 0) return undefined;
+  const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
+  const isFinal = ({ status }: Task): boolean =>
+    condition === NONE ||
+    maxAttempts > 0 ||
+    (condition === ON_FAILURE && status.state === TaskState.COMPLETE);
+  if (!current.some(isFinal)) return undefined;
   const isUnderWay = (task: Task): boolean =>
     isLive(task) && (isJob(service) || task.status.state < TaskState.RUNNING);
   // In that case the failed task is on a node that no longer needs one.
@@ -245,14 +251,18 @@ function lastOfSlot(
         millisOf(other.meta.createdAt) <= millisOf(task.meta.createdAt) &&
         !(isLive(other) && upToDate.has(other.id)),
     );
-  const runsToEnd = isJob(service) || condition !== RestartPolicyRestartCondition.ANY;
+  const runsToEnd = isJob(service) || isOneOff(service);
   const isDone = ({ status }: Task): boolean => runsToEnd && status.state === TaskState.COMPLETE;
   // Ignore a global service's task that was stopped because its node is no longer eligible.
   const counts = (task: Task): boolean =>
     !isGlobal(service) || hasFailed(task) || task.status.state === TaskState.COMPLETE;
   return current.find(
     (task) =>
-      task.desiredState === TaskState.SHUTDOWN && !isDone(task) && counts(task) && isLast(task),
+      task.desiredState === TaskState.SHUTDOWN &&
+      isFinal(task) &&
+      !isDone(task) &&
+      counts(task) &&
+      isLast(task),
   );
 }
 
@@ -279,7 +289,8 @@ function counted(seen: Observation, current: readonly Task[]): Count {
   }
   const live = current.filter(isLive);
   const running = live.filter(
-    ({ status, nodeId }) => status.state === TaskState.RUNNING && !seen.downNodes.has(nodeId),
+    ({ status, nodeId }) =>
+      status.state === TaskState.RUNNING && !seen.downNodes.has(nodeId) && !isPaused(status),
   ).length;
   const done = completedSlots(seen.service, current).size;
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
@@ -305,10 +316,14 @@ function runningOlder({ tasks, upToDate }: Observation): number {
   return tasks.filter((task) => isOlder(task) && task.status.state === TaskState.RUNNING).length;
 }
 
-/** Whether a service is not a job, but does not restart a task that exits successfully. */
+/** Whether a service is neither a job nor a server, and does not restart a task that exits successfully. */
 export function isOneOff(service: Service): boolean {
   const { ANY } = RestartPolicyRestartCondition;
-  return !isJob(service) && (service.spec.task.restart?.condition ?? ANY) !== ANY;
+  return (
+    !isJob(service) &&
+    !isServer(service.spec) &&
+    (service.spec.task.restart?.condition ?? ANY) !== ANY
+  );
 }
 
 /** Slots whose task has completed and is not run again. @param current the tasks that have the newest spec */
@@ -353,7 +368,8 @@ function newestWithError(current: readonly Task[]): Task | undefined {
   let newest: Task | undefined;
   for (const task of current) {
     const { state, err } = task.status;
-    if (err === '' || state === TaskState.RUNNING || state === TaskState.COMPLETE) continue;
+    const runs = state === TaskState.RUNNING && !isPaused(task.status);
+    if (err === '' || runs || state === TaskState.COMPLETE) continue;
     const at = millisOf(task.status.timestamp);
     if (newest === undefined || at >= millisOf(newest.status.timestamp)) newest = task;
   }

@@ -26,6 +26,7 @@ export const CAUSE_WORDS = {
   outOfMemory: 'out of memory',
   unhealthyContainer: 'dockerexec: unhealthy',
   unhealthyProcess: 'process: unhealthy',
+  paused: 'the container is paused',
   hostRestart: 'the task ended because its host was restarted or lost power',
   engineRestart: 'the task ended because its Docker Engine was restarted',
 } as const;
@@ -67,6 +68,9 @@ export const taskCause = ({ err }: { readonly err: string }): TaskCause | undefi
 /** Whether a task ended with its host or its Docker Engine. That says nothing about the task, so it is no crash. */
 export const wasInterrupted = ({ err }: { readonly err: string }): boolean =>
   err.startsWith(W.hostRestart) || err.startsWith(W.engineRestart);
+
+/** Whether a running task's container has been paused for longer than a backup takes. */
+export const isPaused = ({ err }: { readonly err: string }): boolean => err.startsWith(W.paused);
 
 /** Whether the task's own process exited with an error. */
 export const hasExitError = ({ err }: { readonly err: string }): boolean =>

@@ -1,5 +1,5 @@
 /** What is known about one service: the slots that have a problem or may get one, and the problems in words. */
-import { labelledRoutes } from '../../../shared/model/http-routes.ts';
+import { isServer } from '../../../shared/model/servers.ts';
 import { scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { SlotKey } from '../../leader/services/core/ledger.ts';
@@ -40,9 +40,8 @@ export class ServiceRecord {
   }
 
   judge(slot: SlotKey, view: View, nowMs: number): void {
-    const { annotations, endpoint } = this.#service.spec;
     const verdict = judgeSlot({
-      isServer: (endpoint?.ports.length ?? 0) > 0 || labelledRoutes(annotations.labels).length > 0,
+      isServer: isServer(this.#service.spec),
       rows: this.#rowsOf(slot, view),
       rules: this.#rules,
       nodeOf: ({ nodeId }) => view.nodes.get(nodeId),

@@ -47,8 +47,7 @@ import { volumesOf } from './volumes.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts } from '../../../../shared/model/readiness.ts';
 
-const PAUSED =
-  'the container is paused; unless its volume is being copied, run "docker unpause" on its node';
+const PAUSED = `${CAUSE_WORDS.paused}; unless its volume is being copied, run "docker unpause" on its node`;
 
 export class DockerController implements Controller {
   protected readonly container: NamedContainer;
