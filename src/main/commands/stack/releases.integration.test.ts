@@ -152,7 +152,11 @@ describe('releases', { concurrency: true }, () => {
 
     await laptop.run('stack:rm', ['shop']);
     assert.deepEqual(await outcomes('shop'), []);
-    assert.notDeepEqual((await cluster.images.PruneImages({ all: true })).removed, []);
+    await until(
+      'the tasks have stopped, and their images are pruned',
+      60_000,
+      async () => (await cluster.images.PruneImages({ all: true })).removed.length > 0,
+    );
   });
 
   test('[RLS1] each rollback goes further back, also after scaling; an unchanged deploy is no release', async () => {
