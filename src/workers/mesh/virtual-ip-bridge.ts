@@ -39,6 +39,8 @@ export class VirtualIpBridge {
   #addresses: ReadonlySet<string> | undefined;
   /** Former attachment addresses stay on the bridge for open connections, until something else gets them. */
   readonly #attachments = new Set<string>();
+  /** Tasks on dead hosts that may have connections, each with the virtual IP whose last resort it was, or ''. */
+  readonly #lost = new Map<string, string>();
   #isAdopted = false;
   #queue: Promise<void> = Promise.resolve();
   #isQueued = false;
@@ -86,6 +88,7 @@ export class VirtualIpBridge {
     this.#table = this.#written = this.#applied = this.#addresses = undefined;
     this.#isAdopted = false;
     this.#attachments.clear();
+    this.#lost.clear();
     try {
       await kernel.changeAddresses(this.device, [], await kernel.addresses(this.device));
     } catch (error) {
@@ -134,14 +137,24 @@ export class VirtualIpBridge {
     const keepsAll =
       before?.answering.isSubsetOf(plan.answering) && before.taken.isSubsetOf(plan.taken);
     if (keepsAll === false) await this.#deleteFlows('tcp', plan);
-    await this.#forgetConnections(before?.silent.difference(plan.healthy) ?? []);
+    if (before !== undefined) await this.#forgetConnections(before, plan);
     this.#applied = plan;
   }
 
   /** A dead host closes no connection, so its clients would retransmit for a quarter of an hour (VIP9). */
-  async #forgetConnections(lostTasks: Iterable<string>): Promise<void> {
+  async #forgetConnections(before: VirtualIpPlan, plan: VirtualIpPlan): Promise<void> {
+    for (const task of before.silent.difference(plan.healthy)) {
+      const [virtualIp = ''] =
+        before.backends.entries().find(([, all]) => all.includes(task)) ?? [];
+      this.#lost.set(task, virtualIp);
+    }
     try {
-      for (const task of lostTasks) await this.#parts.kernel.forgetConnections(task);
+      for (const [task, virtualIp] of this.#lost) {
+        // Until another task runs, the host may return with its connections.
+        if (plan.backends.get(virtualIp)?.length === 0) continue;
+        this.#lost.delete(task);
+        if (!plan.healthy.has(task)) await this.#parts.kernel.forgetConnections(task);
+      }
     } catch (error) {
       this.#report('flows', whyOf(error));
     }

@@ -177,6 +177,18 @@ test('[VIP9] open connections leave a task only if it is both silent and given u
   assert.deepEqual(kernel.forgotten, ['10.0.0.20']);
 });
 
+test("[VIP9] the connections to a service's only task stay until it has a replacement", async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  virtualIps.drain(['t10']);
+  virtualIps.setSilent(virtualIps.paths().map((path) => ({ ...path, isHostSilent: true })));
+  await virtualIps.applied();
+  for (const isHealthy of [false, true, false])
+    await receive(fromLeader([task(10)], [task(20, isHealthy)]));
+  assert.deepEqual(kernel.forgotten, []);
+  await receive(fromLeader([task(11)], [task(20, false)]));
+  assert.deepEqual(kernel.forgotten, ['10.0.0.20']);
+});
+
 test('[VIP2] a local task leaves without the leader, and its flows are deleted', async (t) => {
   const { kernel, virtualIps, receive } = await serving(t);
   const foreign: Flow = { protocol: 'udp', virtualIp: '192.0.2.9', task: '172.17.0.2' };
