@@ -16,7 +16,7 @@ import type {
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../../volumes/backup-hooks.ts';
-import { captureGroups } from '../../volumes/backups/core/groups.ts';
+import { areBackedUpTogether } from '../../volumes/backups/core/groups.ts';
 import { existingTarget, volumeAccess } from '../../volumes/backups/stored.ts';
 import { bindingsOf, claimantOfSlot } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
@@ -80,9 +80,16 @@ const isEmpty = ({ host }: Snapshot): boolean => host === EMPTY_VOLUME_HOST;
 const pauseOf = (snapshot: Snapshot | undefined): string | undefined =>
   snapshot?.tags.find((tag) => tag.startsWith(PAUSE_TAG));
 
-const areBackedUpTogether = (members: readonly Member[]): boolean =>
-  new Set(members.map(({ backup }) => backup.schedule)).size === 1 &&
-  captureGroups(members.map(({ value, backup }) => ({ record: value, backup }))).length === 1;
+/** @param newest the last backup of each member. Those of older versions have no pause. */
+function requireOnePause(members: readonly Member[], newest: readonly Snapshot[]): void {
+  const pauses = new Set(newest.map(pauseOf));
+  if (pauses.size === 1 || pauses.has(undefined)) return;
+  if (!areBackedUpTogether(members.map(({ value, backup }) => ({ record: value, backup })))) return;
+  const names = members.map(({ value }) => value.name);
+  throw new Error(
+    `the newest backups of volumes ${names.join(', ')} are from different times; run: ${skeinCommand('backup', 'create', ...names)}`,
+  );
+}
 
 /** The subject's comes first. Another volume that has only empty backups has none, and starts empty. */
 export async function chooseSnapshots(
@@ -117,18 +124,17 @@ export async function chooseSnapshots(
       all.filter((each) => !isEmpty(each)).map((each) => [pauseOf(each), each]),
     );
     if (newest !== undefined)
-      histories.push({ repository, newest, byPause, of: { recordId, name, target } });
+      histories.push({ repository, last, newest, byPause, of: { recordId, name, target } });
   }
   // As in a restore, a common pause counts only if it is the newest of some volume.
   const indexes = histories.map(({ byPause }) => byPause);
   const pause = histories
     .flatMap(({ newest }) => pauseOf(newest) ?? [])
     .find((tag) => indexes.every((index) => index.has(tag)));
-  // Backups of older versions have no pause.
-  const names = histories.flatMap(({ newest, of }) => (pauseOf(newest) ? of.name : []));
-  if (pause === undefined && names.length === histories.length && areBackedUpTogether(members))
-    throw new Error(
-      `the newest backups of volumes ${names.join(', ')} are from different times; run: ${skeinCommand('backup', 'create', ...names)}`,
+  if (pause === undefined)
+    requireOnePause(
+      members,
+      histories.map(({ last }) => last),
     );
   const snapshots: VolumeSnapshot[] = [];
   for (const { repository, newest, byPause, of } of histories) {

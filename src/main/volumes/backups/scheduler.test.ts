@@ -19,6 +19,7 @@ import {
   type VolumeBackupSettings,
   VolumeOperation,
   VolumeOutcome,
+  VolumeMode,
   VolumePolicy,
   VolumeRecord,
   VolumeRecordState,
@@ -127,7 +128,13 @@ class World {
 
   addVolume(name: string, service: string, backup: Init<VolumeBackupSettings>): Promise<void> {
     const place = { home: { nodeId: 'a', hostname: 'a' }, users: [{ service, slot: 1 }] };
-    const record = VolumeRecord.create({ name, state: VolumeRecordState.BOUND, ...place });
+    const record = VolumeRecord.create({
+      name,
+      source: name,
+      mode: VolumeMode.FOLLOW,
+      state: VolumeRecordState.BOUND,
+      ...place,
+    });
     const settings = { backup: { to: 'vault', schedule: '0 3 * * *', ...backup } };
     return this.bench.write((tx) => {
       volumeRecords.create(tx, name, record);
@@ -136,8 +143,12 @@ class World {
   }
 
   /** It mounts the volume, and has a running task. */
-  addService(id: string): Promise<void> {
-    const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
+  addService(id: string, sources = ['data']): Promise<void> {
+    const mounts = sources.map((source) => ({
+      type: MountType.VOLUME,
+      source,
+      target: `/${source}`,
+    }));
     const spec = { runtime: { case: 'container', value: { mounts } } } as const;
     const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
     const annotations = { name: id, labels: { 'com.docker.stack.namespace': 'shop' } };
@@ -255,6 +266,20 @@ test('[BAK11] volumes of one task share a capture, and each has a password of it
   const { path, password } = world.backups[1]?.volumes[0]?.repository ?? assert.fail();
   assert.equal(path, 'volumes/files-files');
   assert.equal(password, createHmac('sha256', 'p').update('files').digest('hex'));
+});
+
+test("[BAK24] a backup of one of a task's volumes removes no older one", async () => {
+  const world = await World.create();
+  world.answer = { results: [1, 2].map((bytes) => ({ id: '0123abcd', bytes })) };
+  await world.addVolume('wal', 'db', {});
+  await world.addService('db', ['data', 'wal']);
+  await world.at(0);
+  await world.at(3 * HOUR);
+  await world.create();
+  assert.deepEqual(
+    world.backups.map(({ volumes: [data] }) => `${data?.keep.last} ${data?.siblingIds.join()}`),
+    ['3 wal', '999999 wal'],
+  );
 });
 
 test('[BAK9] maintenance follows a backup once a week', async () => {

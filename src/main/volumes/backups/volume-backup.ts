@@ -9,6 +9,7 @@ import {
   type CreatedBackup,
   type NodeBackupResponse,
   NodeBackupResponseResult,
+  type NodeBackupVolume,
   type VolumeBackupState,
 } from '../../../shared/wire/gen/backups.ts';
 import {
@@ -23,6 +24,7 @@ import { awaitsAfterRestore, backupStateOf, changeBackupState } from '../backup-
 import { groupOf } from '../moves/groups.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain, nextDue } from './core/due.ts';
+import { areBackedUpTogether } from './core/groups.ts';
 import { writableTarget } from './hold.ts';
 import { volumeAccess } from './stored.ts';
 import { homeClient, type Term } from './term.ts';
@@ -89,10 +91,30 @@ function readyRecord(view: View, { id }: Member): VolumeRecord {
   return record;
 }
 
-const siblingIds = (view: View, { id, record }: Member): string[] =>
-  groupOf(view, { id, value: record })
-    .filter((other) => other.id !== id && settingsOf(view, other.value)?.backup !== undefined)
-    .map((other) => other.id);
+/** BAK24 */
+function retentionOf(
+  view: View,
+  member: Member,
+  group: Group,
+): Pick<NodeBackupVolume, 'keep' | 'siblingIds'> {
+  const siblings = groupOf(view, { id: member.id, value: member.record }).flatMap(
+    ({ id, value: record }) => {
+      const backup = settingsOf(view, record)?.backup;
+      return backup === undefined || id === member.id ? [] : { id, record, backup };
+    },
+  );
+  const { keep = DEFAULT_RETENTION, schedule } = member.backup;
+  const isLeftOut = (other: Member): boolean =>
+    !group.some(({ id }) => id === other.id) && areBackedUpTogether([member, other]);
+  // An older node counts empty backups in the retention.
+  const keepsAll =
+    backupStateOf(view, member.id)?.wasEmpty === true ||
+    (schedule !== '' && siblings.some(isLeftOut));
+  return {
+    keep: keepsAll ? { ...keep, last: 999_999 } : keep,
+    siblingIds: siblings.map(({ id }) => id),
+  };
+}
 
 async function askNode(term: Term, group: Group, signal: AbortSignal): Promise<NodeBackupResponse> {
   const [first] = group;
@@ -107,12 +129,10 @@ async function askNode(term: Term, group: Group, signal: AbortSignal): Promise<N
     const home = readyRecord(tx, first);
     const volumes = group.map((member) => {
       const { name, epoch } = readyRecord(tx, member);
-      const { keep: asked = DEFAULT_RETENTION, exclude } = member.backup;
-      // An older node counts empty backups in the retention.
-      const keep = backupStateOf(tx, member.id)?.wasEmpty ? { ...asked, last: 999_999 } : asked;
+      const { exclude } = member.backup;
       const volume = { recordId: member.id, name };
       const repository = volumeAccess(target, volume);
-      return { ...volume, epoch, repository, keep, exclude, siblingIds: siblingIds(tx, member) };
+      return { ...volume, epoch, repository, exclude, ...retentionOf(tx, member, group) };
     });
     const node = homeClient(term, home);
     // Before the backup, so that it is found even if this leader never learns of its end.

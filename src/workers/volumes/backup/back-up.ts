@@ -126,8 +126,11 @@ export async function backUp(
   // After a failure, the last complete set of backups is an older one.
   const isComplete = stored.every(({ result }) => result.error === '');
   for (const { result, cleanUp } of stored) {
-    const cleaning = isComplete || result.bytes === 0 ? cleanUp?.() : undefined;
-    results.push({ ...result, forgetError: (await cleaning?.then(() => '', whyOf)) ?? '' });
+    const forgetError =
+      isComplete || result.bytes === 0
+        ? await cleanUp?.().then(() => '', whyOf)
+        : "they are kept until the task's other volumes are backed up too";
+    results.push({ ...result, forgetError: forgetError ?? '' });
   }
   signal.throwIfAborted();
   return { results, skippedHooks };

@@ -35,3 +35,8 @@ export function captureGroups<T extends Member>(members: readonly T[]): [T, ...T
   }
   return groups;
 }
+
+/** Whether the settings put these volumes into one capture every time. */
+export const areBackedUpTogether = (members: readonly Member[]): boolean =>
+  new Set(members.map(({ backup }) => backup.schedule)).size === 1 &&
+  captureGroups(members).length === 1;
