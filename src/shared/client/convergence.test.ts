@@ -459,7 +459,7 @@ const judgeServer = (task: Seen, condition: RestartPolicyRestartCondition): Judg
   const spec = {
     mode,
     task: { restart: { condition } },
-    endpoint: { ports: [{ targetPort: 80 }] },
+    endpoint: { ports: [{ publishedPort: 80 }] },
   };
   return new Convergence().observe(check([task], { spec }), 0);
 };

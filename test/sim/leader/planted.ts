@@ -139,7 +139,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: RESTART,
     changes: [
       {
-        right: 'return condition === NONE && !isGlobal && !isJob ? NOT_TWICE : AT_ONCE;',
+        right: 'return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;',
         wrong: 'return AT_ONCE;',
       },
     ],

@@ -65,7 +65,8 @@ export function restartOf(
   if (wasInterrupted(newest)) return condition === NONE ? NEVER : AT_ONCE;
   // It may have run, and must run only once. Exceptions: a global service runs again on a node that
   // returns, and a job's task that has not started yet is replaced.
-  const mayRunAgain = isGlobal || (isJob && newest.state < TaskState.STARTING);
+  const isUnstarted = newest.state < TaskState.STARTING || newest.desiredState <= TaskState.READY;
+  const mayRunAgain = isGlobal || (isJob && isUnstarted);
   if (!endedByItself(newest)) return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;
   if (condition === NONE) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
