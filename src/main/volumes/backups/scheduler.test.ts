@@ -153,7 +153,12 @@ class World {
     const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
     const annotations = { name: id, labels: { 'com.docker.stack.namespace': 'shop' } };
     return this.bench.write((tx) => {
-      tx.services.create(Service.create({ id, spec: { annotations, task: spec } }));
+      tx.services.create(
+        Service.create({
+          id,
+          spec: { annotations, task: spec, mode: { case: 'replicated', value: { replicas: 1n } } },
+        }),
+      );
       tx.tasks.create(Task.create({ id, serviceId: id, slot: 1, nodeId: 'a', spec, ...running }));
     });
   }
