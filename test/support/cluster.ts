@@ -3,12 +3,14 @@
  * and a folder of their own, and a typed client on the control socket. Whatever becomes of the test,
  * `Undo` ends the processes, their tasks included, and removes the files.
  */
+import { randomInt } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, type ListenOptions, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { clusterOver } from '../../src/main/rpc/cluster.ts';
 import type { Cluster as Client } from '../../src/shared/client/cluster.ts';
+import { codeOf } from '../../src/shared/kit/why.ts';
 import { Channel } from '../../src/main/rpc/client.ts';
 import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import { durationOf } from '../../src/shared/model/time.ts';
@@ -38,18 +40,28 @@ export type ClusterOptions = {
   readonly flags?: readonly string[];
 };
 
-const givenPorts = new Set<number>();
+/** Above the ports that Linux gives to outgoing connections and to listeners on port 0. */
+const TEST_PORTS = [61_000, 65_000] as const;
 
-/** A TCP port of the loopback that was free a moment ago. Each is returned once, as its user may listen much later. */
+/** Undefined if the address is in use. */
+const tryListen = (options: ListenOptions): Promise<Server | undefined> =>
+  new Promise((resolve, reject) => {
+    const server = createServer().listen(options, () => resolve(server.unref()));
+    server.on('error', (error) =>
+      codeOf(error) === 'EADDRINUSE' ? resolve(undefined) : reject(error),
+    );
+  });
+
+/** A free TCP port of the loopback. On Linux, an abstract socket keeps other tests from getting it until this process ends. */
 export async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-  const address = server.address();
-  await new Promise((resolve) => void server.close(resolve));
-  if (address === null || typeof address === 'string') throw new Error('no TCP port');
-  if (givenPorts.has(address.port)) return freePort();
-  givenPorts.add(address.port);
-  return address.port;
+  const port = randomInt(...TEST_PORTS);
+  const isOwn =
+    process.platform !== 'linux' ||
+    (await tryListen({ path: `\0skein-test-port-${port}` })) !== undefined;
+  const server = isOwn ? await tryListen({ port, host: '127.0.0.1' }) : undefined;
+  if (server === undefined) return freePort();
+  await server[Symbol.asyncDispose]();
+  return port;
 }
 
 export class Cluster {

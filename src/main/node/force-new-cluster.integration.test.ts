@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
-import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, before, after, test } from 'node:test';
+import { freePort } from '../../../test/support/cluster.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { KeyFiles } from '../ca/key-files.ts';
@@ -281,16 +281,6 @@ describe('force-new-cluster', () => {
     assert.ok(outcomes.size <= 2, 'the old state or the new one, and nothing between');
   });
 });
-
-/** A port of the loopback that was free a moment ago. */
-async function freePort(): Promise<number> {
-  const server = net.createServer();
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const address = server.address();
-  await new Promise((resolve) => void server.close(resolve));
-  assert.ok(typeof address === 'object' && address !== null);
-  return address.port;
-}
 
 async function withLog<T>(
   { directory }: Fixture,
