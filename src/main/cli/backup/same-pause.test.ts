@@ -25,7 +25,10 @@ function chosen(volumes: readonly History[], id?: string): string {
 
 test('[BAK20] the newest pause of all volumes is chosen, or the pause of any one backup', () => {
   const volumes = [history('a', '0:x', '60:y', '61:z'), history('b', '59:x', '200:y')];
-  assert.match(chosen(volumes), /^a60 b200 Note: volume a has a newer backup/);
+  assert.match(
+    chosen(volumes),
+    /^a60 b200 Note: volume a has a newer backup.* --separately --id a61$/,
+  );
   assert.equal(chosen(volumes, 'a0'), 'a0 b59');
   assert.equal(chosen(volumes, 'b59'), 'a0 b59');
   assert.throws(() => chosen(volumes, 'a61'), /no backup of b is from the same pause/);

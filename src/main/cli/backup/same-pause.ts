@@ -110,7 +110,7 @@ export function choosePause(volumes: readonly History[], id: string | undefined)
   const skipped = ahead.map(
     ({ name, backups: newer }) =>
       `Note: volume ${name} has a newer backup, which is not used because the others have none, or only empty ones, ` +
-      `from its pause. To use it, add --id ${newer.at(-1)?.id ?? ''}`,
+      `from its pause. To use it, restore only ${name}, with --separately --id ${newer.at(-1)?.id ?? ''}`,
   );
   return { backups, notes: [...skipped, ...assumed(backups)] };
 }

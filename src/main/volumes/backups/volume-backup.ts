@@ -106,10 +106,15 @@ function retentionOf(
   const { keep = DEFAULT_RETENTION, schedule } = member.backup;
   const isLeftOut = (other: Member): boolean =>
     !group.some(({ id }) => id === other.id) && areBackedUpTogether([member, other]);
+  // The node would keep the last capture with that volume, which is of no use.
+  const wasBad = ({ id }: Member): boolean => {
+    const state = backupStateOf(view, id);
+    return state?.wasEmpty === true || state?.failure !== undefined;
+  };
   // An older node counts empty backups in the retention.
   const keepsAll =
     backupStateOf(view, member.id)?.wasEmpty === true ||
-    (schedule !== '' && siblings.some(isLeftOut));
+    siblings.some((other) => isLeftOut(other) && (schedule !== '' || wasBad(other)));
   return {
     keep: keepsAll ? { ...keep, last: 999_999 } : keep,
     siblingIds: siblings.map(({ id }) => id),

@@ -23,7 +23,10 @@ import { DATA, openRepository } from './restic-host.ts';
 type Opened = { readonly volume: NodeBackupVolume; readonly repository: Repository };
 
 /** `cleanUp` applies the retention, and can wait until the capture is released. */
-type Stored = { readonly result: NodeBackupResponseResult; readonly cleanUp?: () => Promise<void> };
+type Stored = {
+  readonly result: NodeBackupResponseResult;
+  readonly cleanUp?: (emptied: readonly Opened[]) => Promise<void>;
+};
 
 /** Restic matches patterns against the host's paths, where `docker` or `lib` would exclude everything. */
 function anchored(directory: string, pattern: string): string {
@@ -35,16 +38,22 @@ function anchored(directory: string, pattern: string): string {
 /** Precedes the record ID of another volume of the same capture. */
 const WITH_TAG = 'with=';
 
-/** The pause tags of the newest backups that were captured with each of the volume's siblings, and with all (BAK24). */
-async function sharedPauses({ volume, repository }: Opened): Promise<string[]> {
-  if (volume.siblingIds.length === 0) return [];
+/**
+ * The pause tags that the retention keeps (BAK24): of the newest backups that were captured with each of the volume's
+ * siblings and with all, and of the last backups with data of those that are now empty.
+ */
+async function sharedPauses(
+  { volume: { siblingIds }, repository }: Opened,
+  emptied: readonly Opened[],
+): Promise<string[]> {
+  if (siblingIds.length === 0) return [];
   const snapshots = await repository.snapshots();
-  return [volume.siblingIds, ...volume.siblingIds.map((id) => [id])].flatMap(
-    (ids) =>
-      snapshots
-        .findLast(({ tags }) => ids.every((id) => tags.includes(WITH_TAG + id)))
-        ?.tags.find((tag) => tag.startsWith(PAUSE_TAG)) ?? [],
+  const kept = [siblingIds, ...siblingIds.map((id) => [id])].map((ids) =>
+    snapshots.findLast(({ tags }) => ids.every((id) => tags.includes(WITH_TAG + id))),
   );
+  for (const other of emptied)
+    kept.push((await other.repository.snapshots()).findLast(({ host }) => host === VOLUME_HOST));
+  return kept.flatMap((each) => each?.tags.find((tag) => tag.startsWith(PAUSE_TAG)) ?? []);
 }
 
 async function store(
@@ -69,8 +78,12 @@ async function store(
     };
     const summary = await repository.backup({ ...options, host: VOLUME_HOST });
     if (summary.bytes > 0) {
-      const cleanUp = async (): Promise<void> =>
-        repository.forget(VOLUME_HOST, volume.keep, await sharedPauses({ volume, repository }));
+      const cleanUp = async (emptied: readonly Opened[]): Promise<void> =>
+        repository.forget(
+          VOLUME_HOST,
+          volume.keep,
+          await sharedPauses({ volume, repository }, emptied),
+        );
       return { result: NodeBackupResponseResult.create(summary), cleanUp };
     }
     // Only restic knows what the patterns leave, and it cannot change the host of a snapshot.
@@ -107,6 +120,25 @@ async function captureAndStore(
   return results;
 }
 
+async function applyRetention(
+  opened: readonly Opened[],
+  stored: readonly Stored[],
+): Promise<NodeBackupResponseResult[]> {
+  // After a failure, the last complete set of backups is an older one.
+  const isComplete = stored.every(({ result }) => result.error === '');
+  const emptied = opened.filter((_, at) => stored[at]?.result.bytes === 0);
+  const errors = new Map<Stored, string | undefined>();
+  // Empty volumes first: until then, each has a snapshot that seems to have data.
+  for (const each of stored.toSorted((a, b) => a.result.bytes - b.result.bytes)) {
+    const error =
+      isComplete || each.result.bytes === 0
+        ? await each.cleanUp?.(emptied).then(() => '', whyOf)
+        : "they are kept until the task's other volumes are backed up too";
+    errors.set(each, error);
+  }
+  return stored.map((each) => ({ ...each.result, forgetError: errors.get(each) ?? '' }));
+}
+
 export async function backUp(
   tools: VolumeTools,
   request: NodeBackupRequest,
@@ -122,16 +154,7 @@ export async function backUp(
   let skippedHooks = false;
   const onHookSkipped = (): void => void (skippedHooks = true);
   const stored = await captureAndStore(tools, { ...request, onHookSkipped }, opened, signal);
-  const results: NodeBackupResponseResult[] = [];
-  // After a failure, the last complete set of backups is an older one.
-  const isComplete = stored.every(({ result }) => result.error === '');
-  for (const { result, cleanUp } of stored) {
-    const forgetError =
-      isComplete || result.bytes === 0
-        ? await cleanUp?.().then(() => '', whyOf)
-        : "they are kept until the task's other volumes are backed up too";
-    results.push({ ...result, forgetError: forgetError ?? '' });
-  }
+  const results = await applyRetention(opened, stored);
   signal.throwIfAborted();
   return { results, skippedHooks };
 }

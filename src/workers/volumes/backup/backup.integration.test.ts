@@ -147,7 +147,7 @@ async function keepsLastSet({ tools, repository }: Site): Promise<void> {
   const data = { recordId: 'data', siblingIds: ['wal'], repository, keep };
   const wal = { recordId: 'wal', repository: { ...repository, path: 'volumes/wal' }, keep };
   const ids = [];
-  for (const volumes of [[data, wal], [data]]) {
+  for (const volumes of [[data, wal], [data], [data, { ...wal, exclude: ['*'] }]]) {
     const request = NodeBackupRequest.encode(NodeBackupRequest.create({ volumes }));
     const { results } = NodeBackupResponse.decode(await answer(tools, 'Backup', request, signal));
     assert.equal(results[0]?.forgetError, '');
@@ -156,7 +156,7 @@ async function keepsLastSet({ tools, repository }: Site): Promise<void> {
   const kept = await (await openRepository(tools, repository, signal)).snapshots();
   assert.deepEqual(
     kept.map(({ id }) => id),
-    ids,
+    [ids[0], ids[2]],
   );
 }
 
@@ -199,7 +199,9 @@ test('with the restic of the host', needsRestic, async (t) => {
   const site = new Site(root.path);
   await t.test('[BAK6] a restore has all attributes', () => restoresEverything(site));
   await t.test('[BAK7] retention works after a killed run', () => survivesStaleLock(site));
-  await t.test('[BAK24] a backup of one volume displaces no set', () => keepsLastSet(site));
+  await t.test('[BAK24] a partial or partly empty backup displaces no set', () =>
+    keepsLastSet(site),
+  );
   await t.test('[BAK17] empty backups displace no other', () => keepsDataOverEmptiness(site));
   await t.test('[BAK8] a wrong target is refused first', () => refusesBeforeCapture(site));
   await t.test('[BAK9] maintenance finds damage', () => findsDamage(site));
