@@ -1,4 +1,5 @@
 /** Turns the findings of a service's slots, and the state of its update, into problems in words. */
+import { reopenedWarnings } from '../../../shared/client/deploy/route-matching.ts';
 import { diagnoseEmptyGlobal, placementCause } from '../../../shared/client/diagnose-placement.ts';
 import { diagnoseTask, isUnplaced, unplaced } from '../../../shared/client/diagnose-task.ts';
 import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
@@ -201,8 +202,9 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
 function updateError({ service, rules, view }: Subject): string {
   const failed = view.tasks
     .byService(service.id)
-    .filter((row) => endedByItself(row) && row.err !== '')
-    .filter((row) => !rules.isFresh(row, view.nodes.get(row.nodeId)));
+    .filter((row) => endedByItself(row) && !rules.isFresh(row, view.nodes.get(row.nodeId)));
   const [last] = newestFirst(failed);
-  return last === undefined ? '' : `: ${last.err}`;
+  if (last === undefined) return '';
+  const undone = { ...service.spec, annotations: last.shared().serviceAnnotations };
+  return [last.err && `: ${last.err}`, ...reopenedWarnings([undone], [service.spec])].join('; ');
 }

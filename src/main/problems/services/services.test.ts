@@ -289,6 +289,19 @@ test('[PRB4] a paused update is a problem, and an automatic rollback for an hour
   assert.deepEqual(fleet.problems, []);
 });
 
+const routed = (route: string) => ({
+  ...replicas(1),
+  annotations: { labels: { 'com.skein.route.0': route } },
+});
+
+test('[PRB4] an automatic rollback names the restriction that it has undone', async () => {
+  const fleet = new Watched();
+  const update = { failureAction: UpdateConfigFailureAction.ROLLBACK };
+  await fleet.deploy('v1', routed('a.test:80'), 5000);
+  await fleet.deploy('crash 100', { ...routed('a.test:80,allow=::1'), update }, 60_000);
+  assert.match(fleet.only.reason, /; route a.test returns to its earlier auth and allow/);
+});
+
 test('[PRB6] a service that suffers only from a down node names it', async () => {
   const fleet = new Watched();
   fleet.roomPerNode = 1;

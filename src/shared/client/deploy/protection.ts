@@ -1,7 +1,6 @@
 /** Fails a command whose new `auth` or `allow` has not reached an entry node that may still serve the old routes (OPT14). */
 import { routeName } from '../../model/http-routes.ts';
 import { isProtected } from '../../model/route-options.ts';
-import type { Route } from '../../model/route-syntax.ts';
 import { millisOf } from '../../model/time.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -10,7 +9,7 @@ import { absentEntryNodes } from '../absent-entry-nodes.ts';
 import type { Cluster } from '../cluster.ts';
 import { nodeName } from '../diagnosis.ts';
 import { ClientError } from '../errors.ts';
-import { admitsMore, match, routesIn } from './route-matching.ts';
+import { reopenedWarnings, restrictedRoutes, routesIn } from './route-matching.ts';
 import { resuming } from './resume.ts';
 import type { Warning } from './volume-warnings.ts';
 import { unlessGone } from './warnings.ts';
@@ -20,26 +19,6 @@ const RECONNECT_MS = 15_000;
 const POLL_MS = 500;
 /** A node may have been cut off this long before it is declared down. */
 const UNNOTICED_MS = 60_000;
-
-/** A route that is added or removed also moves requests from or to the route above it. */
-const restrictedRoutes = (before: readonly Route[], after: readonly Route[]): Route[] =>
-  [...before, ...after].flatMap((place) => {
-    const [old, route] = [match(before, place), match(after, place)];
-    return old?.redirect === '' && route !== undefined && admitsMore(old, route) ? route : [];
-  });
-
-/** A rollback restores old passwords and allow lists along with the code. */
-const reopenedWarnings = (
-  current: readonly ServiceSpec[],
-  restored: readonly ServiceSpec[],
-): string[] =>
-  Array.from(
-    new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
-    (name) =>
-      routesIn(restored).some((route) => routeName(route) === name)
-        ? `route ${name} returns to its earlier auth and allow, which may admit more clients`
-        : `route ${name} is removed, and the route that gets its requests may admit more clients`,
-  );
 
 const managedHosts = (specs: readonly ServiceSpec[]): Set<string> =>
   new Set(routesIn(specs).flatMap(({ host, dns }) => (dns === 'managed' ? host : [])));

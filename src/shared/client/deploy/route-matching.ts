@@ -1,5 +1,5 @@
 /** Which route gets a request, and whom it admits. */
-import { coversHost, labelledRoutes } from '../../model/http-routes.ts';
+import { coversHost, labelledRoutes, routeName } from '../../model/http-routes.ts';
 import type { Route } from '../../model/route-syntax.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 
@@ -20,3 +20,23 @@ export const admitsMore = (old: Route, { authBasic, authForward, allow }: Route)
   (authBasic !== undefined && authBasic !== old.authBasic) ||
   (authForward !== undefined && authForward !== old.authForward) ||
   (allow !== undefined && old.allow?.every((subnet) => allow.includes(subnet)) !== true);
+
+/** A route that is added or removed also moves requests from or to the route above it. */
+export const restrictedRoutes = (before: readonly Route[], after: readonly Route[]): Route[] =>
+  [...before, ...after].flatMap((place) => {
+    const [old, route] = [match(before, place), match(after, place)];
+    return old?.redirect === '' && route !== undefined && admitsMore(old, route) ? route : [];
+  });
+
+/** A rollback restores old passwords and allow lists along with the code. */
+export const reopenedWarnings = (
+  current: readonly ServiceSpec[],
+  restored: readonly ServiceSpec[],
+): string[] =>
+  Array.from(
+    new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
+    (name) =>
+      routesIn(restored).some((route) => routeName(route) === name)
+        ? `route ${name} returns to its earlier auth and allow, which may admit more clients`
+        : `route ${name} is removed, and the route that gets its requests may admit more clients`,
+  );
