@@ -98,3 +98,15 @@ test('[SCD4] a run whose node has died has failed, and the next one starts', asy
   assert.equal(fleet.created, 2, fleet.print());
   assert.match(notes(fleet).join(), /^run of 20 failed: removed from its node/);
 });
+
+test('[SCD3] the run of a global job does not wait for a node that has died', async () => {
+  const fleet = new Fleet();
+  void fleet.apply(`done ${5 * MINUTE}`, {
+    ...every('*/10 * * * *'),
+    mode: { case: 'globalJob', value: {} },
+  });
+  await fleet.pass(8 * MINUTE);
+  fleet.setNode('n1', NodeStatusState.DOWN, NodeSpecAvailability.ACTIVE);
+  await fleet.pass(10 * MINUTE);
+  assert.deepEqual([fleet.created, notes(fleet)], [5, ['']], fleet.print());
+});

@@ -5,7 +5,7 @@ import type { TaskRow } from '../../../store/view.ts';
 import { restartOf } from './restart.ts';
 import type { SlotKey } from './ledger.ts';
 import type { Rules } from './rules.ts';
-import { slotOf } from './survey.ts';
+import { gateOf, slotOf } from './survey.ts';
 import { hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
 
 /** The outcome of tasks that run to completion. */
@@ -48,6 +48,7 @@ export class Progress {
     if (row.desiredState >= TaskState.REMOVE) return;
     const isFresh = this.#rules.isFresh(row, node);
     if (this.#rules.isJob && !isFresh) return;
+    if (this.#isDropped(row, node)) return;
     const slot = slotOf(row, this.#rules);
     const known = this.#newest.get(slot);
     const isNewest = known === undefined || newestFirst([known, row])[0] === row;
@@ -60,6 +61,13 @@ export class Progress {
     this.isBusy = true;
     if (row.state === TaskState.RUNNING) this.runs = true;
     if (row.state >= this.#startedFrom) this.hasStarted = true;
+  }
+
+  /** A global job does not wait for a node that is drained, down or removed. A failure without retries still counts. */
+  #isDropped(row: TaskRow, node: Node | undefined): boolean {
+    const rules = this.#rules;
+    if (!rules.isJob || !rules.isGlobal || isWanted(row)) return false;
+    return ['closed', 'gone'].includes(gateOf(node, rules)) && restartOf([row], rules).again;
   }
 
   /** Slots that have not completed; their newest task decides whether they restart. */
