@@ -18,6 +18,7 @@ import {
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
 import { isReadOnly } from '../volumes/backups/hold.ts';
+import { backupCommand } from '../volumes/backups/siblings.ts';
 import { targetNamed } from '../volumes/backups/stored.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { Change } from '../store/transaction.ts';
@@ -61,7 +62,7 @@ function* ofBackups(view: View, volume: Volume, nowMs: number): Iterable<Finding
   const health = backupHealthOf(view, volume);
   if (health === undefined) return;
   const { failure, dueMs, overdueMs = Infinity, lastSuccessMs } = health;
-  const command = skeinCommand('backup', 'create', volume.value.name);
+  const command = backupCommand(view, volume);
   if (failure !== undefined) {
     const sinceMs = millisOf(failure.since);
     yield { code: 'backup-failed', sinceMs, reason: failureText(failure), command };

@@ -249,6 +249,14 @@ test("[DRL1] a drill restores a task's volumes from one pause, and retries after
   assert.deepEqual(world.proofs(), ['d2', 'w1'], 'only its own check proves a volume that has one');
 });
 
+test('[DRL1] a volume that was empty in the only common pause starts empty', async () => {
+  const world = await World.create();
+  world.backups.data = [snapshot('d2', 2)];
+  world.backups.wal.push(snapshot('w2', 2, EMPTY_VOLUME_HOST));
+  assert.equal(await world.drill(), 'd2 on b');
+  assert.ok(!world.proofs().includes('w1'));
+});
+
 const FAULTS: readonly (readonly [string, (world: World) => unknown, RegExp])[] = [
   [
     'backups from different pauses',

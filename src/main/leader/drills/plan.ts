@@ -137,7 +137,9 @@ export async function chooseSnapshots(
       histories.map(({ last }) => last),
     );
   const snapshots: VolumeSnapshot[] = [];
-  for (const { repository, newest, byPause, of } of histories) {
+  for (const { repository, last, newest, byPause, of } of histories) {
+    // Its older data does not belong with the others' newest.
+    if (pause === undefined && isEmpty(last)) continue;
     const { id } = byPause.get(pause ?? '') ?? newest;
     snapshots.push({ ...of, id, ...(await repository.sizes(id)) });
   }

@@ -31,6 +31,7 @@ import { placeOf } from '../stored.ts';
 import { configuredMs, overriddenSettings, scatteredCause, untrackedCause } from '../untracked.ts';
 import { isReadOnly, READ_ONLY_CAUSE } from './hold.ts';
 import { targetNamed } from './stored.ts';
+import { backupCommand } from './siblings.ts';
 
 /** A node reconnects within this time. */
 const NODE_GRACE_MS = 30_000;
@@ -222,7 +223,7 @@ export class Gaps {
     const view = this.#view;
     const { id, name, record } = volume;
     const state = backupStateOf(view, id) ?? VolumeBackupState.create();
-    const command = skeinCommand('backup', 'create', name);
+    const command = backupCommand(view, { id, value: record });
     yield* ofTarget(view, backup.to);
     const lack = this.#abilitiesOf
       ? whyNodeCannot(view, record, backup, this.#abilitiesOf)

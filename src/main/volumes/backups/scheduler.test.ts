@@ -38,6 +38,7 @@ import { finishRestore } from './after-restore.ts';
 import { backupsController } from './controller.ts';
 import { createBackups } from './create.ts';
 import { Scheduler } from './scheduler.ts';
+import { backupCommand } from './siblings.ts';
 import { KeyedQueue, type Term } from './term.ts';
 
 const MINUTE = 60_000;
@@ -284,6 +285,11 @@ test("[BAK24] a backup of one of a task's volumes removes no older one", async (
   assert.deepEqual(
     world.backups.map(({ volumes: [data] }) => `${data?.keep.last} ${data?.siblingIds.join()}`),
     ['3 wal', '999999 wal'],
+  );
+  const { volume, bench } = world;
+  assert.equal(
+    bench.context.store.view((view) => backupCommand(view, volume)),
+    'skein backup create data wal',
   );
 });
 

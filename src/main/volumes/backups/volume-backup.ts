@@ -21,11 +21,11 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../backup-hooks.ts';
 import { awaitsAfterRestore, backupStateOf, changeBackupState } from '../backup-state.ts';
-import { groupOf } from '../moves/groups.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain, nextDue } from './core/due.ts';
 import { areBackedUpTogether } from './core/groups.ts';
 import { writableTarget } from './hold.ts';
+import { siblingsOf } from './siblings.ts';
 import { volumeAccess } from './stored.ts';
 import { homeClient, type Term } from './term.ts';
 
@@ -97,12 +97,7 @@ function retentionOf(
   member: Member,
   group: Group,
 ): Pick<NodeBackupVolume, 'keep' | 'siblingIds'> {
-  const siblings = groupOf(view, { id: member.id, value: member.record }).flatMap(
-    ({ id, value: record }) => {
-      const backup = settingsOf(view, record)?.backup;
-      return backup === undefined || id === member.id ? [] : { id, record, backup };
-    },
-  );
+  const siblings = siblingsOf(view, { id: member.id, value: member.record });
   const { keep = DEFAULT_RETENTION, schedule } = member.backup;
   const isLeftOut = (other: Member): boolean =>
     !group.some(({ id }) => id === other.id) && areBackedUpTogether([member, other]);

@@ -5,7 +5,7 @@ import type {
   VolumeRecord,
 } from '../../../../shared/wire/gen/volume_records.ts';
 
-type Member = { readonly record: VolumeRecord; readonly backup: VolumeBackupSettings };
+export type Member = { readonly record: VolumeRecord; readonly backup: VolumeBackupSettings };
 
 const hasHooks = ({ backup }: Member): boolean => backup.before.length + backup.after.length > 0;
 
