@@ -1,10 +1,9 @@
 /** Published ports that no node or task serves, or that have reached a limit. The nodes report them to the leader. */
-import { type Diagnosis, serviceObject, skeinCommand } from '../../shared/client/diagnosis.ts';
 import {
   diagnosePorts,
   PortMesh,
   portsOfService,
-  portTexts,
+  diagnoseRefusals,
 } from '../../shared/client/published-ports.ts';
 import { isEngineNode } from '../../shared/model/engines.ts';
 import { millisOf } from '../../shared/model/time.ts';
@@ -89,27 +88,14 @@ export class Ports implements ProblemSource {
   }
 }
 
-function diagnoseRefusals(service: Service, mesh: PortMesh, view: View): Diagnosis[] {
-  const suspects = portsOfService(service).filter((port) => mesh.refusingTasks(port) > 0);
-  if (suspects.length === 0) return [];
-  const running = view.tasks
-    .byService(service.id)
-    .filter((row) => row.state === TaskState.RUNNING && row.desiredState === TaskState.RUNNING);
-  const ports = suspects.filter((port) => mesh.refusingTasks(port) >= running.length);
-  if (running.length === 0 || ports.length === 0) return [];
-  return [
-    {
-      code: 'port-not-served',
-      object: serviceObject(service),
-      message: `every task refuses connections to port ${portTexts(service, ports).join(', ')}; check that the program listens on the target port and on all addresses`,
-      command: skeinCommand('logs', service.spec.annotations.name),
-    },
-  ];
-}
-
 /** A service without a running task has no use for its ports. */
 function problemsOf(service: Service, mesh: PortMesh, view: View): readonly Found[] {
-  const diagnoses = [...diagnosePorts(service, mesh), ...diagnoseRefusals(service, mesh, view)];
+  const running = (): number =>
+    view.tasks
+      .byService(service.id)
+      .filter((row) => row.state === TaskState.RUNNING && row.desiredState === TaskState.RUNNING)
+      .length;
+  const diagnoses = [...diagnosePorts(service, mesh), ...diagnoseRefusals(service, mesh, running)];
   if (diagnoses.length === 0) return [];
   const tasks = view.tasks.byService(service.id).filter((row) => row.state === TaskState.RUNNING);
   return CODES.flatMap((code): Found[] => {

@@ -475,4 +475,5 @@ test('a server that has exited with 0 fails, and one that is paused is not ready
   const paused = judgeServer({ id: 'a', state: RUNNING, err: 'the container is paused' }, ANY);
   assert.deepEqual([paused.outcome, paused.ready], ['waiting', 0]);
   assert.match(paused.problem, /is paused/);
+  assert.match(paused.transitions[0]?.error ?? '', /is paused/);
 });

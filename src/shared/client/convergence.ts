@@ -170,8 +170,9 @@ export class Convergence {
       const error = state === TaskState.PENDING ? (diagnose(task)?.message ?? '') : err;
       const before = this.#states.get(task.id);
       this.#states.set(task.id, { state, error });
-      const isOld = before === undefined && isFirst && state >= TaskState.RUNNING;
-      const hasNewReason = state <= TaskState.STARTING && error !== '' && error !== before?.error;
+      const waits = state < TaskState.RUNNING || (isLive(task) && isPaused(task.status));
+      const isOld = before === undefined && isFirst && !waits;
+      const hasNewReason = waits && error !== '' && error !== before?.error;
       if (isOld || (before?.state === state && !hasNewReason)) continue;
       changed.push({ task: slotName(task), state, error });
     }

@@ -7,7 +7,7 @@ import { diagnoseUpdate } from './diagnose-update.ts';
 import { diagnoseVirtualIps } from './diagnose-virtual-ips.ts';
 import type { Diagnosis } from './diagnosis.ts';
 import { listTasks, type TaskRow } from './lists.ts';
-import { diagnosePorts, PortMesh } from './published-ports.ts';
+import { diagnosePorts, diagnoseRefusals, PortMesh } from './published-ports.ts';
 import { isOver, slotName } from './task-order.ts';
 
 /** By service: its update, its tasks, its ports and its networks. Empty if all is well. */
@@ -44,7 +44,11 @@ export function diagnoseReach(
     ({ task }) => task.serviceId === service.id && task.status.state === TaskState.RUNNING,
   );
   if (running.length === 0) return [];
-  return [...diagnosePorts(service, mesh), ...diagnoseNetworks(service, running)];
+  return [
+    ...diagnosePorts(service, mesh),
+    ...diagnoseRefusals(service, mesh, () => running.length),
+    ...diagnoseNetworks(service, running),
+  ];
 }
 
 /** For each slot the diagnosis of a task that should run or, if none runs, of the last that failed. */

@@ -194,6 +194,26 @@ export function diagnosePorts(service: Service, mesh: PortMesh): Diagnosis[] {
   return [...diagnose('port-not-served', unserved), ...diagnose('port-at-limit', limited)];
 }
 
+/** The ports on which every running task refuses connections. */
+export function diagnoseRefusals(
+  service: Service,
+  mesh: PortMesh,
+  countRunning: () => number,
+): Diagnosis[] {
+  const suspects = portsOfService(service).filter((port) => mesh.refusingTasks(port) > 0);
+  const running = suspects.length === 0 ? 0 : countRunning();
+  const ports = suspects.filter((port) => mesh.refusingTasks(port) >= running);
+  if (running === 0 || ports.length === 0) return [];
+  return [
+    {
+      code: 'port-not-served',
+      object: serviceObject(service),
+      message: `every task refuses connections to port ${portTexts(service, ports).join(', ')}; check that the program listens on the target port and on all addresses`,
+      command: skeinCommand('logs', service.spec.annotations.name),
+    },
+  ];
+}
+
 type Unserved = { readonly service: Service; readonly port: PortConfig; readonly problem: string };
 
 /** Waits until somebody answers on all ports of these services; gives those where that is not to be. */
@@ -223,9 +243,18 @@ async function readPorts(
   );
   const services = found.flatMap(({ service }) => service ?? []);
   const mesh = await PortMesh.for(services, cluster);
+  const suspects = services.filter((service) =>
+    meshPorts(service).some((port) => mesh.refusingTasks(port) > 0),
+  );
+  const { statuses } =
+    suspects.length === 0
+      ? { statuses: [] }
+      : await cluster.control.ListServiceStatuses({ services: suspects.map(({ id }) => id) });
   const unserved = services.flatMap((service) =>
     meshPorts(service).flatMap((port) => {
-      const problem = mesh.problemOf(service, port);
+      const running = statuses.find(({ serviceId }) => serviceId === service.id)?.runningTasks ?? 0;
+      const isRefused = running > 0 && mesh.refusingTasks(port) >= running;
+      const problem = isRefused ? 'every task refuses connections' : mesh.problemOf(service, port);
       return problem === undefined ? [] : [{ service, port, problem }];
     }),
   );
