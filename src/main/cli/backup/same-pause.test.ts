@@ -54,7 +54,8 @@ test('[BAK20] backups of an older version are matched by their times, with a not
 
 test('[BAK20] a pause in which a volume had lost its data is not the default, unless it never had any', () => {
   const data = history('a', '0:x', '9:y');
-  assert.match(chosen([data, history('b', '0:x', '9:y:empty')]), /^a0 b0 /);
+  assert.match(chosen([data, history('b', '0:x', '9:y:empty')]), /^a0 b0 .* add --id a9$/);
+  assert.match(chosen([data, history('b', '0:x', '9:y:empty')], 'a9'), /^a9 b9 .* b was empty/);
   assert.equal(chosen([history('b', '9:y:empty'), data], 'a0'), 'b9 a0');
   assert.equal(chosen([history('b', '9:y:empty'), data]), 'b9 a9');
 });

@@ -74,6 +74,14 @@ function choiceById(all: readonly History[], id: string, refuse: (cause: string)
   throw refuse(`none of them has a backup ${id}; see "skein backup ls ${all[0]?.name ?? ''}"`);
 }
 
+function howToRestore(volumes: readonly History[], backup: VolumeBackup | undefined): string {
+  const own = volumes.find(({ backups }) => backups.some((each) => each === backup));
+  if (own === undefined || backup === undefined) return 'see "skein backup ls"';
+  return setOf(backup, own, volumes) === undefined
+    ? `restore only ${own.name}, with --separately --id ${backup.id}`
+    : `add --id ${backup.id}`;
+}
+
 /**
  * The backups of the newest pause that captured all the volumes, or of the pause of one backup.
  * @throws CommandError if there is none
@@ -91,7 +99,12 @@ export function choosePause(volumes: readonly History[], id: string | undefined)
       : [];
   if (id !== undefined) {
     const backups = choiceById(volumes, id, refuse);
-    return { backups, notes: assumed(backups) };
+    const emptied = backups.flatMap(({ name, isEmpty }, at) =>
+      isEmpty && volumes[at] !== undefined && hasData(volumes[at])
+        ? `Note: volume ${name} was empty in that backup.`
+        : [],
+    );
+    return { backups, notes: [...emptied, ...assumed(backups)] };
   }
   const all = volumes.map((each) => ({ ...each, backups: defaultsOf(each) }));
   const own = all.find(hasData) ?? all[0];
@@ -110,7 +123,7 @@ export function choosePause(volumes: readonly History[], id: string | undefined)
   const skipped = ahead.map(
     ({ name, backups: newer }) =>
       `Note: volume ${name} has a newer backup, which is not used because the others have none, or only empty ones, ` +
-      `from its pause. To use it, restore only ${name}, with --separately --id ${newer.at(-1)?.id ?? ''}`,
+      `from its pause. To use it, ${howToRestore(volumes, newer.at(-1))}`,
   );
   return { backups, notes: [...skipped, ...assumed(backups)] };
 }
