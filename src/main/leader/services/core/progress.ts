@@ -6,7 +6,7 @@ import { restartOf } from './restart.ts';
 import type { SlotKey } from './ledger.ts';
 import type { Rules } from './rules.ts';
 import { gateOf, slotOf } from './survey.ts';
-import { hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
+import { endedByItself, hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
 
 /** The outcome of tasks that run to completion. */
 export type Outcome =
@@ -63,10 +63,11 @@ export class Progress {
     if (row.state >= this.#startedFrom) this.hasStarted = true;
   }
 
-  /** A global job does not wait for a node that is drained, down or removed. A failure without retries still counts. */
+  /** A global job does not wait for a node that is drained, down or removed. A failure with limited retries still counts. */
   #isDropped(row: TaskRow, node: Node | undefined): boolean {
     const rules = this.#rules;
     if (!rules.isJob || !rules.isGlobal || isWanted(row)) return false;
+    if (endedByItself(row) && (row.shared().spec.restart?.maxAttempts ?? 0) > 0) return false;
     return ['closed', 'gone'].includes(gateOf(node, rules)) && restartOf([row], rules).again;
   }
 
