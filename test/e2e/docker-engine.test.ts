@@ -133,6 +133,16 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.swarm.remove(service);
   }
 
+  /** Starts the manager again and waits for both nodes, which reconnect after random delays. */
+  async function restartManager(timeoutMs: number): Promise<void> {
+    await lab.startManager();
+    for (const node of [engineNode, workerNode]) {
+      await lab.swarm.nodeIs(node.id, NodeStatusState.READY, timeoutMs);
+      // READY may still be the stored state. Only a task that starts shows that the node is back.
+      await withTask(onNode(node, serviceSpec('probe')), () => Promise.resolve());
+    }
+  }
+
   const containers = async (on = stock.engine): Promise<readonly string[]> =>
     (await on.docker('ps', '-q', '--no-trunc')).split('\n').filter((id) => id !== '');
 
@@ -538,12 +548,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     assert.equal(here.length, 2);
 
     await lab.endManager('SIGKILL');
-    await lab.startManager();
-    for (const node of [engineNode, workerNode]) {
-      await lab.swarm.nodeIs(node.id, NodeStatusState.READY, 15_000);
-      // READY may still be the stored state. Only a task that starts shows that the node is back.
-      await withTask(onNode(node, serviceSpec('probe')), () => Promise.resolve());
-    }
+    await restartManager(15_000);
     // What the manager decides from now on reaches both, and what ran still runs.
     await scale(service, 6);
     const now = await lab.swarm.running(service, 6);
@@ -590,8 +595,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     assert.equal(certificate().subject.split('\n').includes(`CN=${engineNode.id}`), true);
 
     // From now on the engine offers no ALPN when it connects.
-    await lab.startManager();
-    await lab.swarm.nodeIs(engineNode.id, NodeStatusState.READY, 20_000);
+    await restartManager(20_000);
     assert.equal(containerOf(await lab.swarm.onlyTask(service)), containerOf(task));
     await scale(service, 2);
     await lab.swarm.running(service, 2);
