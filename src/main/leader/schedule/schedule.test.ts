@@ -10,7 +10,7 @@ import {
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { Fleet } from '../services/testing/fleet.ts';
 
-const { NONE } = RestartPolicyRestartCondition;
+const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 const MINUTE = 60_000;
 
 const every = (schedule: string): Init<ServiceSpec> => ({
@@ -99,14 +99,21 @@ test('[SCD4] a run whose node has died has failed, and the next one starts', asy
   assert.match(notes(fleet).join(), /^run of 20 failed: removed from its node/);
 });
 
-test('[SCD3] the run of a global job does not wait for a node that has died', async () => {
-  const fleet = new Fleet();
-  void fleet.apply(`done ${5 * MINUTE}`, {
-    ...every('*/10 * * * *'),
-    mode: { case: 'globalJob', value: {} },
+for (const [name, condition, note] of [
+  ['on-failure', ON_FAILURE, /^$/],
+  ['none', NONE, /^run of 20 failed: removed from its node/],
+] as const) {
+  test(`[SCD3] the run of a global job (${name}) does not wait for a node that has died`, async () => {
+    const fleet = new Fleet();
+    void fleet.apply(`done ${5 * MINUTE}`, {
+      ...every('*/10 * * * *'),
+      mode: { case: 'globalJob', value: {} },
+      task: { restart: { condition } },
+    });
+    await fleet.pass(8 * MINUTE);
+    fleet.setNode('n1', NodeStatusState.DOWN, NodeSpecAvailability.ACTIVE);
+    await fleet.pass(10 * MINUTE);
+    assert.equal(fleet.created, 5, fleet.print());
+    assert.match(notes(fleet).join(), note);
   });
-  await fleet.pass(8 * MINUTE);
-  fleet.setNode('n1', NodeStatusState.DOWN, NodeSpecAvailability.ACTIVE);
-  await fleet.pass(10 * MINUTE);
-  assert.deepEqual([fleet.created, notes(fleet)], [5, ['']], fleet.print());
-});
+}
