@@ -116,3 +116,46 @@ test('[SVC19] a global job runs once on each node, also on one that joins later'
   assert.equal(fleet.completed, 4, fleet.print());
   assert.equal(fleet.created, 8);
 });
+
+for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: everywhere })) {
+  const once = { ...spec, task: { restart: { condition: NONE } } };
+  const { READY, DOWN } = NodeStatusState;
+  const { ACTIVE, DRAIN } = NodeSpecAvailability;
+  const interrupt = async (fleet: Fleet, how: 'drained' | 'down'): Promise<void> => {
+    fleet.setNode('n1', how === 'down' ? DOWN : READY, how === 'down' ? ACTIVE : DRAIN);
+    await fleet.pass(60_000);
+    fleet.setNode('n1', READY, ACTIVE);
+    await fleet.pass(60_000);
+  };
+
+  test(`[SVC1] a ${mode} job with none is not repeated if its node may have started it unseen`, async () => {
+    const fleet = new Fleet();
+    void fleet.apply('done 9000', once);
+    const state = () => fleet.store.head((view) => view.tasks.byNode('n1')[0]?.state ?? 0);
+    while (state() < TaskState.ASSIGNED) await fleet.pass(1);
+    assert.ok(state() < TaskState.STARTING, fleet.print());
+    await interrupt(fleet, 'down');
+    assert.deepEqual([fleet.created, fleet.completed], [3, 2], fleet.print());
+  });
+
+  for (const how of ['drained', 'down'] as const) {
+    test(`[SVC1] a ${mode} job with none is not repeated when its ${how} node returns`, async () => {
+      const fleet = new Fleet();
+      void fleet.apply('done 9000', once);
+      await fleet.pass(5000);
+      await interrupt(fleet, how);
+      assert.deepEqual([fleet.created, fleet.completed], [3, 2], fleet.print());
+    });
+
+    test(`[SVC1] a ${mode} job with none still runs if it only waited on a ${how} node`, async () => {
+      const fleet = new Fleet();
+      const annotations = { labels: { 'com.skein.depends-on.db': 'started' } };
+      void fleet.apply('done 1000', { ...once, annotations });
+      await fleet.pass(5000);
+      await interrupt(fleet, how);
+      void fleet.apply('a', { mode: { case: 'replicated', value: { replicas: 1n } } }, 'db');
+      await fleet.pass(60_000);
+      assert.equal(fleet.completed, 3, fleet.print());
+    });
+  }
+}

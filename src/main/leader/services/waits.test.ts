@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { durationOf } from '../../../shared/model/time.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
+  NodeStatusState,
   RestartPolicyRestartCondition,
   TaskState,
   UpdateConfigUpdateOrder,
@@ -214,4 +215,20 @@ test('[SVC7] a completed task replaces a stuck one only if another service await
       condition === 'completed' ? [0, COMPLETED] : [1, PAUSED],
     );
   }
+});
+
+test('[SVC20] a global job that has used up its attempts on a node still blocks once that node is drained', async () => {
+  const fleet = new Fleet();
+  fleet.store.watch(({ changes }) => {
+    for (const { kind, object } of changes) {
+      if (kind === 'task' && object.nodeId === 'n1' && object.state === TaskState.RUNNING)
+        fleet.time.after(10, () => fleet.endTask(object.id, TaskState.FAILED));
+    }
+  });
+  void fleet.apply('done 1000', { ...job(1), mode: { case: 'globalJob', value: {} } }, 'migrate');
+  await fleet.pass(20_000);
+  fleet.setNode('n1', NodeStatusState.READY, NodeSpecAvailability.DRAIN);
+  void fleet.apply('a', waiting({ migrate: 'completed' }, 1));
+  await fleet.pass(20_000);
+  assert.match(printed(fleet).join(), /^ready: waits for migrate to complete.* failed/);
 });

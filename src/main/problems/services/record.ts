@@ -3,6 +3,7 @@ import { isServer } from '../../../shared/model/servers.ts';
 import { scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { SlotKey } from '../../leader/services/core/ledger.ts';
+import { failureOf } from '../../leader/services/core/progress.ts';
 import { type Rules, rulesOf } from '../../leader/services/core/rules.ts';
 import { gateOf } from '../../leader/services/core/survey.ts';
 import { hasEnded, isWanted } from '../../leader/services/core/tasks.ts';
@@ -74,9 +75,12 @@ export class ServiceRecord {
   #rowsOf(slot: SlotKey, view: View): readonly TaskRow[] {
     const { id } = this.#service;
     if (typeof slot === 'number') return view.tasks.bySlot(id, slot);
-    const gate = gateOf(view.nodes.get(slot), this.#rules);
-    if (gate === 'closed' || gate === 'gone') return [];
-    return view.tasks.byNode(slot).filter(({ serviceId }) => serviceId === id);
+    const [node, rules] = [view.nodes.get(slot), this.#rules];
+    const gate = gateOf(node, rules);
+    if (gate === 'gone' || (gate === 'closed' && !rules.isJob)) return [];
+    const rows = view.tasks.byNode(slot).filter(({ serviceId }) => serviceId === id);
+    // A job's final failure outlasts a drain or the loss of the node.
+    return gate === 'closed' && failureOf(rows, rules, () => node) === undefined ? [] : rows;
   }
 
   /** A scheduled job that has failed is not known to work again until its next run has ended. */

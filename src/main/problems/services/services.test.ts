@@ -244,6 +244,23 @@ test('[PRB5] a job that a drain has interrupted, and that may not run again, has
   assert.match(fleet.only.reason, /not replaced/);
 });
 
+for (const [image, restart] of [
+  ['runs', { condition: NONE }],
+  ['crash 100', { condition: RestartPolicyRestartCondition.ON_FAILURE, maxAttempts: 1 }],
+] as const) {
+  test(`[PRB5] a global job (${image}) that may not run again has failed, also on drained nodes`, async () => {
+    const fleet = new Watched();
+    await fleet.deploy(
+      image,
+      { mode: { case: 'globalJob', value: {} }, task: { restart } },
+      30_000,
+    );
+    for (const id of ['n1', 'n2', 'n3']) fleet.setNode(id, NodeStatusState.READY, DRAIN);
+    await fleet.pass(30_000);
+    assert.equal(fleet.only.code, 'job-failed');
+  });
+}
+
 test('[PRB5] a scheduled job stays failed while its next run is open', async () => {
   const fleet = new Watched();
   const annotations = { labels: { [SCHEDULE_LABEL]: '* * * * *' } };

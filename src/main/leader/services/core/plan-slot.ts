@@ -6,7 +6,7 @@
 import { MOVE_FAILED } from '../../../../shared/model/rebalance.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { monitorEndsAtMs } from './monitor-period.ts';
 import { type Move, moveIn, nextStepOf } from './move.ts';
@@ -185,7 +185,7 @@ const longestRunning = (rows: readonly TaskRow[]): TaskRow | undefined =>
 function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const { rows, gate, over, surplus, fresh, old, rules, nowMs } = sorted;
   const [newest] = rows;
-  if (gate === 'closed') return { ...STILL, steps: end(rows.filter(isWanted)) };
+  if (gate === 'closed') return { ...STILL, steps: close(sorted) };
   const unreachable = planUnreachable(sorted);
   if (unreachable !== undefined) return unreachable;
   if (fresh !== undefined) return planFresh(sorted, fresh);
@@ -218,6 +218,18 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const drained = end(over.filter((row) => !hasEnded(row) && isDrained(sorted.nodeOf(row))));
   const steps = [...drained, ...reportPause(over, next)];
   return { ...STILL, steps, againMs: next.createAtMs, isDue };
+}
+
+/** Stops the tasks of a closed slot. */
+function close({ rows, rules }: Sorted): Step[] {
+  const wanted = rows.filter(isWanted);
+  const [newest] = rows;
+  const condition = newest?.shared().spec.restart?.condition;
+  if (!rules.isJob || condition !== RestartPolicyRestartCondition.NONE) return end(wanted);
+  const next = restartOf(rows, rules);
+  // Removed, not ended: a stopped task no longer shows that it never started.
+  if (next.again) return desire(wanted, TaskState.REMOVE);
+  return [...end(wanted), ...reportEnd(newest, next)];
 }
 
 /** The plan for a task on a node that timed out, while its replacement has no node; otherwise undefined. */
@@ -277,7 +289,11 @@ function start(
   if (row.desiredState >= rules.goal) return STILL;
   if (isBlocking(sorted)) return { steps: reportObstacle(sorted, row), againMs: undefined };
   const wait = sorted.volumes?.waitOf(row, beside);
-  if (wait?.isMisplaced === true) return { steps: end([row]), againMs: undefined };
+  if (wait?.isMisplaced === true) {
+    // In one step for a job, because a stopped task no longer shows that it never started.
+    const next: Step[] = rules.isJob ? [{ kind: 'create', desired: TaskState.READY }] : [];
+    return { steps: [...end([row]), ...next], againMs: undefined };
+  }
   if (wait !== undefined && wait.untilMs > nowMs) {
     const steps = wait.text === '' ? [] : reportObstacle({ obstacle: wait.text }, row);
     return { steps, againMs: finite(wait.untilMs) };

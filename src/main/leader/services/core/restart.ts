@@ -3,7 +3,7 @@ import { durationMs } from '../../../../shared/model/time.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import type { Rules } from './rules.ts';
-import { couldNotPrepare, endedByItself, lastReportMs, neverRan } from './tasks.ts';
+import { couldNotPrepare, endedByItself, lastReportMs, mayHaveStarted, neverRan } from './tasks.ts';
 import { wasInterrupted } from '../../../../shared/model/task-cause.ts';
 import { isRun } from '../../../../shared/model/runs.ts';
 
@@ -64,9 +64,8 @@ export function restartOf(
   const condition = policy === undefined ? ANY : policy.condition;
   if (wasInterrupted(newest)) return condition === NONE ? NEVER : AT_ONCE;
   // It may have run, and must run only once. Exceptions: a global service runs again on a node that
-  // returns, and a job's task that has not started yet is replaced.
-  const isUnstarted = newest.state < TaskState.STARTING || newest.desiredState <= TaskState.READY;
-  const mayRunAgain = isGlobal || (isJob && isUnstarted);
+  // returns, and a job's task that cannot have started is replaced.
+  const mayRunAgain = isJob ? !mayHaveStarted(newest) : isGlobal;
   if (!endedByItself(newest)) return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;
   if (condition === NONE) return NEVER;
   if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;

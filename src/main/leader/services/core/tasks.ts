@@ -34,6 +34,10 @@ export function hasFinished(row: TaskRow): boolean {
 export const wasPlaced = (row: TaskRow): boolean =>
   hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
 
+/** Whether a task's node was told to start it. A node that is cut off starts it without reporting that. */
+export const mayHaveStarted = (row: TaskRow): boolean =>
+  row.state >= TaskState.ASSIGNED && row.desiredState > TaskState.READY;
+
 /** Whether placement found no suitable node for a task. */
 export const findsNoNode = (row: TaskRow | undefined): boolean =>
   row?.state === TaskState.PENDING && row.err !== '';
