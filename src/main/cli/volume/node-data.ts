@@ -8,6 +8,7 @@ import {
 import { skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { CommandError } from '../command-error.ts';
+import { unreplacedNotes } from '../unreplaced-tasks.ts';
 import { warningsOf } from '../present/plan.ts';
 
 async function fateNotes(
@@ -39,12 +40,13 @@ export type LeftByDrain = {
   readonly failures: readonly CommandError[];
 };
 
-/** What stays behind when this node is drained. Call it before the drain, while the tasks still run there. */
+/** What stays behind or stops for good when this node is drained. Call it before the drain, while the tasks still run there. */
 export async function leftByDrain(cluster: Cluster, nodeId: string): Promise<LeftByDrain> {
   const all = (await listServiceData(cluster)) ?? [];
-  const notes: string[] = [];
+  const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
+  const notes = unreplacedNotes(tasks);
   const failures: CommandError[] = [];
-  if (all.length === 0) return { notes: '', failures };
+  if (all.length === 0) return { notes: warningsOf(notes), failures };
   const { nodes } = await cluster.control.ListNodes({});
   const { services } = await cluster.control.ListServices({});
   const isOtherActive = (id: string): boolean =>
