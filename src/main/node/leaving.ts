@@ -2,13 +2,15 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
+import type { ServiceClient } from '../../shared/rpc/service.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
 import type { Log } from '../log.ts';
 import { Channel } from '../rpc/client.ts';
 
 const STEP_DOWN = {
   callMs: 5000,
-  /** For the demotion to happen; leadership may have to go elsewhere first. */
+  /** For the request, and again for the demotion. Each may need a new leader. */
   timeoutMs: 20_000,
   pollMs: 50,
 } as const;
@@ -29,24 +31,37 @@ export type StepDown = {
   readonly log: Log;
 };
 
-/**
- * Asks the cluster to make this manager a worker, and waits until it is. Never rejects: where the others
- * cannot do without it, or do not answer, it goes all the same.
- */
+/** Demotes this manager. Never rejects: if the others need it for their quorum, or do not answer, it leaves anyway. */
 export async function stepDown({ socket, nodeId, isWorker, log }: StepDown): Promise<void> {
   try {
     using channel = new Channel({ to: 'socket', path: socket });
-    const control = channel.service('Control');
-    const call = { timeoutMs: STEP_DOWN.callMs };
-    const { node } = await control.GetNode({ nodeId }, call);
-    const spec = { ...node?.spec, desiredRole: NodeRole.WORKER };
-    await control.UpdateNode({ nodeId, nodeVersion: node?.meta.version, spec }, call);
+    await requestDemotion(channel.service('Control'), nodeId);
+    const endMs = performance.now() + STEP_DOWN.timeoutMs;
+    while (!isWorker()) {
+      if (performance.now() >= endMs) throw new Error('the demotion did not complete in time');
+      await sleep(STEP_DOWN.pollMs);
+    }
   } catch (error) {
-    log.warn({ error }, 'cannot demote this manager; leaving the cluster anyway');
-    return;
+    if (!isWorker()) log.warn({ error }, 'cannot demote this manager; leaving the cluster anyway');
   }
-  const beganMs = performance.now();
-  while (!isWorker() && performance.now() - beganMs < STEP_DOWN.timeoutMs) {
+}
+
+/** Retries after a conflicting write or an election: a voter that leaves can cost the others their quorum. */
+export async function requestDemotion(
+  control: Pick<ServiceClient<'Control'>, 'GetNode' | 'UpdateNode'>,
+  nodeId: string,
+): Promise<void> {
+  const call = { timeoutMs: STEP_DOWN.callMs };
+  const endMs = performance.now() + STEP_DOWN.timeoutMs;
+  for (;;) {
+    try {
+      const { node } = await control.GetNode({ nodeId }, call);
+      const spec = { ...node?.spec, desiredRole: NodeRole.WORKER };
+      await control.UpdateNode({ nodeId, nodeVersion: node?.meta.version, spec }, call);
+      return;
+    } catch (error) {
+      if (hasCode(error, Code.FAILED_PRECONDITION) || performance.now() >= endMs) throw error;
+    }
     await sleep(STEP_DOWN.pollMs);
   }
 }
