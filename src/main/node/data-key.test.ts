@@ -3,16 +3,21 @@ import assert from 'node:assert/strict';
 import { cp, mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, describe, test } from 'node:test';
+import { after, before, describe, mock, test } from 'node:test';
+import { until } from '../../../test/support/until.ts';
 import { Entry, HardState, SnapshotMetadata } from '../../shared/wire/gen/raftpb.ts';
 import { RaftMember } from '../../shared/wire/gen/raft.ts';
 import type { Headers } from '../ca/encrypted-headers.ts';
 import { KeyFiles } from '../ca/key-files.ts';
 import { testCluster } from '../ca/testing/identities.ts';
+import { Cluster, Node } from '../../shared/wire/gen/objects.ts';
+import { realEnv } from '../env.ts';
+import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { silentLog } from '../log.ts';
 import { LmdbLog } from '../raft/log/lmdb-log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { DataKeyRotation, dataKeysOf, newDataKeyHeaders, openRaftLog } from './data-key.ts';
+import { Lock } from './lock.ts';
 
 test('a data key is kept in headers, a fresh one each time', () => {
   const headers = [newDataKeyHeaders(), newDataKeyHeaders()];
@@ -187,6 +192,22 @@ describe('rotation', () => {
       await new DataKeyRotation({ keys: place.keys, raftLog: log, log: silentLog }).resume();
     }
     await assertRotated(place);
+  });
+
+  test('[NODE8] the write that locks a manager also requests the rotation', async () => {
+    const place = await copyOf(bootstrapped);
+    const { store } = openMemoryStore(realEnv);
+    const unlockKeys = [{ subsystem: Role.MANAGER, key: new Uint8Array(32).fill(1) }];
+    // The first write has version 0, which the lock ignores.
+    await store.update((tx) => tx.nodes.create(Node.create({ id: 'n1' })));
+    await store.update((tx) => tx.clusters.create(Cluster.create({ id: 'c', unlockKeys })));
+    // As after a crash, the rotation itself never begins.
+    const rotateDataKey = mock.fn(() => Promise.resolve());
+    const lock = new Lock({ store, keys: place.keys, rotateDataKey, log: silentLog });
+    lock.start();
+    await until('it is locked', 30_000, () => rotateDataKey.mock.callCount() > 0);
+    await lock.stop();
+    assert.equal(dataKeysOf(await place.headers())?.needsRotation, true);
   });
 
   test('[NODE8] a stop waits for the write under way, and the next start goes on', async () => {

@@ -99,6 +99,9 @@ export const openRaftLog = (directory: string, { current, pending }: DataKeys): 
     ? new LmdbLog(directory, current)
     : new LmdbLog(directory, pending, current);
 
+/** Makes the next start rotate the key, unless a rotation completes first. */
+export const ROTATION_REQUEST: Headers = { [HEADER.needsRotation]: 'true' };
+
 /** Requests a rotation, and generates a pending key unless there is one. */
 function rotationBegun(headers: Headers): Headers {
   const keys = dataKeysOf(headers);

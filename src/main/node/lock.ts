@@ -11,6 +11,7 @@ import type { Log } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { IGNORE_TASKS } from '../store/interest.ts';
 import type { Store } from '../store/transaction.ts';
+import { ROTATION_REQUEST } from './data-key.ts';
 
 const VERSION = 'kek-version';
 
@@ -73,7 +74,8 @@ export class Lock {
     const version = cluster.meta.version.index;
     const known = Number((await keys.load())?.headers[VERSION] ?? 0);
     if (version <= known || keys.isLockedWith(wanted)) return;
-    await keys.relock(wanted, { [VERSION]: String(version) });
+    // In one write: after a crash, a locked manager must not keep the key that was stored unencrypted.
+    await keys.relock(wanted, { [VERSION]: String(version), ...(wanted && ROTATION_REQUEST) });
     log.info(
       {},
       wanted === undefined
