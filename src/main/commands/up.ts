@@ -261,7 +261,7 @@ async function labelWorkers(control: Control, { workers }: DesiredCluster): Prom
   const { nodes } = await control.ListNodes({});
   for (const { name, labels } of workers) {
     const node = nodes.find(({ description }) => description?.hostname === name);
-    if (node !== undefined) await labelNode(control, node, labels);
+    if (node !== undefined) await labelNode(control, node.id, labels);
   }
 }
 

@@ -2,6 +2,7 @@
 import { Flags } from '@oclif/core';
 import { argument } from '../../cli/arguments.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
@@ -48,32 +49,36 @@ export class NodeUpdateCommand extends ClientCommand {
     }
     const added = flagMap('label-add', flags['label-add'] ?? []);
     const withPublicAddr = publicAddrChange(flags['public-addr']);
-    await withCluster(socket, async (cluster) => {
-      const { control } = cluster;
-      const { id, spec, meta } = await findNode(control, args.node);
-      const { labels } = spec.annotations;
-      const gone = flags['label-rm'] ?? [];
-      const missing = gone.find((key) => !Object.hasOwn(labels, key));
-      if (missing !== undefined) {
-        throw new CommandError(`--label-rm: node ${args.node} has no label "${missing}"`);
-      }
-      const kept = Object.entries(labels).filter(([key]) => !gone.includes(key));
-      const wanted = {
-        ...spec,
-        annotations: {
-          ...spec.annotations,
-          labels: withPublicAddr({ ...Object.fromEntries(kept), ...added }),
-        },
-        availability:
-          flags.availability === undefined ? spec.availability : availabilityOf(flags.availability),
-        desiredRole: roleOf(flags.role) ?? spec.desiredRole,
-      };
-      const left = flags.availability === 'drain' ? await leftByDrain(cluster, id) : undefined;
-      if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
-      else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
-      if (left !== undefined) this.terminal.err((await drainNotes(cluster, id)) + left.notes);
-      this.print(id);
-    });
+    await withCluster(socket, (cluster) =>
+      retryingConflicts(async () => {
+        const { control } = cluster;
+        const { id, spec, meta } = await findNode(control, args.node);
+        const { labels } = spec.annotations;
+        const gone = flags['label-rm'] ?? [];
+        const missing = gone.find((key) => !Object.hasOwn(labels, key));
+        if (missing !== undefined) {
+          throw new CommandError(`--label-rm: node ${args.node} has no label "${missing}"`);
+        }
+        const kept = Object.entries(labels).filter(([key]) => !gone.includes(key));
+        const wanted = {
+          ...spec,
+          annotations: {
+            ...spec.annotations,
+            labels: withPublicAddr({ ...Object.fromEntries(kept), ...added }),
+          },
+          availability:
+            flags.availability === undefined
+              ? spec.availability
+              : availabilityOf(flags.availability),
+          desiredRole: roleOf(flags.role) ?? spec.desiredRole,
+        };
+        const left = flags.availability === 'drain' ? await leftByDrain(cluster, id) : undefined;
+        if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
+        else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
+        if (left !== undefined) this.terminal.err((await drainNotes(cluster, id)) + left.notes);
+        this.print(id);
+      }),
+    );
   }
 }
 

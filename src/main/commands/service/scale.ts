@@ -1,6 +1,7 @@
 /** `skein service scale`: sets the number of replicas. */
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
+import { retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { progressOn } from '../../cli/progress.ts';
@@ -44,14 +45,13 @@ export class ServiceScaleCommand extends ClientCommand {
       const { control } = cluster;
       const waited: Waited[] = [];
       for (const { reference, replicas } of requests) {
-        const { id, spec, meta } = await findService(control, reference);
-        const { name } = spec.annotations;
-        const wanted = scaled(spec, replicas, name);
-        await control.UpdateService({
-          serviceId: id,
-          serviceVersion: meta.version,
-          spec: wanted,
+        const { id, wanted } = await retryingConflicts(async () => {
+          const { id: serviceId, spec: stored, meta } = await findService(control, reference);
+          const spec = scaled(stored, replicas, stored.annotations.name);
+          await control.UpdateService({ serviceId, serviceVersion: meta.version, spec });
+          return { id: serviceId, wanted: spec };
         });
+        const { name } = wanted.annotations;
         this.print(`${name} scaled to ${replicas}`);
         const warnings = volumeWarnings(cluster, [wanted], 'scale');
         this.terminal.err(warningsOf(await unlessGone('volumes', warnings)));
