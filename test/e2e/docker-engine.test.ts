@@ -309,7 +309,9 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
           await engine.inside(container, 'ip', '-o', '-4', 'addr', 'show', 'eth0'),
           new RegExp(`inet ${namespace.address}/24`),
         );
-        const answer = await fetch(`http://${namespace.address}:8081/`);
+        const answer = await until('the port answers', 10_000, () =>
+          fetch(`http://${namespace.address}:8081/`),
+        );
         assert.equal(await answer.text(), 'from the host\n');
       });
     });
@@ -535,7 +537,10 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
       });
     }
     for (const address of given) {
-      assert.match(await ask('wget', '-qO-', `http://${address}/`), /^[0-9a-f]+$/);
+      const page = await until('the task answers', 10_000, () =>
+        ask('wget', '-qO-', `http://${address}/`),
+      );
+      assert.match(page, /^[0-9a-f]+$/);
     }
     await Promise.all([web, front].map((service) => lab.swarm.remove(service)));
     await lab.swarm.control.RemoveNetwork({ networkId: network.id });

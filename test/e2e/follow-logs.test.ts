@@ -59,8 +59,10 @@ test('logs are followed over a leader’s kill and an own manager’s restart, l
   await own.daemon.kill();
   own.daemon.start();
   await goesOn();
-  // The one that leads now hands over, and stays.
-  await (await managers.leader()).daemon.stop();
+  // The one that leads now hands over. It stays down, unless it is the reader's only way in.
+  const last = await managers.leader();
+  await last.daemon.stop();
+  if (last === own) own.daemon.start();
   await goesOn();
 
   const received = byTask(printed);

@@ -199,7 +199,11 @@ describe('identity changes while a mixed cluster works', { skip: whyNoEngine() ?
       (await firstManager.skein(['service', 'ls'])).stderr.includes('this manager is locked'),
     );
     for (const { stateDir } of [firstManager, worker]) {
-      assert.deepEqual(filesContaining(stateDir, key, ...Object.values(TEXTS)), []);
+      // A running node can rename a file during the scan.
+      const found = await until('its files are read', TIMEOUT_MS, () =>
+        filesContaining(stateDir, key, ...Object.values(TEXTS)),
+      );
+      assert.deepEqual(found, []);
     }
     assert.equal((await firstManager.skein(['cluster', 'unlock'], key)).code, 0);
     await managers.nodeIs(firstManager.name, NodeStatusState.READY);

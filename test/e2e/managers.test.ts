@@ -68,6 +68,8 @@ test('three managers survive the kill of their leader, and it comes back by a sn
   const nodes = await managers.nodes();
   assert.equal(nodes.filter(({ role }) => role === NodeRole.MANAGER).length, 3);
   assert.equal(nodes.filter(({ managerStatus }) => managerStatus?.leader === true).length, 1);
+  // A read makes each manager catch up, so that it knows its own name.
+  await Promise.all(managers.all.map(namesOf));
   for (const { name, operations } of managers.all) {
     // Also those that do not lead, and hear nothing of each other.
     await assert.rejects(operations.Leave({}, CALL), new RegExp(`demote ${name}"`), name);

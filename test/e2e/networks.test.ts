@@ -120,19 +120,23 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
       inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
     const known = entries();
     assert.ok(known.join().includes(TUNNEL_PREFIX));
+    // The standby resolver answers while the worker starts, so wait for the worker's own socket.
+    const restart = async (): Promise<void> => {
+      worker.start();
+      await until('the worker answers for names', TIMEOUT_MS, () =>
+        inside('ss', '-Hulpn', 'sport = 53').includes(`pid=${worker.pid},`),
+      );
+    };
     await lab.endManager('SIGKILL');
     await worker.stop();
-    worker.start();
+    await restart();
     await reaches('one', web, 'db', db);
     assert.deepEqual(entries(), known);
 
     // Without the file, as after an upgrade, the kernel's entries still stay.
     await worker.stop();
     rmSync(join(lab.folder('one'), 'worker', 'mesh.bin'));
-    worker.start();
-    await until('the worker answers for names', TIMEOUT_MS, () =>
-      /:53\s/.test(inside('ss', '-lun')),
-    );
+    await restart();
     await reaches('one', web, db.networks[0]?.addresses[0]?.split('/')[0] ?? '', db);
     assert.deepEqual(entries(), known);
     await lab.startManager();

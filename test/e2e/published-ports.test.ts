@@ -80,6 +80,9 @@ describe('published ports', () => {
         for (const url of urls) assert.equal(await answers(url, TIMEOUT_MS), 'old');
         await using one = new Asker(urls[0] ?? '', 100);
         await using two = new Asker(urls[1] ?? '', 100);
+        await until('the old tasks answer', TIMEOUT_MS, () =>
+          [one, two].every((asker) => asker.answers.has('old')),
+        );
         await replaceAll(id, specOf('new', port, order));
         for (const asker of [one, two]) {
           const seen = asker.answers.get('new') ?? 0;

@@ -44,8 +44,9 @@ async function contentsOf({ control }: ManagerProcess): Promise<object> {
   };
 }
 
-/** A task proves with its life that it got what is secret. */
-const COMMAND = 'grep -q kept $SKEIN_SECRETS_DIR/key $SKEIN_CONFIGS_DIR/site && exec sleep 100000';
+/** Exits unless the task has its secret and config. Only builtins, because a child would count as a second task. */
+const COMMAND =
+  'for f in $SKEIN_SECRETS_DIR/key $SKEIN_CONFIGS_DIR/site; do v=; read -r v <$f; case $v in kept*) ;; *) exit 1;; esac; done; exec sleep 100000';
 
 const file = (name: string) =>
   ({ case: 'file', value: { name, uid: '0', gid: '0', mode: 0o444 } }) as const;

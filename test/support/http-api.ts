@@ -9,7 +9,7 @@ import type { ConsoleSettings } from '../../src/main/node/http/console-listener.
 import type { Node, NodeOptions } from '../../src/main/node/node.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import { failureOf } from '../../src/workers/http/api/errors.ts';
-import type { Nodes } from './nodes.ts';
+import { type Nodes, STEADY_LEADER } from './nodes.ts';
 
 type Start = Partial<NodeOptions> & {
   readonly console?: Partial<ConsoleSettings>;
@@ -26,6 +26,7 @@ export function startWithConsole(nodes: Nodes, name: string, start: Start = {}):
     advertise: listen,
     controlSocket: nodes.socket(name),
     tickMs: 50,
+    raft: STEADY_LEADER,
     console: { host: '127.0.0.1', port: 0, isDefault: false, ...settings },
   };
   return nodes.start(name, undefined, 0, { manager, ...options });

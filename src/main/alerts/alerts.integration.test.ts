@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import { Config } from '@oclif/core';
-import { Nodes, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
 import { changesOf, Webhook } from '../../../test/support/webhook.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
@@ -35,14 +36,14 @@ class Site implements AsyncDisposable {
   constructor(directory: string, webhook: Webhook) {
     this.#directory = directory;
     this.webhook = webhook;
-    this.nodes = new Nodes(directory);
+    this.nodes = new Nodes(directory, STEADY_LEADER);
     this.cluster = connect(this.nodes.socket('c'));
   }
 
   async start(name: string, joins?: NodeOptions['join']): Promise<void> {
     const write = (fields: unknown, text: string): void =>
       void this.logged.push(`${text} ${inspect(fields)}`);
-    const node = await this.nodes.start(name, joins, this.#ports.get(name), {
+    const node = await this.nodes.start(name, joins, this.#ports.get(name) ?? (await freePort()), {
       log: { debug: write, info: write, warn: write, error: write },
       env: { ...realEnv, nowMs: () => realEnv.nowMs() + this.aheadMs },
     });

@@ -205,6 +205,8 @@ test('metrics', async (t) => {
     async () => {
       const { id } = await nodes.object('m1');
       await Promise.all([nodes.stop('m1'), nodes.stop('m3')]);
+      // One scrape can begin before the loss of the leader and end after it.
+      await has(/^skein_raft_has_leader 0$/m, '/metrics');
       const body = await has(/^skein_cluster_state_current 0$/m, '/metrics');
       assert.match(body, /^skein_raft_has_leader 0$/m);
       assert.match(body, /^skein_service_desired_tasks\{service="web",stack="shop"\} 1$/m);

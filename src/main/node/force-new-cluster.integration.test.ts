@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, before, after, test } from 'node:test';
 import { freePort } from '../../../test/support/cluster.ts';
+import { STEADY_LEADER } from '../../../test/support/nodes.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { KeyFiles } from '../ca/key-files.ts';
@@ -43,6 +44,7 @@ class Fixture {
         advertise: at,
         controlSocket: `${this.directory}.sock`,
         tickMs: 50,
+        raft: STEADY_LEADER,
       },
       env: realEnv,
       log: silentLog,
@@ -122,6 +124,9 @@ describe('force-new-cluster', () => {
     await b.start({ join: a.joins() });
     await c.start({ join: a.joins() });
     await createSecret(c, 'kept');
+    for (const { node } of places) await node?.ready;
+    // A read makes each manager catch up before it stops.
+    for (const place of places) assert.deepEqual(await secretNames(place), ['kept']);
     lostIds = [a, b].map(({ node }) => node?.nodeId ?? '');
     for (const place of places) await place.stop();
     survivor = c.directory;

@@ -10,7 +10,7 @@ import { NodeRole } from '../../shared/wire/gen/types.ts';
 import { Channel } from '../rpc/client.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
-import { CALL, Nodes, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { CALL, Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../test/support/nodes.ts';
 
 const { MANAGER, WORKER } = NodeRole;
 
@@ -23,7 +23,7 @@ describe('nodes that leave', () => {
 
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'skein-leaving-'));
-    cluster = new Nodes(directory);
+    cluster = new Nodes(directory, STEADY_LEADER);
     const firstManager = await cluster.start('one');
     await firstManager.ready;
     await cluster.start('two', await cluster.joinWith('manager', firstManager));

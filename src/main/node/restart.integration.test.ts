@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { CALL, Nodes, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
@@ -25,7 +26,7 @@ async function setUp(t: TestContext) {
     for (const name of cluster.nodes.keys()) await cluster.stop(name);
     await rm(directory, { recursive: true });
   });
-  const manager = await cluster.start('manager');
+  const manager = await cluster.start('manager', undefined, await freePort());
   await manager.ready;
   const lines: string[] = [];
   const add = (fields: object, text: string): void =>

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { expire, rootOf } from '../../../test/support/expired.ts';
 import { Nodes, TIMEOUT_MS } from '../../../test/support/nodes.ts';
+import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
 import { NodeRole } from '../../shared/wire/gen/types.ts';
 import { parseCertificates } from '../x509/chains.ts';
@@ -21,11 +22,11 @@ async function managersOf(t: TestContext, names: readonly string[]) {
     await rm(directory, { recursive: true });
   });
   const [first = assert.fail(), ...others] = names;
-  const firstManager = await cluster.start(first);
+  const firstManager = await cluster.start(first, undefined, await freePort());
   await firstManager.ready;
   const root = rootOf(firstManager);
   const joins = await cluster.joinWith('manager', firstManager);
-  for (const name of others) await cluster.start(name, joins);
+  for (const name of others) await cluster.start(name, joins, await freePort());
   for (const name of names) await cluster.becomes(name, NodeRole.MANAGER);
   const ports = new Map(
     [...cluster.nodes].map(([name, { manager }]) => [name, Number(manager?.address.split(':')[1])]),

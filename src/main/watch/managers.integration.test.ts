@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Nodes } from '../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER } from '../../../test/support/nodes.ts';
 import { Changes } from '../../shared/client/changes.ts';
 import { Code } from '../../shared/rpc/errors.ts';
 import type { WatchMessage } from '../../shared/wire/gen/watch.ts';
@@ -27,7 +27,7 @@ const sleep = (ms: number, signal?: AbortSignal) => realClock.sleep(ms > 50 ? 2 
 
 test('[WAT3] a follower serves a watch, and the leader resumes it when the follower stops', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-watch-'));
-  const nodes = new Nodes(directory);
+  const nodes = new Nodes(directory, STEADY_LEADER);
   t.after(async () => {
     for (const name of Array.from(nodes.nodes.keys())) await nodes.stop(name);
     rmSync(directory, { recursive: true });

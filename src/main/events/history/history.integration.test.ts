@@ -97,6 +97,8 @@ test('the history of two managers', async (t) => {
       });
     });
     await b.control.RemoveService({ serviceId });
+    // The history is read locally; this read makes the follower catch up.
+    await b.control.ListServices({});
     const expected = [
       'token create ci role=admin by the control socket of b',
       'service create web by token ci',

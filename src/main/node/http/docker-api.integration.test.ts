@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { dockerClient } from '../../../../test/support/docker-api.ts';
-import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { ROUTES } from '../../../workers/http/docker/routes.ts';
@@ -37,6 +37,7 @@ async function openCluster() {
       advertise: listen,
       controlSocket: nodes.socket(name),
       tickMs: 50,
+      raft: STEADY_LEADER,
       dockerApi,
     };
     return nodes.start(name, undefined, 0, { manager, ...options });
