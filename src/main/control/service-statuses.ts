@@ -8,9 +8,10 @@ import type {
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import type { SlotKey } from '../leader/services/core/ledger.ts';
+import { restartOf } from '../leader/services/core/restart.ts';
 import { type Rules, rulesOf } from '../leader/services/core/rules.ts';
 import { gateOf, slotOf } from '../leader/services/core/survey.ts';
-import { endedByItself, hasEnded, isWanted } from '../leader/services/core/tasks.ts';
+import { endedByItself, hasEnded, isWanted, newestFirst } from '../leader/services/core/tasks.ts';
 import type { Handlers } from '../rpc/service.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
@@ -114,7 +115,12 @@ function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): Reado
   const counting = tasks.filter(
     (task) => isWanted(task) || ((endedByItself(task) || wasInterrupted(task)) && isOpen(task)),
   );
-  return new Set(counting.map(({ nodeId }) => nodeId));
+  const nodes = new Set(counting.map(({ nodeId }) => nodeId));
+  if (!rules.isJob) return nodes;
+  // A job's final failure outlasts a drain or the loss of the node.
+  for (const [nodeId, rows] of Map.groupBy(tasks, (task) => task.nodeId))
+    if (!restartOf(newestFirst(rows), rules).again) nodes.add(nodeId);
+  return nodes;
 }
 
 /** Clamps a count to a safe integer; no cluster has that many tasks. */

@@ -260,6 +260,15 @@ describe('convergence', () => {
     for (const [why, seen, outcome] of [
       ['a global service', check([failed('a')], { spec: global, desiredTasks: 1 }), 'failed'],
       ['a global job', check([failed('a')], { spec: globalJob, desiredTasks: 1 }), 'failed'],
+      [
+        'an interrupted global job',
+        check([{ id: 'a', state: SHUTDOWN, desired: SHUTDOWN }, done(2)], {
+          spec: globalJob,
+          desiredTasks: 1,
+          completedTasks: 1,
+        }),
+        'failed',
+      ],
       ['a job', check([failed('a')], { spec: { ...job(1n), task } }), 'failed'],
       [
         'its last run',

@@ -256,7 +256,10 @@ function lastOfSlot(
   const isDone = ({ status }: Task): boolean => runsToEnd && status.state === TaskState.COMPLETE;
   // Ignore a global service's task that was stopped because its node is no longer eligible.
   const counts = (task: Task): boolean =>
-    !isGlobal(service) || hasFailed(task) || task.status.state === TaskState.COMPLETE;
+    !isGlobal(service) ||
+    (isJob(service) && condition === NONE) ||
+    hasFailed(task) ||
+    task.status.state === TaskState.COMPLETE;
   return current.find(
     (task) =>
       task.desiredState === TaskState.SHUTDOWN &&

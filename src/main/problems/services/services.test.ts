@@ -16,6 +16,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
+import { desiredAndCompleted } from '../../control/service-statuses.ts';
 import { Fleet } from '../../leader/services/testing/fleet.ts';
 import { DownNodes } from '../nodes.ts';
 import { labContext } from '../testing/context.ts';
@@ -258,6 +259,12 @@ for (const [image, restart] of [
     for (const id of ['n1', 'n2', 'n3']) fleet.setNode(id, NodeStatusState.READY, DRAIN);
     await fleet.pass(30_000);
     assert.equal(fleet.only.code, 'job-failed');
+    assert.deepEqual(
+      fleet.store.head((view) =>
+        desiredAndCompleted(view, view.services.get('web'), view.tasks.byService('web')),
+      ),
+      { desiredTasks: 3, completedTasks: 0 },
+    );
   });
 }
 

@@ -291,7 +291,8 @@ function start(
   const wait = sorted.volumes?.waitOf(row, beside);
   if (wait?.isMisplaced === true) {
     // In one step for a job, because a stopped task no longer shows that it never started.
-    const next: Step[] = rules.isJob ? [{ kind: 'create', desired: TaskState.READY }] : [];
+    const isReplaced = rules.isJob && restartOf([row], rules).again;
+    const next: Step[] = isReplaced ? [{ kind: 'create', desired: TaskState.READY }] : [];
     return { steps: [...end([row]), ...next], againMs: undefined };
   }
   if (wait !== undefined && wait.untilMs > nowMs) {
