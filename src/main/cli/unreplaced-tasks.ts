@@ -14,7 +14,7 @@ function noteOf({ spec, status, desiredState, slot, serviceAnnotations }: Task):
   if (isRun(serviceAnnotations)) return [`the drain interrupts the one-off task ${name}`];
   return [
     `the drain stops a task of ${isJob ? 'job' : 'service'} ${name}, which is not replaced because its ` +
-      `restart condition is none. To start it again: ${skeinCommand('service', 'restart', name)}`,
+      `restart condition is none. To run all of its tasks again: ${skeinCommand('service', 'restart', name)}`,
   ];
 }
 

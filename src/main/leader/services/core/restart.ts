@@ -40,7 +40,7 @@ const NOT_TWICE: Next = {
   ...NEVER,
   whyNot:
     'removed from its node and not replaced, because its restart ' +
-    'condition is none; run "service update --force" to start it again',
+    'condition is none; it may have done its work, and "service update --force" runs all tasks again',
 };
 const AT_ONCE: Next = { again: true, createAtMs: 0, startAtMs: 0 };
 
