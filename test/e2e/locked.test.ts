@@ -40,10 +40,11 @@ test('a locked manager starts with its key alone, and its key can be another', a
     /no unlock key because autolock is disabled/,
   );
 
-  await manager.skein(['cluster', 'update', '--autolock', 'true']);
+  const enabled = await manager.skein(['cluster', 'update', '--autolock', 'true']);
   await untilLocked(manager);
   const { stdout: old } = await manager.skein(['cluster', 'unlock-key', '--quiet']);
   assert.match(old, /^SWMKEY-1-[A-Za-z0-9+/]{43}$/);
+  assert.ok(enabled.stderr.includes(old), enabled.stderr);
   for (const words of [SECRET, dataKey, old.slice(9)])
     assert.deepEqual(filesContaining(manager.stateDir, words), []);
 

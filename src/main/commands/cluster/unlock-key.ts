@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
+import { unlockKeyHelp } from '../../cli/present/unlock-key.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 
@@ -40,17 +41,7 @@ export class ClusterUnlockKeyCommand extends ClientCommand {
       const { unlockKey } = await authority.GetUnlockKey({});
       const key = unlockKeyText(unlockKey);
       if (flags.quiet) this.print(key);
-      else this.terminal.out(help(key));
+      else this.terminal.out(unlockKeyHelp(key));
     });
   }
 }
-
-const help = (key: string): string =>
-  `${key}
-
-To unlock a manager after a restart, run this command and enter the key:
-
-    skein cluster unlock
-
-Store the key away from the managers. Their data cannot be recovered without it.
-`;

@@ -23,6 +23,8 @@ import { IMAGE_UNUSED_LABEL, isValidImageUnused } from '../../../shared/model/re
 import { IMAGE_KEEP_LABEL } from '../../../shared/model/stored-images.ts';
 import { setExternalAccount } from '../../../shared/client/certificates.ts';
 import { externalAccountIn, HTTPS_EDITS, withAcmeCaFile } from '../../cli/https/settings.ts';
+import { unlockKeyHelp } from '../../cli/present/unlock-key.ts';
+import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { ANY_SOURCE, sourceOf, SOURCES_MAX } from '../../../shared/model/mesh-sources.ts';
 
 const ON_OR_OFF = { true: true, false: false };
@@ -195,6 +197,11 @@ export class ClusterUpdateCommand extends ClientCommand {
       if (!deepEqual(wanted, spec)) {
         await control.UpdateCluster({ clusterId: id, clusterVersion: meta.version, spec: wanted });
       } else if (!hasAccount) throw new CommandError('no changes detected');
+      if (wanted.encryptionConfig.autoLockManagers && !spec.encryptionConfig.autoLockManagers) {
+        // At once: managers that restart before anyone has the key stay locked for good.
+        const { unlockKey } = await cluster.authority.GetUnlockKey({});
+        this.terminal.err(unlockKeyHelp(unlockKeyText(unlockKey)));
+      }
       if (hasAccount) await setExternalAccount(cluster, account);
       this.print(id);
     });
