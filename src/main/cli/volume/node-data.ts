@@ -40,7 +40,7 @@ export type LeftByDrain = {
   readonly failures: readonly CommandError[];
 };
 
-/** What stays behind or stops for good when this node is drained. Call it before the drain, while the tasks still run there. */
+/** What stays behind or is not replaced when this node is drained. Call it before the drain, while the tasks still run there. */
 export async function leftByDrain(cluster: Cluster, nodeId: string): Promise<LeftByDrain> {
   const all = (await listServiceData(cluster)) ?? [];
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });

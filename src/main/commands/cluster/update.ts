@@ -198,7 +198,7 @@ export class ClusterUpdateCommand extends ClientCommand {
         await control.UpdateCluster({ clusterId: id, clusterVersion: meta.version, spec: wanted });
       } else if (!hasAccount) throw new CommandError('no changes detected');
       if (wanted.encryptionConfig.autoLockManagers && !spec.encryptionConfig.autoLockManagers) {
-        // At once: managers that restart before anyone has the key stay locked for good.
+        // Print the key now: it cannot be fetched once the managers have restarted.
         const { unlockKey } = await cluster.authority.GetUnlockKey({});
         this.terminal.err(unlockKeyHelp(unlockKeyText(unlockKey)));
       }
