@@ -20,7 +20,7 @@ const SHARES = `
 
 const root = mkdtempSync(join(tmpdir(), 'skein-runner-'));
 after(() => rmSync(root, { recursive: true }));
-for (const part of ['package.json', 'tools/test.ts', 'tools/test-runner']) {
+for (const part of ['package.json', 'tools/test.ts', 'tools/test-runner', 'test/support/long.ts']) {
   cpSync(join(ROOT, part), join(root, part), { recursive: true });
 }
 for (const [path, code] of Object.entries({
@@ -36,16 +36,22 @@ for (const [path, code] of Object.entries({
   'src/fails/late.test.ts': "test('a', () => new Promise((_, fail) => setTimeout(fail, 20)));",
   'src/fails/skips.test.ts': "test('a test', (t) => t.skip('needs root'));",
   'test/sim/a.test.ts': "test('a seed', () => { throw new Error('a bug'); });",
+  'test/e2e/overload.test.ts': `import { longTest } from '../support/long.ts'; longTest('a long file', () => {});`,
+  'test/e2e/b.test.ts': `import { longTest } from '../support/long.ts'; longTest('a long test', {}, () => {});`,
   'test/e2e/a.test.ts': "test('a cluster', () => {});",
 })) {
   mkdirSync(dirname(join(root, path)), { recursive: true });
   writeFileSync(join(root, path), `import { describe, test } from 'node:test';\n${code}`);
 }
 
-function npmTest(args: readonly string[], CI = ''): { status: number | null; stdout: string } {
+function npmTest(
+  args: readonly string[],
+  CI = '',
+  env = {},
+): { status: number | null; stdout: string } {
   return spawnSync(process.execPath, ['tools/test.ts', ...args], {
     cwd: root,
-    env: { CI },
+    env: { CI, ...env },
     encoding: 'utf8',
   });
 }
@@ -63,6 +69,24 @@ test('skips are listed by reason, and fail the run only in CI', () => {
   assert.equal(inCi.status, 1);
   assert.match(inCi.stdout, /FAILED: tests were skipped/);
   assert.equal(npmTest(['e2e'], 'true').status, 0);
+});
+
+test('only --ci leaves out long tests, without a skip, and a variable adds its file', () => {
+  for (const [args, env, expected] of [
+    [['--ci', 'e2e'], {}, 'cluster'],
+    [['--ci', 'e2e'], { SKEIN_TEST_ALL_LOADS: '1' }, 'cluster,long file'],
+    [['test/e2e'], { SKEIN_TEST_LONG: '0' }, 'cluster,long file,long test'],
+  ] as const) {
+    const { status, stdout } = npmTest(args, 'true', env);
+    assert.equal(status, 0, stdout);
+    assert.equal(
+      stdout
+        .match(/(?<=✔ a ).*(?= \()/g)
+        ?.toSorted()
+        .join(),
+      expected,
+    );
+  }
 });
 
 test('a file that fails to load fails the run', () => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { isRequested, LONG_FILES } from '../tools/test-runner/long-files.ts';
 import { SLOW_FILES } from '../tools/test-runner/slow-files.ts';
 import { ON_OLD_DOCKER, planOf, ROOT, testFiles, UsageError } from '../tools/test-runner/stages.ts';
 
@@ -30,6 +31,20 @@ test('--all runs every test file of the repository in exactly one stage', () => 
     .flatMap(({ files }) => files);
   assert.deepEqual(planned.toSorted(), everyFile.toSorted());
   for (const file of ON_OLD_DOCKER) assert.ok(everyFile.includes(file), `${file} does not exist`);
+});
+
+const filesOf = (word: string): ReadonlySet<string> =>
+  new Set(planOf([word], testFiles()).flatMap(({ files }) => files));
+
+test('--ci runs every stage, and long runs the files with tests that it leaves out', () => {
+  assert.deepEqual(stagesOf('--ci'), stagesOf('--all'));
+  const leftOut = new Set([...LONG_FILES].filter((file) => !isRequested(file)));
+  assert.deepEqual(filesOf('--all').difference(filesOf('--ci')), leftOut);
+  const long = filesOf('long');
+  assert.ok(long.isSupersetOf(LONG_FILES));
+  assert.ok(long.has('test/e2e/cluster-upgrade.test.ts'));
+  assert.ok(!long.has('test/test-runner.test.ts'));
+  for (const word of ['--all', 'long']) assert.throws(() => stagesOf('--ci', word), UsageError);
 });
 
 const unitFilesOf = (...args: readonly string[]): ReadonlySet<string> =>

@@ -1,5 +1,6 @@
 /**
  * `npm test` runs the quick checks, `npm test -- --all` every stage, and `npm test -- STAGE|PATH...` a part.
+ * `--ci` leaves out the long stage.
  * It stops at the first stage that fails, unless `--keep-going` is given. Only `npm test -- install` installs
  * anything on the system. See docs/contributing/testing.md.
  */
@@ -42,7 +43,7 @@ const MOSTLY_WAITING: ReadonlySet<string> = new Set(
 );
 
 /** The longest files start first, so that none of them runs by itself at the end of its stage. */
-const LONG = [
+const START_FIRST = [
   /^test\/(?:security|tidy|sim\/planted)\.test/,
   /\/(?:bench|docker|compose|web-console)\.integration\.test/,
   /^test\/e2e\/(?:binary|chaos-real|shop|three-commands|upgrade|volume-\w+)\.test/,
@@ -85,13 +86,13 @@ async function install(): Promise<boolean> {
   }
 }
 
-/** The environment of the stages `e2e` and `docker-20.10`. */
-const e2eEnv: NodeJS.ProcessEnv = {};
+/** The environment of the stages after `build`. */
+const builtEnv: NodeJS.ProcessEnv = {};
 
 async function build(): Promise<boolean> {
   const path = await buildTestBinary();
   if (path === undefined) return false;
-  Object.assign(e2eEnv, { SKEIN_TEST_BINARY: path, SKEIN_TEST_BUILT: '1' });
+  Object.assign(builtEnv, { SKEIN_TEST_BINARY: path, SKEIN_TEST_BUILT: '1' });
   return true;
 }
 
@@ -113,10 +114,10 @@ async function finishBackground(name: string): Promise<boolean> {
   return finish === undefined || finish();
 }
 
-const isLong = (file: string): boolean => LONG.some((pattern) => pattern.test(file));
+const startsFirst = (file: string): boolean => START_FIRST.some((pattern) => pattern.test(file));
 
 const longFirst = (files: readonly string[]): readonly string[] =>
-  files.toSorted((a, b) => Number(isLong(b)) - Number(isLong(a)));
+  files.toSorted((a, b) => Number(startsFirst(b)) - Number(startsFirst(a)));
 
 const rankOf = (file: string): string => hash('sha1', `${process.env['SKEIN_TEST_SEED']} ${file}`);
 
@@ -159,19 +160,19 @@ async function runStep({ stage, files }: Step, { keepsGoing, isQuick }: Mode): P
     case 'sim':
       return tests({ concurrency: 2 });
     case 'integration':
-      return tests({ concurrency: 3, isRandom: true }, shuffled(files));
+      return tests({ concurrency: 3, isRandom: true, env: builtEnv }, shuffled(files));
     case 'e2e': {
       // Each file has its own engines, ports and networks, and waits for most of its time.
       const { together = [], alone = [] } = Object.groupBy(files, (file) =>
         RUN_ALONE.has(file) ? 'alone' : 'together',
       );
       const parts = [
-        () => tests({ concurrency: 3, env: e2eEnv }, together),
+        () => tests({ concurrency: 3, env: builtEnv }, together),
         () => finishBackground('part of e2e'),
         async () =>
           alone.length === 0 ||
           timed('part of e2e (one file at a time)', () =>
-            tests({ concurrency: 1, env: e2eEnv }, alone),
+            tests({ concurrency: 1, env: builtEnv }, alone),
           ),
       ];
       return inTurn(parts, keepsGoing);
@@ -179,7 +180,7 @@ async function runStep({ stage, files }: Step, { keepsGoing, isQuick }: Mode): P
     case 'docker-20.10':
       break;
   }
-  return tests({ concurrency: 3, env: { ...e2eEnv, SKEIN_TEST_DOCKER: '20.10' } });
+  return tests({ concurrency: 3, env: { ...builtEnv, SKEIN_TEST_DOCKER: '20.10' } });
 }
 
 const stageTimes: string[] = [];
@@ -204,7 +205,7 @@ async function runPlan(plan: readonly Step[], mode: Mode): Promise<string | unde
     if (stage === 'integration' && e2e !== undefined) {
       started = e2e.files.filter((file) => MOSTLY_WAITING.has(file));
       if (started.length > 0)
-        startInBackground('part of e2e', started, { concurrency: 1, env: e2eEnv });
+        startInBackground('part of e2e', started, { concurrency: 1, env: builtEnv });
     }
     const step = { stage, files: files.filter((file) => !started.includes(file)) };
     // The simulations only compute and the end-to-end tests mostly wait, so they share the machine well.
@@ -248,6 +249,7 @@ async function main(words: readonly string[]): Promise<boolean> {
   const keepsGoing = args.length < words.length;
   const seed = takeSeed(args);
   process.env['SKEIN_TEST_SEED'] = seed;
+  process.env['SKEIN_TEST_LONG'] = args.includes('--ci') ? '0' : '1';
   const isQuick = args.length === 0;
   const files = testFiles();
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.

@@ -1,17 +1,17 @@
-/** `cluster upgrade` and `node retire` on hosts with systemd and sshd. SKEIN_TEST_ALL_UPGRADES=1 adds the slow cases. */
+/** `cluster upgrade` and `node retire` on hosts with systemd and sshd. The long stage adds the slow cases. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { buildOf } from '../../src/main/cli/hosts/build.ts';
 import { buildBinary, lastRelease } from '../chaos/real/lab/cache.ts';
 import { cliDirectory, DEFAULT_CLI } from '../docker-clients/clients.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { skeinCommand, TEST_BINARY } from '../support/skein-command.ts';
 import { whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 import { UpgradeLab } from '../support/upgrade-lab.ts';
 
-const runsAll = process.env['SKEIN_TEST_ALL_UPGRADES'] === '1';
 const OPTIONS = { skip: whyNoSshHosts() ?? false, timeout: 2_400_000 };
 /** Includes the uploads to all hosts, on a busy machine. */
 const WAIT_MS = 600_000;
@@ -65,7 +65,7 @@ test('a locked manager and a worker', OPTIONS, async (t) => {
     assert.equal(await two.sh(RUNNING_MARK), 'next');
   });
 
-  if (runsAll) await slowCases(t, lab, binary);
+  if (RUNS_LONG) await slowCases(t, lab, binary);
 
   await t.test('[RET1] [RET2] the worker is retired, and the last manager is not', async () => {
     assert.match(await lab.skein('node retire one --yes', 1), /it is the last manager/);
@@ -303,4 +303,4 @@ async function threeManagers(t: TestContext): Promise<void> {
   });
 }
 
-if (runsAll) test('three managers of the last release, under load', OPTIONS, threeManagers);
+longTest('three managers of the last release, under load', OPTIONS, threeManagers);

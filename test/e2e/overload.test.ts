@@ -25,7 +25,6 @@ import { Channel } from '../../src/main/rpc/client.ts';
 const skip =
   (process.getuid?.() !== 0 || missingCommands('ip', 'nsenter').length > 0) &&
   'needs root, ip and nsenter';
-const runsAll = process.env['SKEIN_TEST_ALL_LOADS'] === '1';
 
 const PROGRAM = `
   const chunk = Buffer.alloc(1 << 16);
@@ -127,17 +126,14 @@ describe('a manager with 512 MiB', { skip }, () => {
       ...command,
     );
     ca = await skein('cert', 'root');
-    if (runsAll) {
-      const token = (await skein('cluster', 'token', 'worker', '-q')).trim();
-      start('worker', () => [`--join-addr=${manager.address}:2377`, `--join-token=${token}`]);
-    }
+    const token = (await skein('cluster', 'token', 'worker', '-q')).trim();
+    start('worker', () => [`--join-addr=${manager.address}:2377`, `--join-token=${token}`]);
     for (const host of hosts) await until('the site answers', TIMEOUT_MS, () => visit(host));
     nodeIds.push(...(await skein('node', 'ls', '-q')).trim().split('\n'));
   });
   after(() => undo[Symbol.dispose]());
 
-  for (const [index, { name, limit, problem, isForwarded, isSlow }] of LOADS.entries()) {
-    if (isSlow === true && !runsAll) continue;
+  for (const [index, { name, limit, problem, isForwarded }] of LOADS.entries()) {
     test(`[EDG20] [EDG21] [MSH35] works during ${10 * limit} ${name}`, async (t) => {
       const target = hosts[isForwarded === true ? 1 : 0] ?? assert.fail();
       let peakBytes = 0;

@@ -23,8 +23,6 @@ export type Load = {
   readonly problem?: string;
   /** It goes to a worker of the same size, which forwards it to the manager's task. */
   readonly isForwarded?: boolean;
-  /** It runs only with SKEIN_TEST_ALL_LOADS=1. */
-  readonly isSlow?: boolean;
 };
 
 const AT_ONCE = 50;
@@ -123,18 +121,15 @@ export const LOADS: readonly Load[] = [
     name: 'unread HTTP/2 downloads through another node',
     open: download,
     isForwarded: true,
-    isSlow: true,
   },
   {
     ...unread,
     name: 'unread HTTP/1.1 downloads',
     open: (host) => send(secure(host, 443, 'http/1.1'), get('/endless')),
-    isSlow: true,
   },
   {
     ...unread,
     name: 'unread WebSockets on port 80',
-    isSlow: true,
     open: (host) =>
       send(connect(80, host), get('/plain', 'Connection: Upgrade\r\nUpgrade: websocket\r\n')),
   },
@@ -142,25 +137,21 @@ export const LOADS: readonly Load[] = [
     ...unread,
     name: 'uploads that the task does not read',
     open: (host) => upload(host, LARGE),
-    isSlow: true,
   },
   {
     name: 'unfinished uploads',
     limit: room('proxy', COST.request),
     open: (host) => upload(host, LARGE.subarray(0, 1)),
-    isSlow: true,
   },
   {
     name: 'unfinished headers on port 80',
     limit: room('proxy', 96 << 10),
     open: (host) => send(connect(80, host), get('/', `Cookie: ${'x'.repeat(30_000)}`), 'connect'),
-    isSlow: true,
   },
   {
     name: 'silent connections to port 80',
     limit: room('proxy', COST.socket),
     open: silent(80),
-    isSlow: true,
   },
   {
     name: 'silent connections to port 443',
@@ -171,7 +162,6 @@ export const LOADS: readonly Load[] = [
     name: 'idle HTTPS connections',
     limit: room('proxy', COST.socket + COST.tls),
     open: (host) => send(secure(host, 443, 'http/1.1'), get('/'), 'data'),
-    isSlow: true,
   },
   {
     name: 'unread downloads from a published port',
@@ -183,20 +173,17 @@ export const LOADS: readonly Load[] = [
     name: 'silent connections to a published port',
     limit: room('ports', COST.socket),
     open: silent(SITE.published),
-    isSlow: true,
   },
   ...CLUSTER_PORTS.flatMap(({ port, limit }): Load[] => [
     {
       name: `silent connections to port ${port}`,
       limit,
       open: silent(port),
-      isSlow: port === 2377,
     },
     {
       name: `unfinished handshakes on port ${port}`,
       limit,
       open: (host) => send(connect(port, host).resume(), HELLO, 'connect'),
-      isSlow: true,
     },
   ]),
   {
@@ -213,7 +200,6 @@ export const LOADS: readonly Load[] = [
         get('/', `Cookie: ${'x'.repeat(15_000)}`),
         'secureConnect',
       ),
-    isSlow: true,
   },
 ];
 

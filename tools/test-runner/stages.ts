@@ -1,6 +1,7 @@
 /** The stages of the test suite, and which test files each one runs. */
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
+import { isRequested, LONG_FILES } from './long-files.ts';
 import { SLOW_FILES } from './slow-files.ts';
 
 export const ROOT: string = resolve(import.meta.dirname, '../..');
@@ -53,25 +54,45 @@ export class UsageError extends Error {}
 
 const isStage = (word: string): word is Stage => STAGES.some((stage) => stage === word);
 
+/** The arguments that select tests across the stages. */
+const SELECTIONS: ReadonlySet<string> = new Set(['--all', '--ci', 'long']);
+
+const hasLongTests = (file: string): boolean =>
+  LONG_FILES.has(file) ||
+  /^import .*\/support\/long\.ts';$/m.test(readFileSync(resolve(ROOT, file), 'utf8'));
+
 /**
  * What to run for the arguments of `npm test`.
  *
  * @param cwd the directory that paths in `args` are relative to
- * @throws UsageError if an argument is neither `--all`, a stage, nor a path with tests
+ * @throws UsageError if an argument is neither a selection, a stage, nor a path with tests
  */
 export function planOf(args: readonly string[], files: readonly string[], cwd = ROOT): Step[] {
   const whole = new Set(args.length === 0 ? QUICK : args.filter(isStage));
-  if (args.includes('--all')) {
+  const [isAll, isCi, isLong] = [
+    args.includes('--all'),
+    args.includes('--ci'),
+    args.includes('long'),
+  ];
+  if (isCi && (isAll || isLong)) {
+    throw new UsageError('cannot combine --ci with --all or long: it leaves out the long stage');
+  }
+  if (isLong) whole.add('build');
+  if (isAll || (isCi && args.length === 1)) {
     for (const stage of STAGES) if (stage !== 'install') whole.add(stage);
   }
-  const paths = args.filter((word) => word !== '--all' && !isStage(word));
+  const paths = args.filter((word) => !SELECTIONS.has(word) && !isStage(word));
   const named = new Set(paths.flatMap((path) => filesAt(path, files, cwd)));
-  const wanted = args.length === 0 ? files.filter((file) => !SLOW_FILES.has(file)) : files;
+  const isWanted = (file: string): boolean =>
+    isCi ? !LONG_FILES.has(file) || isRequested(file) : args.length > 0 || !SLOW_FILES.has(file);
   return STAGES.flatMap((stage) => {
-    const own =
-      stage === 'docker-20.10' ? ON_OLD_DOCKER : wanted.filter((f) => stageOf(f) === stage);
+    const own = (
+      stage === 'docker-20.10' ? ON_OLD_DOCKER : files.filter((f) => stageOf(f) === stage)
+    ).filter(isWanted);
     if (whole.has(stage)) return [{ stage, files: own }];
-    const some = own.filter((file) => named.has(file) && stageOf(file) === stage);
+    const some = own.filter(
+      (file) => (named.has(file) && stageOf(file) === stage) || (isLong && hasLongTests(file)),
+    );
     return some.length > 0 ? [{ stage, files: some }] : [];
   });
 }
@@ -82,6 +103,6 @@ function filesAt(word: string, files: readonly string[], cwd: string): readonly 
   if (found.length > 0) return found;
   throw new UsageError(
     `cannot run "${word}": it is not a stage, a test file or a folder with tests.\n` +
-      `Usage: npm test -- [--keep-going] [--seed N|random] [--all | STAGE... | PATH...]\nStages: ${STAGES.join(', ')}`,
+      `Usage: npm test -- [--keep-going] [--seed N|random] [--all | --ci] [STAGE... | PATH...]\nStages: ${STAGES.join(', ')}, long`,
   );
 }
