@@ -1,5 +1,6 @@
 /** The series of services, nodes and problems, from this manager's copy of the store. */
 import { X509Certificate } from 'node:crypto';
+import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
 import { PROBLEM_CODES } from '../../shared/model/problems.ts';
 import { millisOf } from '../../shared/model/time.ts';
@@ -9,7 +10,6 @@ import type { Problem } from '../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { desiredAndCompleted, runningTest } from '../control/service-statuses.ts';
-import { WeakCache } from '../kit/weak-cache.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import type { Samples } from './families.ts';

@@ -2,9 +2,9 @@
  * Skein's own stored objects. They are SwarmKit `Resource` objects with a typed payload, because
  * Docker managers and older versions of Skein keep those intact and would drop a new object kind.
  */
+import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { Extension, Resource } from '../../shared/wire/gen/objects.ts';
 import type { Codec } from '../../shared/wire/runtime.ts';
-import { WeakCache } from '../kit/weak-cache.ts';
 import { type Change, StoreError, type Transaction } from './transaction.ts';
 import type { View } from './view.ts';
 

@@ -2,9 +2,9 @@
  * Skein's own stored objects that contain a key or a password. They are internal secrets, which managers of
  * every version keep and never list. Their names have a slash, so users cannot create them.
  */
+import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { Secret } from '../../shared/wire/gen/objects.ts';
 import type { Codec } from '../../shared/wire/runtime.ts';
-import { WeakCache } from '../kit/weak-cache.ts';
 import type { Transaction } from './transaction.ts';
 import type { View } from './view.ts';
 

@@ -1,50 +1,19 @@
 /** Which record governs each of a task's named volumes. */
 import { constraintTest } from '../../shared/model/constraints.ts';
-import {
-  isSticky,
-  localVolumesOf,
-  MODE_LABEL,
-  parseMode,
-  type VolumeName,
-  volumeNameOf,
-  type VolumeOwner,
-} from '../../shared/model/volumes.ts';
+import { type Claimant, claimantOfSlot } from '../../shared/model/data.ts';
+import { volumeNameOf } from '../../shared/model/volume-names.ts';
+import { isSticky, localVolumesOf, MODE_LABEL, parseMode } from '../../shared/model/volumes.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../shared/wire/gen/specs.ts';
 import { type Mount, TaskState } from '../../shared/wire/gen/types.ts';
 import { VolumeMode, type VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
-import { WeakCache } from '../kit/weak-cache.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import { policyModeOf, volumeRecords } from './stored.ts';
 
-/** A task, or the task that a slot is about to get. */
-export type Claimant = VolumeOwner & { readonly spec: TaskSpec };
-
 export function claimantOf(row: TaskRow): Claimant {
   const { spec, serviceAnnotations } = row.shared();
   return { spec, serviceAnnotations, serviceId: row.serviceId, slot: row.slot };
-}
-
-export const claimantOfSlot = ({ id, spec }: Service, slot: number): Claimant => ({
-  spec: spec.task,
-  serviceAnnotations: spec.annotations,
-  serviceId: id,
-  slot,
-});
-
-/** By the annotations of a service version, then by slot and template. */
-const expanded = new WeakCache<object, Map<string, VolumeName>>();
-
-/** `volumeNameOf` with a cache: a template is needed many times in a task's life. */
-export function nameOf(source: string, owner: VolumeOwner): VolumeName {
-  if (!source.includes('{{')) return volumeNameOf(source, owner);
-  let names = expanded.get(owner.serviceAnnotations);
-  if (names === undefined) expanded.set(owner.serviceAnnotations, (names = new Map()));
-  const key = `${owner.serviceId} ${owner.slot} ${source}`;
-  const name = names.get(key) ?? volumeNameOf(source, owner);
-  names.set(key, name);
-  return name;
 }
 
 /** A mount whose volume has a record, or should get one. */
@@ -84,7 +53,7 @@ function bindingOf(
   claimant: Claimant,
   mount: Mount,
 ): Binding | undefined {
-  const { name, scope } = nameOf(mount.source, claimant);
+  const { name, scope } = volumeNameOf(mount.source, claimant);
   if (scope === 'node' || scope === 'task') return undefined;
   const written =
     policyModeOf(view, name, mount.source) ?? parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
@@ -140,7 +109,7 @@ function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): 
 export function writtenNamesOf(row: TaskRow): string[] {
   const mounts = localVolumesOf(row.shared().spec).filter(({ readonly }) => !readonly);
   return mounts.flatMap(({ source }) => {
-    const { name, scope } = nameOf(source, claimantOf(row));
+    const { name, scope } = volumeNameOf(source, claimantOf(row));
     return scope === 'task' ? [] : [name];
   });
 }
@@ -148,7 +117,7 @@ export function writtenNamesOf(row: TaskRow): string[] {
 /** The slots of a service that keep a volume which its other slots do not have. */
 export function holderSlotsOf(view: View, service: Service): ReadonlySet<number> {
   const slots = localVolumesOf(service.spec.task).flatMap(({ source }) => {
-    const { name, scope } = nameOf(source, claimantOfSlot(service, 1));
+    const { name, scope } = volumeNameOf(source, claimantOfSlot(service, 1));
     if (scope !== 'service') return [];
     return volumeRecords.find(view, name).flatMap(({ value }) => userSlotOf(value, service) ?? []);
   });

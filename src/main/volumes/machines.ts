@@ -1,7 +1,7 @@
 /** Which nodes share a Docker Engine, and so its volumes, as the workers of `skein up` do. */
+import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
-import { WeakCache } from '../kit/weak-cache.ts';
 import type { View } from '../store/view.ts';
 
 /** The address is part of it because cloned hosts can report the same engine id. */

@@ -1,5 +1,6 @@
 /** Which services and tasks mount a named volume. */
-import { localVolumesOf, volumeNameOf } from '../../shared/model/volumes.ts';
+import { volumeNameOf } from '../../shared/model/volume-names.ts';
+import { localVolumesOf } from '../../shared/model/volumes.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { type Mount, TaskState } from '../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../store/view.ts';

@@ -1,7 +1,8 @@
 /** The leader's `Volumes` service: the calls behind `skein volume`. */
 import type { Env } from '../../shared/kit/env.ts';
 import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
-import { modeName, VOLUME_MODES, volumeNameProblem } from '../../shared/model/volumes.ts';
+import { volumeNameProblem } from '../../shared/model/volume-names.ts';
+import { modeName, VOLUME_MODES } from '../../shared/model/volumes.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {

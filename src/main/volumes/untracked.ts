@@ -1,5 +1,6 @@
 /** Why data of a volume has no record, without which it gets neither backups nor copies. */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
+import { claimantOfSlot } from '../../shared/model/data.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { isLocalVolume } from '../../shared/model/volumes.ts';
 import { MountType, TaskState } from '../../shared/wire/gen/types.ts';
@@ -10,7 +11,7 @@ import {
 } from '../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { View } from '../store/view.ts';
-import { bindingsOf, claimantOfSlot } from './bindings.ts';
+import { bindingsOf } from './bindings.ts';
 import { isSameMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
 import { placeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';

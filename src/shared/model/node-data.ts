@@ -2,7 +2,8 @@
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { TaskMounts } from '../wire/gen/mounts.ts';
 import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
-import { type Mount, MountType } from '../wire/gen/types.ts';
+import type { Mount } from '../wire/gen/types.ts';
+import { boundDirectoryOf, dataKindOf, hostPathOf, isNamedVolume } from './data.ts';
 import { cleanPath, mountsOf } from './docker-socket.ts';
 
 /** The service label that overrides whether a task stays with its bind mounts. */
@@ -18,31 +19,15 @@ export const VOLUMES_FROM_LABEL = 'com.skein.volumes-from';
 /** Of one report about mounts: its tasks, the paths in each list, and the length of a path. */
 export const MOUNT_REPORT_LIMITS = { tasks: 100, targets: 32, pathLength: 256 } as const;
 
-/** Sources that hold no service's data on any host, so that no node has to be asked. */
-const SYSTEM_PATH =
-  /^\/(?:proc|sys|dev|var\/run|run(?!\/media\/))(?:\/|$)|^\/etc\/(?:localtime|timezone)$|\.sock$/;
-
 const NONE: readonly Mount[] = [];
-
-/** The directory of the host behind a local volume with `o: bind`. */
-export function boundDirectoryOf({ volumeOptions }: Mount): string | undefined {
-  const driver = volumeOptions?.driverConfig;
-  if (driver === undefined || !['', 'local'].includes(driver.name)) return undefined;
-  const { o = '', device = '' } = driver.options;
-  return /(?:^|,)r?bind(?:,|$)/.test(o) && device !== '' ? device : undefined;
-}
 
 /** The mounts whose source may be a directory with data. A volume with `o: bind` gets its directory as its source. */
 export function dataBindsOf(spec: TaskSpec): readonly Mount[] {
   const mounts = mountsOf(spec);
   if (mounts.length === 0) return NONE;
   return mounts
-    .flatMap((mount) => {
-      if (mount.type === MountType.BIND) return mount;
-      const source = boundDirectoryOf(mount);
-      return source?.startsWith('/') ? { ...mount, source } : [];
-    })
-    .filter(({ source }) => !SYSTEM_PATH.test(cleanPath(source)));
+    .filter((mount) => dataKindOf(mount) === 'directory')
+    .map((mount) => (isNamedVolume(mount) ? { ...mount, source: hostPathOf(mount) ?? '' } : mount));
 }
 
 /** The writable volumes with `o: bind`. */
@@ -60,12 +45,8 @@ export const writesDataBind = (spec: TaskSpec): boolean =>
 /** The paths at which the spec itself asks for a writable anonymous volume. */
 export const anonymousTargetsOf = (spec: TaskSpec): readonly string[] =>
   mountsOf(spec)
-    .filter(({ type, source, readonly }) => type === MountType.VOLUME && source === '' && !readonly)
+    .filter((mount) => dataKindOf(mount) === 'anonymous' && !mount.readonly)
     .map(({ target }) => cleanPath(target));
-
-/** Whether a clean path is this directory or lies below it. The root does not count as containing everything. */
-export const isWithin = (path: string, directory: string): boolean =>
-  path === directory || path.startsWith(`${directory}/`);
 
 /** Whether two specs ask for the same container, as the two sides of a restart do. Its secrets and configs may differ. */
 export function isSameContainer({ runtime: a }: TaskSpec, { runtime: b }: TaskSpec): boolean {

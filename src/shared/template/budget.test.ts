@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { expandContainerSpec } from '../model/templates.ts';
 import { containerProblems } from '../model/checks/container-checks.ts';
-import { volumeNameOf } from '../model/volumes.ts';
+import { volumeNameOf } from '../model/volume-names.ts';
 import { Task } from '../wire/gen/objects.ts';
 import { ContainerSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { Template } from './template.ts';

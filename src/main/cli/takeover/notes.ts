@@ -1,12 +1,8 @@
 /** What changes for the services of a cluster when its managers change kind. */
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { FEATURE_NAMES, FEATURES } from '../../../shared/model/features.ts';
-import {
-  isSticky,
-  localVolumesOf,
-  MODE_LABEL,
-  volumeNameOf,
-} from '../../../shared/model/volumes.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
+import { isSticky, localVolumesOf, MODE_LABEL } from '../../../shared/model/volumes.ts';
 import type { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';

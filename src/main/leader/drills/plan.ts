@@ -2,6 +2,7 @@
 import { skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { EMPTY_VOLUME_HOST, isS3, PAUSE_TAG } from '../../../shared/model/backups.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import { claimantOfSlot } from '../../../shared/model/data.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { reportedVersion, restoresHoles } from '../../../shared/model/programs.ts';
 import { hasFailure } from '../../../shared/restic/output.ts';
@@ -18,7 +19,7 @@ import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../../volumes/backup-hooks.ts';
 import { areBackedUpTogether } from '../../volumes/backups/core/groups.ts';
 import { existingTarget, volumeAccess } from '../../volumes/backups/stored.ts';
-import { bindingsOf, claimantOfSlot } from '../../volumes/bindings.ts';
+import { bindingsOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import type { Volume } from '../../volumes/moves/groups.ts';
 import { settingsOf, volumeRecords } from '../../volumes/stored.ts';

@@ -1,4 +1,5 @@
 /** Derives the run of a drill from a service, without its ways to live data (DRL2). */
+import { claimantOfSlot } from '../../../shared/model/data.ts';
 import { mountsOf, SOCKET_LABEL } from '../../../shared/model/docker-socket.ts';
 import {
   HOST_ACCESS_CONSTRAINT,
@@ -8,6 +9,7 @@ import {
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { EXEC_LABEL } from '../../../shared/model/task-access.ts';
 import { GUARD_OPTION } from '../../../shared/model/volume-guard.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { directoryVolumeName } from '../../../shared/model/volumes.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import type { DrillScratch } from '../../../shared/wire/gen/backups.ts';
@@ -15,7 +17,6 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { CreateRunRequest } from '../../../shared/wire/gen/runs.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../shared/wire/gen/types.ts';
-import { claimantOfSlot, nameOf } from '../../volumes/bindings.ts';
 import { drillDirectory } from '../../volumes/moves/jobs.ts';
 import { runSpecOf } from '../runs/spec.ts';
 
@@ -32,7 +33,7 @@ function scratchMounts(service: Service, slot: number, scratch: DrillScratch): r
     const { type, source, target, readonly, volumeOptions } = mount;
     if (type !== MountType.VOLUME)
       return type === MountType.TMPFS || binds.includes(mount) ? mount : [];
-    const { name } = nameOf(source, claimantOfSlot(service, slot));
+    const { name } = volumeNameOf(source, claimantOfSlot(service, slot));
     if (!scratch.snapshots.some((each) => each.name === name))
       return Mount.create({ type, target });
     return Mount.create({
@@ -66,7 +67,7 @@ export function drillSpecOf(service: Service, slot: number, scratch: DrillScratc
   const { resources } = service.spec.task;
   // Some databases find their files by the host name, and many resolve it.
   const own = containerOf(service.spec).hostname;
-  const named = nameOf(own, claimantOfSlot(service, slot));
+  const named = volumeNameOf(own, claimantOfSlot(service, slot));
   const hostname =
     own === '' || named.scope === 'node' || named.scope === 'task' ? 'drill' : named.name;
   return ServiceSpec.create({

@@ -4,8 +4,8 @@
  * service's current version, whose failures the thread remembers.
  */
 import { Int32List } from '../../../shared/kit/columns.ts';
+import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import type { Profile, ToPlacement } from '../../../shared/lanes/placement.ts';
-import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow, TaskShared, View } from '../../store/view.ts';
 import { hostPortsOf, profileOf } from './facts.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';

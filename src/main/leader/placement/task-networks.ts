@@ -2,6 +2,7 @@
  * Follows the tasks on overlay networks: counts those that have a node, including decisions that are not committed
  * yet, and keeps the network rules of those that wait for one up to date.
  */
+import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
 import { isRefusedBy } from '../../../shared/model/network-limits.ts';
 import {
@@ -10,7 +11,6 @@ import {
   isIngressNetwork,
   networkDriver,
 } from '../../../shared/model/networks.ts';
-import { WeakCache } from '../../kit/weak-cache.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, TaskShared } from '../../store/view.ts';
 import { RUNTIME_LABEL } from './facts.ts';

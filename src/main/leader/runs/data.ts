@@ -1,7 +1,9 @@
 /** Where a one-off command finds its service's data, and whether it may write to it (RUN2). */
+import { type Claimant, claimantOfSlot } from '../../../shared/model/data.ts';
 import { mountsOf } from '../../../shared/model/docker-socket.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isRun } from '../../../shared/model/runs.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import {
   isLocalVolume,
   isSticky,
@@ -12,14 +14,7 @@ import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, MountType, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import {
-  bindingsOf,
-  type Claimant,
-  claimantOf,
-  claimantOfSlot,
-  holderSlotsOf,
-  nameOf,
-} from '../../volumes/bindings.ts';
+import { bindingsOf, claimantOf, holderSlotsOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { bindHolderSlotsOf } from '../../volumes/node-data/binds.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
@@ -41,11 +36,11 @@ const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
 
 /** A run has another name and slot, so templates are expanded for the service. */
 function sourceOf({ source }: Mount, owner: Claimant): string {
-  const { name, scope } = nameOf(source, owner);
+  const { name, scope } = volumeNameOf(source, owner);
   return scope === 'node' || scope === 'task'
     ? source.replaceAll(
         /\{\{\s*\.(?:Service\.\w+|Task\.Slot)\s*\}\}/g,
-        (part) => nameOf(part, owner).name,
+        (part) => volumeNameOf(part, owner).name,
       )
     : name;
 }

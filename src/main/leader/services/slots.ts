@@ -1,9 +1,9 @@
 /** Reconciles the slots of a service: plans each one and writes the steps. */
+import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import { routedPorts } from '../../../shared/model/routed-ports.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
-import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Enqueue } from '../../store/controller.ts';
 import { StartGate } from '../volumes/start-gate.ts';

@@ -1,6 +1,7 @@
 /** Where a task's volumes and directories let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import type { Claimant } from '../../../shared/model/data.ts';
 import { BIND_LABEL } from '../../../shared/model/node-data.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -8,7 +9,7 @@ import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { bindingsOf, type Claimant, claimantOf } from '../../volumes/bindings.ts';
+import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import {
   bindsOf,

@@ -1,5 +1,6 @@
 /** Where a task's volumes let it run, and why it waits if they let it run nowhere (VOL1, VOL4). */
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import type { Claimant } from '../../../shared/model/data.ts';
 import {
   fallbacksOf,
   isHalted,
@@ -13,7 +14,7 @@ import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { VolumePlace, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
-import { bindingsOf, type Claimant } from '../../volumes/bindings.ts';
+import { bindingsOf } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
 import { isLost, mayMove, outlastsDrain } from '../../volumes/moves/wishes.ts';
 import { settingsOf } from '../../volumes/stored.ts';

@@ -2,6 +2,7 @@
  * Holds a task that writes to a local volume at READY until it is safe to start (VOL3), and wakes
  * its slot when what it waits for has changed.
  */
+import { claimantOfSlot } from '../../../shared/model/data.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
@@ -12,7 +13,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { Change, Store } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { bindingsOf, claimantOf, claimantOfSlot, writtenNamesOf } from '../../volumes/bindings.ts';
+import { bindingsOf, claimantOf, writtenNamesOf } from '../../volumes/bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../../store/controller.ts';

@@ -1,17 +1,13 @@
 /** Keeps the records of volumes in step with the tasks that use them. Placement creates most records. */
+import { type Claimant, claimantOfSlot } from '../../../shared/model/data.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { localVolumesOf, type VolumeName } from '../../../shared/model/volumes.ts';
+import { type VolumeName, volumeNameOf } from '../../../shared/model/volume-names.ts';
+import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import {
-  type Claimant,
-  claimantOf,
-  claimantOfSlot,
-  nameOf,
-  writtenNamesOf,
-} from '../../volumes/bindings.ts';
+import { claimantOf, writtenNamesOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
@@ -62,7 +58,7 @@ export class Volumes implements Controller {
     if (this.#tentative.size === 0) return;
     const claimant = claimantOf(row);
     for (const { source } of localVolumesOf(claimant.spec)) {
-      for (const id of this.#tentative.get(nameOf(source, claimant).name) ?? [])
+      for (const id of this.#tentative.get(volumeNameOf(source, claimant).name) ?? [])
         enqueue(TENTATIVE + id);
     }
   }
@@ -175,7 +171,7 @@ export class Volumes implements Controller {
 function isInUse(view: View, { name, home, since, users }: VolumeRecord): boolean {
   const mountsOf = (claimant: Claimant): VolumeName[] =>
     localVolumesOf(claimant.spec)
-      .map(({ source }) => nameOf(source, claimant))
+      .map(({ source }) => volumeNameOf(source, claimant))
       .filter((each) => each.name === name);
   const hasCreated = (row: TaskRow): boolean =>
     hasPrepared(row) && lastReportMs(row) >= millisOf(since) && writtenNamesOf(row).includes(name);

@@ -1,11 +1,12 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, Store, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
-import { claimantOf, nameOf } from '../../volumes/bindings.ts';
+import { claimantOf } from '../../volumes/bindings.ts';
 import { bindRecords } from '../../volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
@@ -35,7 +36,7 @@ export class WaitingTasks {
     const hasBinds = dataBindsOf(spec).length > 0;
     if (mounts.length === 0 && !hasBinds && !this.#hasAnonymousVolumes(row)) return NO_PIN;
     const claimant = claimantOf(row);
-    const names = mounts.flatMap(({ source }) => [source, nameOf(source, claimant).name]);
+    const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
     const pin = this.#store.view((view) => taskPinOf(view, row));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, pin });
     return pin;

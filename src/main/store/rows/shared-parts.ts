@@ -3,11 +3,11 @@
  * spec version, log driver). Each part is kept encoded and decoded, and is looked up by its bytes.
  */
 import assert from 'node:assert/strict';
+import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import { Annotations, Driver, Version } from '../../../shared/wire/gen/types.ts';
 import { Writer } from '../../../shared/wire/runtime.ts';
-import { WeakCache } from '../../kit/weak-cache.ts';
 import type { TaskShared } from '../view.ts';
 
 export type ReferenceKind = 'network' | 'secret' | 'config';

@@ -1,8 +1,8 @@
 /** Begins restores. The volumes controller carries them out. */
 import { whyOf } from '../../../shared/kit/why.ts';
 import { volumeOfRepository } from '../../../shared/model/backups.ts';
+import { volumeNameProblem } from '../../../shared/model/volume-names.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
-import { volumeNameProblem } from '../../../shared/model/volumes.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type {
   RestoreBackupRequest,

@@ -2,7 +2,8 @@
 import { networkDriver } from '../../../shared/model/networks.ts';
 import { durationText } from '../../../shared/model/time.ts';
 import { unfenceableText, whyUnfenceable } from '../../../shared/model/unfenceable.ts';
-import { isSticky, localVolumesOf, modeName, volumeNameOf } from '../../../shared/model/volumes.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
+import { isSticky, localVolumesOf, modeName } from '../../../shared/model/volumes.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';

@@ -3,11 +3,12 @@
  * refused. The leader's controller chooses or checks the target, and does the rest.
  */
 import type { Env } from '../../../shared/kit/env.ts';
+import { volumeNameProblem } from '../../../shared/model/volume-names.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, found } from '../../../shared/rpc/refusals.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { CANCELED, operationTitle, operationVerb } from '../../../shared/model/volume-moves.ts';
-import { modeName, volumeNameProblem } from '../../../shared/model/volumes.ts';
+import { modeName } from '../../../shared/model/volumes.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import {

@@ -1,6 +1,6 @@
 /** A volume does not move away from a directory that its tasks stay with (BIND6). */
+import { claimantOfSlot } from '../../../shared/model/data.ts';
 import type { View } from '../../store/view.ts';
-import { claimantOfSlot } from '../bindings.ts';
 import { isSameMachine } from '../machines.ts';
 import { slotsOfAll, type Volume } from './groups.ts';
 import { hostnameOf, tiesOf } from '../node-data/binds.ts';

@@ -1,11 +1,13 @@
 /** Which volumes and tasks have to be on one node (VMOV6). */
+import { claimantOfSlot } from '../../../shared/model/data.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { bindingsOf, claimantOf, claimantOfSlot, nameOf, writtenNamesOf } from '../bindings.ts';
+import { bindingsOf, claimantOf, writtenNamesOf } from '../bindings.ts';
 import { nodesOfMachine } from '../machines.ts';
 import { volumeRecords } from '../stored.ts';
 import { isOperated, type Operated } from './transitions.ts';
@@ -23,7 +25,7 @@ export function slotsOf(view: View, { id, value }: Volume): readonly BoundSlot[]
   return value.users.flatMap((user) => {
     const service = view.services.byName(user.service);
     if (service === undefined) return [];
-    const isOwn = nameOf(value.source, claimantOfSlot(service, user.slot)).scope === 'slot';
+    const isOwn = volumeNameOf(value.source, claimantOfSlot(service, user.slot)).scope === 'slot';
     const rows = isOwn ? [] : view.tasks.byService(service.id);
     const others = rows.filter((row) => row.desiredState < TaskState.REMOVE).map((row) => row.slot);
     return [...new Set([user.slot, ...others])].flatMap((slot) => {

@@ -1,9 +1,11 @@
 /** Which node has the directories of a task's bind mounts (BIND1 to BIND3). */
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import { type Claimant, claimantOfSlot, isWithin } from '../../../shared/model/data.ts';
 import { cleanPath } from '../../../shared/model/docker-socket.ts';
-import { bindModeOf, dataBindsOf, isWithin } from '../../../shared/model/node-data.ts';
+import { bindModeOf, dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { BindRecord } from '../../../shared/wire/gen/mounts.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -11,7 +13,7 @@ import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { type Claimant, claimantOfSlot, isSerialJob, nameOf } from '../bindings.ts';
+import { isSerialJob } from '../bindings.ts';
 import { isSameMachine } from '../machines.ts';
 import { placeOf } from '../stored.ts';
 import { bindRecords, mountsRecordOf, serviceMountsRecords, staysWithBinds } from './stored.ts';
@@ -28,7 +30,7 @@ export type Bind = {
 
 /** The source as the task mounts it; undefined if each node or task has its own. */
 export function pathOf({ source }: Mount, claimant: Claimant): string | undefined {
-  const { name, scope } = nameOf(source, claimant);
+  const { name, scope } = volumeNameOf(source, claimant);
   return scope === 'node' || scope === 'task' ? undefined : cleanPath(name);
 }
 
@@ -65,7 +67,13 @@ function isHolder(view: View, service: Service, slot: number, own?: BindRecord):
 }
 
 /** A directory that keeps a task on one node. */
-export type Tie = { readonly path: string; readonly home: VolumePlace };
+export type Tie = {
+  /** The path that the task mounts. */
+  readonly source: string;
+  /** The recorded path, which may be a parent or a child of the source. */
+  readonly path: string;
+  readonly home: VolumePlace;
+};
 
 /** Where the task's directories are, if its service stays with them. */
 export function tiesOf(view: View, claimant: Claimant): readonly Tie[] {
@@ -78,7 +86,7 @@ export function tiesOf(view: View, claimant: Claimant): readonly Tie[] {
         ? (sharedRecordOf(view, bind) ?? siblingRecordOf(view, bind) ?? earlierRecordOf(view, bind))
         : own;
     if (record?.home === undefined || record.isPortable) return [];
-    return [{ path: record.path, home: record.home }];
+    return [{ source: bind.path, path: record.path, home: record.home }];
   });
 }
 

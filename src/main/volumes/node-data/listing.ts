@@ -1,6 +1,8 @@
 /** The data that services keep outside named volumes, for the warnings of commands. */
+import { claimantOfSlot, isWithin } from '../../../shared/model/data.ts';
 import { cleanPath, mountsOf } from '../../../shared/model/docker-socket.ts';
-import { bindModeOf, isWithin, protectionText } from '../../../shared/model/node-data.ts';
+import { bindModeOf, protectionText } from '../../../shared/model/node-data.ts';
+import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import type {
   AnonymousVolume,
   BoundDirectory,
@@ -10,7 +12,6 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { MountType, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
-import { claimantOfSlot, nameOf } from '../bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
 import { anonymousVolumesOf, bindRecords, staysWithBinds } from './stored.ts';
@@ -86,6 +87,6 @@ function anonymousVolume(service: Service, target: string): AnonymousVolume {
     .filter((mount) => isWithin(target, cleanPath(mount.target)))
     .toSorted((a, b) => b.target.length - a.target.length);
   if (outer === undefined) return { target, inside: '' };
-  const { name } = nameOf(outer.source, claimantOfSlot(service, 1));
+  const { name } = volumeNameOf(outer.source, claimantOfSlot(service, 1));
   return { target, inside: outer.type === MountType.BIND ? cleanPath(name) : name };
 }

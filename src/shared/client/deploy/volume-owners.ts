@@ -1,5 +1,5 @@
 /** Finds the volumes that a stack declares, and the stacks that created them (OWN1, OWN2). */
-import { volumeNameOf } from '../../model/volumes.ts';
+import { volumeNameOf } from '../../model/volume-names.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { declaringStackOf } from '../../stack/labels.ts';

@@ -9,12 +9,8 @@ import {
   protectionText,
 } from '../../../../shared/model/node-data.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
-import {
-  isSticky,
-  localVolumesOf,
-  volumeNameOf,
-  writesLocalVolume,
-} from '../../../../shared/model/volumes.ts';
+import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
+import { isSticky, localVolumesOf, writesLocalVolume } from '../../../../shared/model/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';

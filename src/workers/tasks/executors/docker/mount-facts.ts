@@ -1,12 +1,8 @@
 /** What only the node knows about a task's mounts: its anonymous volumes, and what its bind sources are (BIND2). */
 import { readFile, realpath, stat } from 'node:fs/promises';
+import { boundDirectoryOf, isWithin } from '../../../../shared/model/data.ts';
 import { cleanPath } from '../../../../shared/model/docker-socket.ts';
-import {
-  boundDirectoryOf,
-  isWithin,
-  MOUNT_REPORT_LIMITS,
-  type MountFacts,
-} from '../../../../shared/model/node-data.ts';
+import { MOUNT_REPORT_LIMITS, type MountFacts } from '../../../../shared/model/node-data.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { type ContainerMount, isAnonymous } from './anonymous-volumes.ts';
 

@@ -1,0 +1,59 @@
+/** Where the data of a task is, whatever its kind. */
+import {
+  type Claimant,
+  type DataUse,
+  dataUses,
+  type ReportedData,
+} from '../../shared/model/data.ts';
+import { isSticky } from '../../shared/model/volumes.ts';
+import { VolumeMode, type VolumePlace } from '../../shared/wire/gen/volume_records.ts';
+import type { View } from '../store/view.ts';
+import { bindingsOf } from './bindings.ts';
+import { bindsOf, tiesOf } from './node-data/binds.ts';
+import { bindRecords, mountsRecordOf } from './node-data/stored.ts';
+
+/** What nodes have found in the containers of the task's service. */
+export function reportedDataOf(view: View, task: Claimant): ReportedData {
+  const record = mountsRecordOf(view, task.serviceId);
+  const { runtime } = task.spec;
+  const isSameImage = runtime?.case === 'container' && runtime.value.image === record?.image;
+  const portable = bindRecords
+    .find(view, task.serviceAnnotations.name)
+    .flatMap(({ value }) => (value.isPortable ? value.path : []));
+  return {
+    imageVolumes: isSameImage ? record.imageVolumes : [],
+    portablePaths: [...(record?.portablePaths ?? []), ...portable],
+  };
+}
+
+/** `dataUses`, with what the nodes have reported. */
+export const knownDataUses = (view: View, task: Claimant): readonly DataUse[] =>
+  dataUses(task, reportedDataOf(view, task));
+
+export type DataLocation = {
+  /** The recorded node. Anonymous volumes have none: they are where the slot's last task ran. */
+  readonly home: VolumePlace | undefined;
+  /** Whether the task waits for that node instead of starting elsewhere without the data. */
+  readonly stays: boolean;
+  /** Whether Skein moves the data when the task has to leave its node. */
+  readonly canMove: boolean;
+};
+
+export function locate(view: View, task: Claimant, use: DataUse): DataLocation {
+  switch (use.kind) {
+    case 'volume': {
+      const { home, mode } =
+        bindingsOf(view, task).find(({ name }) => name === use.key)?.record?.value ?? {};
+      return { home, stays: isSticky(mode), canMove: mode === VolumeMode.FOLLOW };
+    }
+    case 'directory': {
+      const tie = tiesOf(view, task).find(({ source }) => source === use.key);
+      const own = bindsOf(view, task).find(({ path }) => path === use.key)?.own?.value;
+      return { home: tie?.home ?? own?.home, stays: tie !== undefined, canMove: false };
+    }
+    case 'anonymous':
+    case 'remote':
+      break;
+  }
+  return { home: undefined, stays: false, canMove: false };
+}

@@ -1,0 +1,67 @@
+/** Which tasks share data, and which of them may write to it at the same time (DATA1 to DATA4). */
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import { PortConfigPublishMode } from '../wire/gen/types.ts';
+import { VolumeMode } from '../wire/gen/volume_records.ts';
+import type { DataUse } from './data.ts';
+import { bindModeOf } from './node-data.ts';
+import { preferenceOf } from './preferences.ts';
+import { isSticky, MODE_LABEL, parseMode } from './volumes.ts';
+
+/** The service label that gives local data Compose's meaning: all tasks that mount it see the same files. */
+export const DATA_LABEL = 'com.skein.data';
+export const SHARED = 'shared';
+
+export const sharesData = ({ annotations }: ServiceSpec): boolean =>
+  annotations.labels[DATA_LABEL] === SHARED;
+
+/** How many tasks the service runs at a time; Infinity for one on each node. */
+export function concurrencyOf({ mode }: ServiceSpec): number {
+  if (mode?.case === 'replicated') return Number(mode.value.replicas);
+  if (mode?.case !== 'replicatedJob') return Infinity;
+  const { maxConcurrent, totalCompletions } = mode.value;
+  return Math.min(Number(maxConcurrent) || Infinity, Number(totalCompletions) || 1);
+}
+
+/** Whether the spec asks for tasks on several nodes. */
+export function keepsReplicasApart(spec: ServiceSpec): boolean {
+  const tasks = concurrencyOf(spec);
+  if (tasks <= 1) return false;
+  const { maxReplicas = 0, preferences = [] } = spec.task.placement ?? {};
+  return (
+    tasks === Infinity ||
+    (maxReplicas > 0 && maxReplicas < tasks) ||
+    preferences.some(
+      ({ preference }) => preferenceOf(preference?.value.spreadDescriptor ?? '')?.by === 'label',
+    ) ||
+    (spec.endpoint?.ports ?? []).some(
+      (port) => port.publishMode === PortConfigPublishMode.HOST && port.publishedPort !== 0,
+    )
+  );
+}
+
+/**
+ * Whether all of a service's tasks see the same files through this mount (DATA3).
+ * @param policy the mode that a file or `volume update` has set for the volume
+ */
+export function replicasShare(spec: ServiceSpec, use: DataUse, policy?: VolumeMode): boolean {
+  if (use.scope !== 'service') return false;
+  const byDefault = sharesData(spec) && !keepsReplicasApart(spec);
+  switch (use.kind) {
+    case 'volume': {
+      const mode = policy ?? parseMode(use.mount?.volumeOptions?.labels[MODE_LABEL]);
+      if (mode === VolumeMode.PER_NODE) return false;
+      return isSticky(mode) ? concurrencyOf(spec) < Infinity : byDefault;
+    }
+    case 'directory':
+      return byDefault && bindModeOf(spec) !== 'unpinned';
+    case 'remote':
+      return true;
+    case 'anonymous':
+      break;
+  }
+  return false;
+}
+
+/** Whether the service's own replicas already write to this data side by side (DATA2). */
+export const hasSeveralWriters = (spec: ServiceSpec, use: DataUse, policy?: VolumeMode): boolean =>
+  concurrencyOf(spec) > 1 && replicasShare(spec, use, policy);
