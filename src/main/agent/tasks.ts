@@ -366,7 +366,7 @@ export class TaskThreads implements AsyncDisposable {
     const { source, onBridge, onSocket, onImageEndpoint, beforeRemoval, reboot } = this.#options;
     return {
       bridge: (bridge) => onBridge?.(bridge) ?? false,
-      endingAmong: (ids) => endingAmong(source.tasks(), ids),
+      endingAmong: ({ taskIds, nextId }) => endingAmong(source.tasks(), taskIds, nextId),
       socket: (mode) => onSocket?.(mode) ?? NO_MANAGER,
       beforeRemoval: (id) => beforeRemoval?.(id),
       resume: (id) => reboot?.decide(id) ?? { resumes: false },

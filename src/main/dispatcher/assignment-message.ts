@@ -8,6 +8,7 @@ import {
   AssignmentsMessageType,
 } from '../../shared/wire/gen/dispatcher.ts';
 import { Writer } from '../../shared/wire/runtime.ts';
+import { withGateLabel } from '../leader/volumes/start-gate.ts';
 import type { Delta, Dependency } from './core/assignments.ts';
 import { type Given, NOTHING_GIVEN } from './driven-secrets.ts';
 import { withNodeSocket } from './socket-mounts.ts';
@@ -99,7 +100,7 @@ export function assignmentsMessage(
   for (const id of delta.tasks.toReversed()) {
     const row = view.tasks.get(id);
     if (row === undefined) continue;
-    const mounted = withNodeSocket(view, row, guardedTask(view, row));
+    const mounted = withNodeSocket(view, row, withGateLabel(view, row, guardedTask(view, row)));
     const changed = withRegistryLogin(view, row, withVolumesFrom(view, row, mounted));
     if (changed === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
     else writeChangeOf(TAG.task, () => Task.write(writer, changed), UPDATE);

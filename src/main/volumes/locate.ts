@@ -11,6 +11,7 @@ import type { View } from '../store/view.ts';
 import { bindingsOf } from './bindings.ts';
 import { bindsOf, tiesOf } from './node-data/binds.ts';
 import { bindRecords, mountsRecordOf } from './node-data/stored.ts';
+import { policyModeOf } from './stored.ts';
 
 /** What nodes have found in the containers of the task's service. */
 export function reportedDataOf(view: View, task: Claimant): ReportedData {
@@ -29,6 +30,10 @@ export function reportedDataOf(view: View, task: Claimant): ReportedData {
 /** `dataUses`, with what the nodes have reported. */
 export const knownDataUses = (view: View, task: Claimant): readonly DataUse[] =>
   dataUses(task, reportedDataOf(view, task));
+
+/** The mode that a file or `volume update` has set for a named volume. */
+export const policyOf = (view: View, { kind, key, mount }: DataUse): VolumeMode | undefined =>
+  kind === 'volume' ? policyModeOf(view, key, mount?.source ?? key) : undefined;
 
 export type DataLocation = {
   /** The recorded node. Anonymous volumes have none: they are where the slot's last task ran. */

@@ -80,8 +80,8 @@ export type ControllerCalls = AccessCalls & {
 export type NodeCalls = {
   /** Asks the mesh to serve DNS on the bridge, and returns whether it does. */
   bridge(bridge: Bridge): boolean;
-  /** Of these tasks, those that are to stop, have ended, or are no longer assigned to this node. */
-  endingAmong(taskIds: readonly string[]): readonly string[];
+  /** Of these tasks, those whose containers must have stopped before the next task starts. */
+  endingAmong(request: { taskIds: readonly string[]; nextId: string }): readonly string[];
   /** What a task mounts in place of the engine's socket. */
   socket(mode: ApiSocketMode): SocketOffer;
   /** Opens the node's endpoint for stored images, and returns its `host:port`. */

@@ -1,10 +1,15 @@
-/** Which tasks share data, and which of them may write to it at the same time (DATA1 to DATA4). */
+/** Which tasks share data, and which of them may write to it at the same time (DATA1 to DATA3). */
 import type { ServiceSpec } from '../wire/gen/specs.ts';
-import { PortConfigPublishMode } from '../wire/gen/types.ts';
+import {
+  PortConfigPublishMode,
+  type UpdateConfig,
+  UpdateConfigUpdateOrder,
+} from '../wire/gen/types.ts';
 import { VolumeMode } from '../wire/gen/volume_records.ts';
-import type { DataUse } from './data.ts';
+import { type DataUse, isSameData, specDataUses } from './data.ts';
 import { bindModeOf } from './node-data.ts';
 import { preferenceOf } from './preferences.ts';
+import { isStopped } from './stopped.ts';
 import { isSticky, MODE_LABEL, parseMode } from './volumes.ts';
 
 /** The service label that gives local data Compose's meaning: all tasks that mount it see the same files. */
@@ -65,3 +70,46 @@ export function replicasShare(spec: ServiceSpec, use: DataUse, policy?: VolumeMo
 /** Whether the service's own replicas already write to this data side by side (DATA2). */
 export const hasSeveralWriters = (spec: ServiceSpec, use: DataUse, policy?: VolumeMode): boolean =>
   concurrencyOf(spec) > 1 && replicasShare(spec, use, policy);
+
+export const asksForOverlap = (config: UpdateConfig | undefined): boolean =>
+  config?.order === UpdateConfigUpdateOrder.START_FIRST;
+
+/**
+ * Whether a new task may run beside the task that it replaces, as far as this data is concerned (DATA2).
+ * @param config the update or rollback config that the user has written
+ */
+export const mayOverlap = (
+  spec: ServiceSpec,
+  use: DataUse,
+  config: UpdateConfig | undefined,
+  policy?: VolumeMode,
+): boolean =>
+  !use.writes ||
+  asksForOverlap(config) ||
+  (sharesData(spec) && hasSeveralWriters(spec, use, policy));
+
+/** What is known about a task that is stopping, and that writes to the data of a task that is about to start. */
+export type StoppingWriter = {
+  /** The present spec of the service with its name; undefined if there is none. */
+  readonly spec: ServiceSpec | undefined;
+  readonly isSameSlot: boolean;
+  /** Whether an earlier task in the slot of the new one has written to the data at the same time. */
+  readonly hasRunBeside: boolean;
+};
+
+/** Whether the new task takes the writer's place on this data, and so must wait for it (DATA1). */
+export function isPredecessor(
+  { spec: other, isSameSlot, hasRunBeside }: StoppingWriter,
+  spec: ServiceSpec,
+  use: DataUse,
+  policy?: VolumeMode,
+): boolean {
+  if (other?.annotations.name === spec.annotations.name)
+    return isSameSlot || !hasSeveralWriters(spec, use, policy);
+  const staysOnData =
+    other !== undefined &&
+    concurrencyOf(other) > 0 &&
+    !isStopped(other) &&
+    specDataUses(other).some((each) => each.writes && isSameData(each, use));
+  return !staysOnData && !hasRunBeside;
+}

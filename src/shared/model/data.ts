@@ -131,6 +131,9 @@ const anonymousUse = (task: Claimant, target: string, mount: Mount | undefined):
   mount,
 });
 
+/** Whether the data belongs to a node, and outlives the containers that mount it. */
+export const isOnNode = ({ kind }: DataUse): boolean => kind === 'volume' || kind === 'directory';
+
 /** Whether the spec mounts writable data that another container could mount too. */
 export const writesSharableData = (spec: TaskSpec): boolean =>
   mountsOf(spec).some(

@@ -4,12 +4,14 @@
  */
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import {
-  MountType,
+  type Mount,
   PortConfigPublishMode,
   UpdateConfig,
   UpdateConfigFailureAction,
   UpdateConfigUpdateOrder,
 } from '../wire/gen/types.ts';
+import { mayOverlap } from './data-sharing.ts';
+import { dataKindOf, hostPathOf, specDataUses } from './data.ts';
 import { mountsOf } from './docker-socket.ts';
 import { containerLabelsOf, hostAccessOf } from './host-access.ts';
 import { routedPorts } from './routed-ports.ts';
@@ -35,11 +37,17 @@ const wantsDefaults = ({ update, mode, annotations }: ServiceSpec): boolean =>
   (mode?.case === 'replicated' || mode?.case === 'global') &&
   routedPorts(annotations.labels).length > 0;
 
+/** Such as a device or a socket, which may allow only one user. */
+const writesSystemPath = (mount: Mount): boolean =>
+  !mount.readonly && hostPathOf(mount) !== undefined && dataKindOf(mount) === undefined;
+
 /** Whether a second task can run beside the first, as far as the spec shows. */
-function canOverlap({ task, endpoint }: ServiceSpec): boolean {
+function canOverlap(spec: ServiceSpec): boolean {
+  const { task, endpoint } = spec;
   const { devices, requests } = hostAccessOf(containerLabelsOf(task));
   return (
-    mountsOf(task).every(({ type, readonly }) => readonly || type === MountType.TMPFS) &&
+    specDataUses(spec).every((use) => mayOverlap(spec, use, undefined)) &&
+    !mountsOf(task).some(writesSystemPath) &&
     (endpoint?.ports ?? []).every(
       ({ publishMode }) => publishMode !== PortConfigPublishMode.HOST,
     ) &&

@@ -14,6 +14,9 @@ export const GUARD_OPTION = 'skein-volume-is-missing';
 export const RECORD_LABEL = 'com.skein.volume.record';
 export const EPOCH_LABEL = 'com.skein.volume.epoch';
 
+/** A label of the task: the leader lets it start only after its predecessors have stopped (VOL3). */
+export const GATED_LABEL = 'com.skein.gated';
+
 /** The error of a task that was rejected because its volume is gone or holds other data. */
 export const missingVolumeText = (name: string, hostname: string): string =>
   `volume ${name}${CAUSE_WORDS.volumeMissing}${hostname}, so the task was not started. Restore the data ` +

@@ -35,7 +35,7 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
         announce: (task) => void lane.send({ t: 'names', tasks: [task] }),
         serve: (bridge) => node.call('bridge', bridge),
       },
-      endingAmong: (ids) => node.call('endingAmong', ids),
+      endingAmong: (taskIds, nextId) => node.call('endingAmong', { taskIds, nextId }),
       askForSocket: (mode) => node.call('socket', mode),
       askForImageEndpoint: () => node.call('imageEndpoint', undefined),
       onRunning: (id, container) => void lane.send({ t: 'running', id, container }),

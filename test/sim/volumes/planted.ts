@@ -27,7 +27,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
     what: 'the task of a removed service is deleted while its node is cut off',
     seed: 162,
     file: 'src/main/leader/history/history.ts',
-    changes: [{ right: '!writesLocalVolume(row.shared().spec)', wrong: 'true' }],
+    changes: [{ right: '!writesSharableData(row.shared().spec)', wrong: 'true' }],
   },
   'volume-operation-not-void': {
     what: 'an operation continues after an adopt or a reset',

@@ -1,5 +1,5 @@
 /** Deletes removed tasks once they have ended, and task history beyond the retention limit. */
-import { writesLocalVolume } from '../../../shared/model/volumes.ts';
+import { writesSharableData } from '../../../shared/model/data.ts';
 import type { Cluster, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
@@ -191,9 +191,9 @@ const attemptsOf = (service: Service): number => service.spec.task.restart?.maxA
 function mayDelete(view: View, row: TaskRow | undefined): boolean {
   if (row === undefined) return false;
   const node = view.nodes.get(row.nodeId);
-  // The volume's next writer waits for this task to end, which a down node may still report.
+  // The next writer of its data waits for this task to end, which a down node may still report.
   const isBeyondReach =
-    node === undefined || (isDead(node) && !writesLocalVolume(row.shared().spec));
+    node === undefined || (isDead(node) && !writesSharableData(row.shared().spec));
   return isRemovable(row, isBeyondReach);
 }
 

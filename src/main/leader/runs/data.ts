@@ -1,26 +1,30 @@
 /** Where a one-off command finds its service's data, and whether it may write to it (RUN2). */
-import { type Claimant, claimantOfSlot } from '../../../shared/model/data.ts';
+import {
+  type Claimant,
+  claimantOfSlot,
+  type DataUse,
+  dataUses,
+  isOnNode,
+  isSameData,
+  specDataUses,
+  writesSharableData,
+} from '../../../shared/model/data.ts';
 import { mountsOf } from '../../../shared/model/docker-socket.ts';
-import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
-import {
-  isLocalVolume,
-  isSticky,
-  localVolumesOf,
-  MODE_LABEL,
-} from '../../../shared/model/volumes.ts';
+import { isLocalVolume, isSticky, MODE_LABEL } from '../../../shared/model/volumes.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import { type Mount, MountType, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
+import { type Mount, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { bindingsOf, claimantOf, holderSlotsOf } from '../../volumes/bindings.ts';
+import { bindingsOf, holderSlotsOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { bindHolderSlotsOf } from '../../volumes/node-data/binds.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
 import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
 import { dataPinOf } from '../volumes/data-pin.ts';
 import { hasStarted } from '../volumes/evidence.ts';
+import { writtenBy } from '../volumes/stopping-writers.ts';
 
 export type RunData = {
   readonly mounts: readonly Mount[];
@@ -45,20 +49,20 @@ function sourceOf({ source }: Mount, owner: Claimant): string {
     : name;
 }
 
-const writtenBy = (owner: Claimant): string[] =>
-  mountsOf(owner.spec).flatMap((mount) => (mount.readonly ? [] : sourceOf(mount, owner)));
-
-/** The sources that tasks write to on this node, or are about to. */
-function writtenSources(view: View, node: Node | undefined): ReadonlySet<string> {
+/** The data that tasks write to from this node, or are about to. */
+function writtenData(view: View, node: Node | undefined): readonly DataUse[] {
   const isNear = ({ nodeId }: TaskRow): boolean =>
     node === undefined || nodeId === '' || isSameMachine(view, nodeId, node.id);
-  const writers = [...view.services.all()].flatMap((service) => {
-    if (mountsOf(service.spec.task).length === 0) return [];
+  const uses = [...view.services.all()].flatMap((service) => {
+    if (!writesSharableData(service.spec.task)) return [];
     const rows = view.tasks.byService(service.id);
-    if (rows.length === 0 && isRun(service.spec.annotations)) return claimantOfSlot(service, 0);
-    return rows.filter((row) => isLive(row) && isNear(row)).map(claimantOf);
+    if (rows.length === 0 && isRun(service.spec.annotations))
+      return dataUses(claimantOfSlot(service, 0));
+    return rows
+      .filter(isLive)
+      .flatMap((row) => writtenBy(row).filter(({ kind }) => kind === 'remote' || isNear(row)));
   });
-  return new Set(writers.flatMap(writtenBy));
+  return uses.filter(({ writes }) => writes);
 }
 
 /** Keeps a run from creating the record of a volume that is not tracked for its service. */
@@ -71,10 +75,10 @@ function untracked(mount: Mount): Mount {
 }
 
 /** The slot whose data the run gets, and that data's node. */
-function locate(view: View, service: Service): { owner: Claimant; node: Node | undefined } {
-  const { task, mode } = service.spec;
+function ownerOf(view: View, service: Service): { owner: Claimant; node: Node | undefined } {
+  const { mode } = service.spec;
   const [holder] = [...holderSlotsOf(view, service), ...bindHolderSlotsOf(view, service)];
-  const hasData = localVolumesOf(task).length + dataBindsOf(task).length > 0;
+  const hasData = specDataUses(service.spec).some(isOnNode);
   const [last] = newestFirst(hasData ? view.tasks.byService(service.id) : [])
     .filter((row) => hasStarted(row) && row.slot === (holder ?? row.slot))
     .toSorted((a, b) => a.slot - b.slot || Number(isLive(b)) - Number(isLive(a)));
@@ -91,20 +95,21 @@ function locate(view: View, service: Service): { owner: Claimant; node: Node | u
 /** @throws RpcError if the data is out of reach */
 export function dataOfRun(view: View, service: Service, writesAnyway: boolean): RunData {
   const { task } = service.spec;
-  const { owner, node } = locate(view, service);
+  const { owner, node } = ownerOf(view, service);
   const bindings = bindingsOf(view, owner);
   const busy = bindings.find(({ record }) => record?.value.operation !== undefined);
   if (busy !== undefined)
     throw failedPrecondition(
       `volume ${busy.name} is being moved or restored; try again afterwards`,
     );
-  const binds = dataBindsOf(task);
-  const written = writtenSources(view, node);
+  const written = writesAnyway ? [] : writtenData(view, node);
+  const taken = dataUses(owner).filter(
+    (use) => use.writes && written.some((other) => isSameData(use, other)),
+  );
   const readOnly: string[] = [];
   const mounts = mountsOf(task).map((mount) => {
     const source = sourceOf(mount, owner);
-    const isData = binds.includes(mount) || (mount.type === MountType.VOLUME && source !== '');
-    const isTaken = isData && !mount.readonly && !writesAnyway && written.has(source);
+    const isTaken = taken.some((use) => use.mount === mount);
     if (isTaken) readOnly.push(mount.target);
     const own = { ...mount, source, readonly: mount.readonly || isTaken };
     return isLocalVolume(mount) && !bindings.some(({ name }) => name === source)

@@ -1,13 +1,15 @@
 /** The exceptions to the default order of a service with a route that its spec does not show (SVC70). */
+import { mayOverlap } from '../../../shared/model/data-sharing.ts';
+import { claimantOfSlot, type DataUse } from '../../../shared/model/data.ts';
 import { isSameContainer } from '../../../shared/model/node-data.ts';
 import { isRoutedDefault } from '../../../shared/model/routed-updates.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { hasAnonymousVolumes } from '../volumes/anonymous.ts';
+import { knownDataUses, policyOf } from '../../volumes/locate.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { isWanted } from './core/tasks.ts';
 
-/** The old task stops first if the new one needs its ports on the host's network, or takes over its anonymous volumes. */
+/** The old task stops first if the new one needs its ports on the host's network, or takes over data that only one may write to. */
 export function rulesOfSlot(
   view: View,
   service: Service,
@@ -19,8 +21,12 @@ export function rulesOfSlot(
   const isOnHost = task.networks.some(
     ({ target }) => view.networks.get(target)?.spec.annotations.name === 'host',
   );
-  const inherits =
-    hasAnonymousVolumes(view, service) &&
+  // Another container gets new anonymous volumes.
+  const isTakenOver = ({ kind }: DataUse): boolean =>
+    kind !== 'anonymous' ||
     rows.filter(isWanted).every((row) => isSameContainer(row.shared().spec, task));
-  return isOnHost || inherits ? { ...rules, startsFirst: false } : rules;
+  const hasOneWriter = knownDataUses(view, claimantOfSlot(service, 1)).some(
+    (use) => isTakenOver(use) && !mayOverlap(service.spec, use, undefined, policyOf(view, use)),
+  );
+  return isOnHost || hasOneWriter ? { ...rules, startsFirst: false } : rules;
 }

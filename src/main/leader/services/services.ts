@@ -2,10 +2,10 @@
  * The services controller. It keeps the number and version of tasks in line with the specs of
  * services and jobs. It creates and stops their tasks; only a rebalancing move begins elsewhere.
  */
+import { mountsOf } from '../../../shared/model/docker-socket.ts';
 import { isUnresponsive } from '../../../shared/model/node-status.ts';
 import { awaitsFirstRun } from '../../../shared/model/schedule.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
-import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
@@ -240,12 +240,12 @@ export class Services implements Controller {
   }
 }
 
-/** Whether a task with a local volume has just prepared, and waits to be allowed to start. */
+/** Whether a task with mounts has just prepared, and waits to be allowed to start. */
 const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
   row.desiredState === TaskState.READY &&
   row.state === TaskState.READY &&
   old.state < TaskState.READY &&
-  localVolumesOf(row.shared().spec).length > 0;
+  mountsOf(row.shared().spec).length > 0;
 
 /** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>

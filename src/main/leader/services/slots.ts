@@ -123,8 +123,8 @@ export class Slots {
   /** Creates a task in each of these empty slots. */
   *fill(service: Service, slots: Iterable<SlotKey>): Part {
     const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
-    const { goal, writesVolume } = this.rulesOf(service);
-    const desired = isHeld || writesVolume ? TaskState.READY : goal;
+    const { goal, writesData } = this.rulesOf(service);
+    const desired = isHeld || writesData ? TaskState.READY : goal;
     const batch = new Batch(this.leading, service);
     for (const slot of slots) {
       batch.add(slot, [{ kind: 'create', desired }]);

@@ -1,12 +1,9 @@
 /** Which earlier task has the anonymous volumes that a task continues with (ANON1 to ANON3). */
+import { asksForOverlap } from '../../../shared/model/data-sharing.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { isSameContainer, VOLUMES_FROM_LABEL } from '../../../shared/model/node-data.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
-import {
-  TaskState,
-  UpdateConfigUpdateOrder,
-  UpdateStatusUpdateState,
-} from '../../../shared/wire/gen/types.ts';
+import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { anonymousVolumesOf } from '../../volumes/node-data/stored.ts';
 import { rowsOf } from '../rows.ts';
@@ -54,8 +51,7 @@ function predecessorAmong(
   const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
-  const startsFirst =
-    config?.order === UpdateConfigUpdateOrder.START_FIRST && !isRoutedDefault(config);
+  const startsFirst = asksForOverlap(config) && !isRoutedDefault(config);
   // Both would run at once.
   return startsFirst && isWanted(last) && !hasEnded(last) ? undefined : last;
 }

@@ -1,28 +1,44 @@
 /**
- * Holds a task that writes to a local volume at READY until it is safe to start (VOL3), and wakes
+ * Holds a task that writes to data at READY until it is safe to start (VOL3), and wakes
  * its slot when what it waits for has changed.
  */
-import { claimantOfSlot } from '../../../shared/model/data.ts';
-import { dataBindsOf } from '../../../shared/model/node-data.ts';
+import { isPredecessor } from '../../../shared/model/data-sharing.ts';
+import {
+  claimantOfSlot,
+  type DataUse,
+  isSameData,
+  writesSharableData,
+} from '../../../shared/model/data.ts';
+import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { isEngineNode } from '../../../shared/model/engines.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { GATED_LABEL } from '../../../shared/model/volume-guard.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
-import { isSticky, localVolumesOf, writesLocalVolume } from '../../../shared/model/volumes.ts';
-import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { isSticky, localVolumesOf } from '../../../shared/model/volumes.ts';
+import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { Change, Store } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { bindingsOf, claimantOf, writtenNamesOf } from '../../volumes/bindings.ts';
-import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
+import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
+import { knownDataUses, policyOf } from '../../volumes/locate.ts';
+import { isSameMachine } from '../../volumes/machines.ts';
 import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../../store/controller.ts';
+import { isGlobal } from '../services/core/rules.ts';
 import { type SlotVolumes, type VolumeWait } from '../services/core/volume-wait.ts';
-import { lastReportMs } from '../services/core/tasks.ts';
+import { hasEnded, isDead, lastReportMs } from '../services/core/tasks.ts';
 import { dataPinOf } from './data-pin.ts';
 import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
-import { isPresumedEnded, mayRun, StoppingWriters } from './stopping-writers.ts';
+import {
+  isPresumedEnded,
+  mayRun,
+  StoppingWriters,
+  wantsSoleAccess,
+  writtenBy,
+} from './stopping-writers.ts';
 import { missingVolumeOf, CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
 /** Docker Engine's default stop grace period. */
@@ -32,7 +48,7 @@ const STOP_MARGIN_MS = 5000;
 
 const GRACE_NOTE = '; the wait ends after its stop grace period';
 
-/** What a slot can wait for besides one object: any change of a node or record. */
+/** What a slot can wait for besides one object: any change of a node, service or record. */
 const ANY = '';
 
 export class StartGate {
@@ -49,7 +65,8 @@ export class StartGate {
     this.#stopping.onChange(change);
     if (this.#waiting.size === 0) return;
     this.#wake(change.object.id, enqueue);
-    if (change.kind === 'node' || change.kind === 'resource') this.#wake(ANY, enqueue);
+    if (change.kind === 'node' || change.kind === 'resource' || change.kind === 'service')
+      this.#wake(ANY, enqueue);
   }
 
   #wake(id: string, enqueue: Enqueue): void {
@@ -65,12 +82,7 @@ export class StartGate {
   ofSlot(view: View, service: Service, slot: number | string, key: () => string): SlotVolumes {
     return {
       blocksPlacement: () => {
-        const { task } = service.spec;
-        if (
-          typeof slot !== 'number' ||
-          localVolumesOf(task).length + dataBindsOf(task).length === 0
-        )
-          return false;
+        if (typeof slot !== 'number' || mountsOf(service.spec.task).length === 0) return false;
         const isBlocked = dataPinOf(view, claimantOfSlot(service, slot)).problem !== '';
         if (isBlocked) this.#await(ANY, key());
         return isBlocked;
@@ -91,11 +103,12 @@ export class StartGate {
       mustStop: (row) => recordsOf(view, row).some(isHalted),
       isRepaired: (row) => this.#isRepaired(view, row, key),
       waitOf: (row, beside) => {
-        if (!writesLocalVolume(row.shared().spec)) return undefined;
+        if (!writesSharableData(row.shared().spec)) return undefined;
         // Its slot is reconciled again when it has prepared.
         if (row.state < TaskState.READY) return SILENT;
         return (
-          this.#waitForRecord(view, row, key()) ?? this.#waitForWriter(view, row, beside, key())
+          this.#waitForRecord(view, row, key()) ??
+          this.#waitForWriter(view, { row, service }, beside, key())
         );
       },
     };
@@ -128,18 +141,23 @@ export class StartGate {
 
   #waitForWriter(
     view: View,
-    row: TaskRow,
+    next: Next,
     beside: TaskRow | undefined,
     key: string,
   ): VolumeWait | undefined {
     let latest: VolumeWait | undefined;
-    for (const name of writtenNamesOf(row)) {
-      for (const other of this.#rivals(view, row, name)) {
+    const { row } = next;
+    for (const use of knownDataUses(view, claimantOf(row))) {
+      if (!use.writes) continue;
+      // The index lacks the tasks of its own slot that are only about to be stopped.
+      const earlier = slotRowsOf(view, row).filter((each) => each.desiredState > TaskState.READY);
+      for (const other of [...earlier, ...this.#stopping.of(view, use, row.nodeId)]) {
         if (other.id === row.id || other.id === beside?.id) continue;
-        const text = waitText(view, other, name);
+        if (!reaches(view, other, row, use) || !mustEndFirst(view, other, next, use)) continue;
+        const text = waitText(view, other, use);
         if (mayRun(other)) {
           this.#await(other.id, key);
-          this.#await(other.nodeId, key);
+          this.#await(other.serviceId === row.serviceId ? other.nodeId : ANY, key);
           return { ...SILENT, text };
         }
         if (!isPresumedEnded(other) || isFollowed(view, other)) continue;
@@ -150,18 +168,43 @@ export class StartGate {
     }
     return latest;
   }
+}
 
-  /** Writers on the task's machine: of its own slot, even if they are only about to be stopped, and of others. */
-  *#rivals(view: View, row: TaskRow, name: string): Iterable<TaskRow> {
-    for (const other of slotRowsOf(view, row)) {
-      const isRival =
-        other.desiredState > TaskState.READY &&
-        isSameMachine(view, row.nodeId, other.nodeId) &&
-        writtenNamesOf(other).includes(name);
-      if (isRival) yield other;
-    }
-    for (const { id } of nodesOfMachine(view, row.nodeId)) yield* this.#stopping.of(view, name, id);
-  }
+/** A task that is about to start. */
+type Next = { readonly row: TaskRow; readonly service: Service };
+
+/** Whether `other` writes to the data of `row`. Waiting for a dead node would end the failover of remote data. */
+const reaches = (view: View, other: TaskRow, row: TaskRow, use: DataUse): boolean =>
+  (isSameMachine(view, row.nodeId, other.nodeId) ||
+    (use.kind === 'remote' && mayRun(other) && !isDead(view.nodes.get(other.nodeId)))) &&
+  writtenBy(other).some((each) => isSameData(each, use));
+
+function mustEndFirst(view: View, other: TaskRow, { row, service }: Next, use: DataUse): boolean {
+  if (wantsSoleAccess(other) || wantsSoleAccess(row)) return true;
+  const writer = {
+    spec: view.services.byName(other.shared().serviceAnnotations.name)?.spec,
+    isSameSlot: other.slot === row.slot && (!isGlobal(service) || other.nodeId === row.nodeId),
+    hasRunBeside: slotRowsOf(view, row).some(
+      (own) =>
+        other.state === TaskState.RUNNING &&
+        hasStarted(own) &&
+        !isPresumedEnded(own) &&
+        (!hasEnded(own) || lastReportMs(own) > lastReportMs(other)) &&
+        writtenBy(own).some((each) => isSameData(each, use)) &&
+        (use.kind === 'remote' || isSameMachine(view, own.nodeId, other.nodeId)),
+    ),
+  };
+  return isPredecessor(writer, service.spec, use, policyOf(view, use));
+}
+
+/** The task as its node gets it. Both `task` and the result are undefined where that is the stored task. */
+export function withGateLabel(view: View, row: TaskRow, task: Task | undefined): Task | undefined {
+  if (row.state > TaskState.STARTING || !writesSharableData(row.shared().spec)) return task;
+  const node = view.nodes.get(row.nodeId);
+  if (node === undefined || isEngineNode(node)) return task;
+  const whole = task ?? row.toTask();
+  const labels = { ...whole.annotations.labels, [GATED_LABEL]: 'true' };
+  return { ...whole, annotations: { ...whole.annotations, labels } };
 }
 
 const recordsOf = (view: View, row: TaskRow): readonly VolumeRecord[] =>
@@ -195,11 +238,12 @@ function surelyStoppedAtMs(view: View, row: TaskRow): number {
   return fromMs + durationMs(grace, STOP_GRACE_MS) + STOP_MARGIN_MS;
 }
 
-function waitText(view: View, other: TaskRow, name: string): string {
+function waitText(view: View, other: TaskRow, { name }: DataUse): string {
+  const words = name.startsWith('/') ? CAUSE_WORDS.directory : CAUSE_WORDS.volume;
   const service = other.shared().serviceAnnotations.name;
   const hostname = view.nodes.get(other.nodeId)?.description?.hostname ?? other.nodeId;
   return (
-    `${CAUSE_WORDS.volume}${name}: task ${other.id.slice(0, 12)} of ${service} may still be writing ` +
+    `${words}${name}: task ${other.id.slice(0, 12)} of ${service} may still be writing ` +
     `to it on node ${hostname}`
   );
 }

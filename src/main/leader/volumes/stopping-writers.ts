@@ -1,10 +1,11 @@
-/** An index, by volume name, of the tasks that may still write to a volume although they should not, or that must be its only writer. */
+/** An index of the tasks that may still write to data although they should not, or that must be its only writer. */
+import { type DataUse, dataUses, writesSharableData } from '../../../shared/model/data.ts';
 import { UNFIT_MESSAGE } from '../../../shared/model/unfit.ts';
-import { writesLocalVolume } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, Store } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { writtenNamesOf } from '../../volumes/bindings.ts';
+import { claimantOf } from '../../volumes/bindings.ts';
+import { nodesOfMachine } from '../../volumes/machines.ts';
 import { hasEnded, isWanted } from '../services/core/tasks.ts';
 import { isRun, SHARES_VOLUMES_LABEL } from '../../../shared/model/runs.ts';
 
@@ -14,19 +15,28 @@ export const isPresumedEnded = ({ state, message }: TaskRow): boolean =>
 
 export const mayRun = (row: TaskRow): boolean => row.state >= TaskState.ASSIGNED && !hasEnded(row);
 
-/** A one-off command that found its volumes unused, and has been allowed to start (RUN2). */
-function isSoleWriter(row: TaskRow): boolean {
-  if (row.desiredState !== TaskState.COMPLETE) return false;
+/** A one-off command that found its data unused (RUN2). */
+export function wantsSoleAccess(row: TaskRow): boolean {
   const annotations = row.shared().serviceAnnotations;
   return isRun(annotations) && !(SHARES_VOLUMES_LABEL in annotations.labels);
 }
 
+const isSoleWriter = (row: TaskRow): boolean =>
+  row.desiredState === TaskState.COMPLETE && wantsSoleAccess(row);
+
+/** The data that a task writes to and that another task could mount. */
+export const writtenBy = (row: TaskRow): readonly DataUse[] =>
+  dataUses(claimantOf(row)).filter(({ writes, kind }) => writes && kind !== 'anonymous');
+
+/** Paths can contain each other, so all of them share one entry. */
+const entryOf = ({ key }: DataUse): string => (key.includes('/') ? '/' : key);
+
 export class StoppingWriters {
   readonly #store: Store;
-  /** Task ids by volume name, then by node id. */
+  /** Task ids by `entryOf`, then by node id. */
   readonly #byName = new Map<string, Map<string, Set<string>>>();
   readonly #names = new Map<string, readonly string[]>();
-  /** Whether any service or stored task has written to a local volume in this term. */
+  /** Whether any service or stored task has written to such data in this term. */
   #isInUse = false;
 
   constructor(store: Store) {
@@ -36,7 +46,7 @@ export class StoppingWriters {
   onChange(change: Change): void {
     if (change.kind === 'service') {
       const { id, spec } = change.object;
-      this.#isInUse ||= writesLocalVolume(spec.task);
+      this.#isInUse ||= writesSharableData(spec.task);
       if (change.action !== 'remove' || !this.#isInUse) return;
       // Its tasks are still wanted until the services controller removes them.
       this.#store.view((view) => {
@@ -54,14 +64,14 @@ export class StoppingWriters {
 
   /** A new leader finds a running task, whose service may be gone. */
   #onStored(row: TaskRow): void {
-    if (!writesLocalVolume(row.shared().spec)) return;
+    if (!writesSharableData(row.shared().spec)) return;
     this.#isInUse = true;
     if (this.#store.view((view) => view.services.get(row.serviceId)) === undefined) this.#add(row);
   }
 
   #add(row: TaskRow): void {
-    const names = writtenNamesOf(row);
-    if (names.length === 0) return;
+    if (!writesSharableData(row.shared().spec)) return;
+    const names = writtenBy(row).map(entryOf);
     this.#names.set(row.id, names);
     for (const name of names) {
       const byNode = this.#byName.get(name) ?? new Map<string, Set<string>>();
@@ -81,11 +91,17 @@ export class StoppingWriters {
     this.#names.delete(row.id);
   }
 
-  /** The tasks as they are in `view`, where they may have ended since. */
-  *of(view: View, name: string, nodeId: string): Iterable<TaskRow> {
-    for (const id of this.#byName.get(name)?.get(nodeId) ?? []) {
-      const row = view.tasks.get(id);
-      if (row !== undefined) yield row;
+  /** The tasks that may write to this data from the node, as they are in `view`, where they may have ended since. */
+  *of(view: View, use: DataUse, nodeId: string): Iterable<TaskRow> {
+    const byNode = this.#byName.get(entryOf(use));
+    if (byNode === undefined) return;
+    const nodeIds =
+      use.kind === 'remote' ? byNode.keys() : nodesOfMachine(view, nodeId).map(({ id }) => id);
+    for (const each of nodeIds) {
+      for (const id of byNode.get(each) ?? []) {
+        const row = view.tasks.get(id);
+        if (row !== undefined) yield row;
+      }
     }
   }
 }

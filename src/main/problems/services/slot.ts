@@ -171,7 +171,8 @@ function graceOf({ head, rows, nodeOf }: Attempts): number {
   if (cause === 'port-wait' && rows.some(serves)) return GRACE_MS.slow;
   const isStopping = (row: TaskRow): boolean =>
     !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isDown(nodeOf(row));
-  const awaitsVolume = cause === 'volume-wait' || cause === 'volume-operation';
+  const awaitsVolume =
+    cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
   return awaitsVolume && rows.some(isStopping) ? GRACE_MS.slow : GRACE_MS.error;
 }
 

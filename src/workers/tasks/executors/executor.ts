@@ -86,5 +86,8 @@ export type ExecutorNode = {
 };
 
 /** Calls from an executor to the node: see `NodeCalls`. */
-export type EndingAmong = (taskIds: readonly string[]) => Promise<readonly string[]>;
+export type EndingAmong = (
+  taskIds: readonly string[],
+  nextId: string,
+) => Promise<readonly string[]>;
 export type AskForSocket = (mode: ApiSocketMode) => Promise<SocketOffer>;

@@ -1,16 +1,20 @@
 /** Which services are never moved, by their spec and update status alone. */
+import { mayOverlap } from '../../../../shared/model/data-sharing.ts';
+import {
+  type DataUse,
+  hostPathOf,
+  isNamedVolume,
+  specDataUses,
+} from '../../../../shared/model/data.ts';
+import { mountsOf } from '../../../../shared/model/docker-socket.ts';
 import { hostNeedsOf } from '../../../../shared/model/host-needs.ts';
 import { preferenceOf } from '../../../../shared/model/preferences.ts';
 import { REBALANCE_LABEL, rebalanceModeOf } from '../../../../shared/model/rebalance.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
-import { containerOf } from '../../../../shared/spec/edit.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
-  type Mount,
-  MountType,
   RestartPolicyRestartCondition,
-  UpdateConfigUpdateOrder,
   UpdateStatusUpdateState,
 } from '../../../../shared/wire/gen/types.ts';
 
@@ -25,14 +29,11 @@ const UNFINISHED: ReadonlySet<UpdateStatusUpdateState> = new Set([
   ROLLBACK_PAUSED,
 ]);
 
-/** File systems that the `local` driver mounts from a server. */
-const NETWORK_FILE_SYSTEMS = new Set(['nfs', 'nfs4', 'cifs', 'smb3', 'ceph', 'glusterfs']);
-
 export function hindranceOf({ spec, updateStatus }: Service): Hindrance | undefined {
   if (spec.mode?.case === 'global') return { code: 'global', reason: 'it runs on every node' };
   if (spec.mode?.case !== 'replicated') return { code: 'job', reason: 'it is a job' };
   if (isStopped(spec)) return { code: 'stopped', reason: 'it is stopped' };
-  const lasting = settingOf(spec) ?? mountsOf(spec);
+  const lasting = settingOf(spec) ?? dataOf(spec);
   if (lasting !== undefined || updateStatus === undefined) return lasting;
   return UNFINISHED.has(updateStatus.state)
     ? { code: 'updating', reason: 'its update has not finished' }
@@ -56,33 +57,29 @@ function settingOf(spec: ServiceSpec): Hindrance | undefined {
     : { code: 'host-access', reason: "it uses its host's devices, CPUs or privileges" };
 }
 
-function mountsOf(spec: ServiceSpec): Hindrance | undefined {
-  const startsFirst = spec.update?.order === UpdateConfigUpdateOrder.START_FIRST;
-  return containerOf(spec)
-    .mounts.map((mount) => mountOf(mount, startsFirst))
-    .find((hindrance) => hindrance !== undefined);
+function dataOf(spec: ServiceSpec): Hindrance | undefined {
+  const [path] = mountsOf(spec.task).flatMap((mount) =>
+    isNamedVolume(mount) ? [] : (hostPathOf(mount) ?? []),
+  );
+  if (path !== undefined)
+    return { code: 'bind-mount', reason: `it mounts ${path}, which may differ on another host` };
+  return specDataUses(spec).flatMap((use) => hindranceOfUse(spec, use) ?? [])[0];
 }
 
-function mountOf(mount: Mount, startsFirst: boolean): Hindrance | undefined {
-  const { type, source, readonly } = mount;
-  if (type === MountType.BIND || type === MountType.NPIPE) {
-    return { code: 'bind-mount', reason: `it mounts ${source}, which may differ on another host` };
+function hindranceOfUse(spec: ServiceSpec, use: DataUse): Hindrance | undefined {
+  const source = use.mount?.source;
+  switch (use.kind) {
+    case 'volume':
+    case 'directory':
+      return { code: 'local-volume', reason: `the data of volume ${source} is on its node` };
+    case 'remote':
+      if (mayOverlap(spec, use, spec.update)) return undefined;
+      return {
+        code: 'shared-volume',
+        reason: `two tasks would write to volume ${source} at once; the update order start-first allows that`,
+      };
+    case 'anonymous':
+      break;
   }
-  // An anonymous volume, like a tmpfs, lasts only as long as its task.
-  if (type === MountType.TMPFS || source === '') return undefined;
-  if (!isShared(mount)) {
-    return { code: 'local-volume', reason: `the data of volume ${source} is on its node` };
-  }
-  if (readonly || startsFirst) return undefined;
-  return {
-    code: 'shared-volume',
-    reason: `two tasks would write to volume ${source} at once; the update order start-first allows that`,
-  };
-}
-
-/** A volume plugin is assumed to offer the same data on every node that has it. */
-function isShared({ type, volumeOptions }: Mount): boolean {
-  if (type !== MountType.VOLUME) return false;
-  const { name = '', options = {} } = volumeOptions?.driverConfig ?? {};
-  return (name !== '' && name !== 'local') || NETWORK_FILE_SYSTEMS.has(options['type'] ?? '');
+  return undefined;
 }

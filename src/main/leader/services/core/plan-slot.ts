@@ -300,7 +300,8 @@ function start(
     return { steps, againMs: finite(wait.untilMs) };
   }
   const cause = taskCause(row);
-  const hasWaited = cause === 'volume-wait' || cause === 'volume-operation';
+  const hasWaited =
+    cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
   const reported = reportObstacle(hasWaited ? { obstacle: '' } : sorted, row);
   const before = rows.slice(rows.indexOf(row) + 1).filter((other) => other !== beside);
   const isFresh = rules.isFresh(row, sorted.nodeOf(row));
@@ -320,8 +321,7 @@ function replace(sorted: Sorted): SlotPlan {
     old !== undefined && old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);
   const before = rows.filter((row) => !stays || row !== old);
   const startAtMs = startTime(sorted, before, { isFresh: true, sinceMs: nowMs });
-  const desired =
-    startAtMs <= nowMs && !isHeld && !rules.writesVolume ? rules.goal : TaskState.READY;
+  const desired = startAtMs <= nowMs && !isHeld && !rules.writesData ? rules.goal : TaskState.READY;
   const ended = end([...over, ...surplus, ...(old === undefined || stays ? [] : [old])]);
   return { ...STILL, steps: [...ended, { kind: 'create', desired }], isPair: stays };
 }

@@ -1,9 +1,9 @@
 /** The rules for a service's slots, derived from its current spec. */
 import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { writesSharableData } from '../../../../shared/model/data.ts';
 import { dirtyTest } from '../../../../shared/model/dirty.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
-import { writesLocalVolume } from '../../../../shared/model/volumes.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import {
   TaskState,
@@ -34,8 +34,8 @@ export type Rules = {
   readonly matches: (node: Node) => boolean;
   /** Whether a new task runs before the old one in its slot stops. */
   readonly startsFirst: boolean;
-  /** Whether new tasks write to a local volume, and so prepare before they are allowed to start. */
-  readonly writesVolume: boolean;
+  /** Whether new tasks write to data that other tasks can mount, and so prepare before they are allowed to start. */
+  readonly writesData: boolean;
   /** The monitor period of new tasks. */
   readonly monitorMs: number;
   /** When the last update began; Infinity between a spec change and the start of its update. */
@@ -60,7 +60,7 @@ export function rulesOf(service: Service): Rules {
     isFresh: isJob ? ofThisRun(service) : asSpecified(service),
     matches: constraintTest(spec.task.placement?.constraints ?? []),
     startsFirst: config?.order === UpdateConfigUpdateOrder.START_FIRST,
-    writesVolume: writesLocalVolume(spec.task),
+    writesData: writesSharableData(spec.task),
     monitorMs: monitorMsOf(service),
     updatedSinceMs: updateStatus === undefined ? Infinity : millisOf(updateStatus.startedAt),
     isPaused: updateStatus?.state === PAUSED || updateStatus?.state === ROLLBACK_PAUSED,

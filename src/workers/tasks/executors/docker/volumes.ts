@@ -129,7 +129,7 @@ export class VolumeChecks {
     }
     // After a restart of the worker, the task itself may be running already.
     if (written.size === 0 || written.has(taskId)) return;
-    const [old] = await endingAmong([...written.keys()]);
+    const [old] = await endingAmong([...written.keys()], taskId);
     if (old === undefined) return;
     throw new TemporaryError(
       `waiting for task ${old} to stop: it still writes to volume ${written.get(old)}`,
