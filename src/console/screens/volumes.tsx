@@ -26,6 +26,7 @@ const TONES: Readonly<Record<string, Tone>> = {
   ready: 'ok',
   new: 'idle',
   untracked: 'idle',
+  separate: 'warn',
   'node drained': 'warn',
 };
 

@@ -18,6 +18,7 @@ import { unreachableManagers } from './quorum.ts';
 import { RouteCertificates } from './route-certificates.ts';
 import { ServiceProblems } from './services/source.ts';
 import type { ProblemSource } from './source.ts';
+import { splitData } from './split-data.ts';
 import { ProblemTracker } from './tracker.ts';
 import { VolumeProblems } from './volumes.ts';
 import { tunnelProblems } from './tunnels.ts';
@@ -42,6 +43,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   unusablePrograms(context),
   new VolumeProblems(context),
   leftAnonymousVolumes(context),
+  splitData(context),
   new Ports(context),
   listenerProblems(context),
   unreachableRoutes(context),

@@ -100,6 +100,7 @@ function tracked(
     restoreProof: drills.proof,
     drillError: drills.failure?.error ?? '',
     protectionWarnings: [],
+    split: undefined,
   };
 }
 

@@ -74,10 +74,17 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
-    [...this.#reports].flatMap(([nodeId, { volumes }]) => {
+    Array.from(this.named(name), ([nodeId, { isLocal }]) => ({ nodeId, isLocal }));
+
+  /** The volumes of this name, by node ID. */
+  named(name: string): ReadonlyMap<string, ReportedVolume> {
+    const found = new Map<string, ReportedVolume>();
+    for (const [nodeId, { volumes }] of this.#reports) {
       const volume = volumes.get(name);
-      return volume === undefined ? [] : [{ nodeId, isLocal: volume.isLocal }];
-    });
+      if (volume !== undefined) found.set(nodeId, volume);
+    }
+    return found;
+  }
 
   /** The stack that the engine of a node has labelled the volume with. */
   stackOf(name: string): string | undefined {

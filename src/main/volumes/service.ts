@@ -22,6 +22,7 @@ import type { View } from '../store/view.ts';
 import { refuseAmbiguousHooks } from './backup-hooks.ts';
 import { listVolumes, progressOf } from './listing.ts';
 import { nodesOfMachine } from './machines.ts';
+import { serviceMounts } from './mounts.ts';
 import { beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
 import { beginFailover, planFailover } from './moves/failover.ts';
 import type { JobReports } from './moves/job-board.ts';
@@ -37,6 +38,7 @@ import {
   reset,
   setMode,
 } from './operations.ts';
+import { splitOf } from './split.ts';
 import { placeOf, updatePolicy, volumeRecords } from './stored.ts';
 import { confirmPlace } from './unconfirmed.ts';
 import { refuseAutomaticFailover } from './leases/refusals.ts';
@@ -79,7 +81,7 @@ export function volumesService(context: VolumesContext): Implementation {
       }),
       volumes: store.view((view) => {
         const warningsOf = context.warningsIn?.(view);
-        return listVolumes(view, sizeOf).map((volume) => ({
+        return withSplits(view, nodes, listVolumes(view, sizeOf)).map((volume) => ({
           ...volume,
           progress: progressOf(reports, volume),
           protectionWarnings: warningsOf?.(volume) ?? [],
@@ -121,8 +123,21 @@ export function volumesService(context: VolumesContext): Implementation {
       await store.update((tx) => reset(tx, required(id, 'the volume ID'), env.nowMs()));
       return {};
     },
-    Remove: (request) => removeWithData(context, request),
+    Remove: (request) =>
+      (request.nodeId === '' ? removeWithData : removeSeparate)(context, request),
   });
+}
+
+function withSplits(
+  view: View,
+  nodes: NodeVolumes,
+  volumes: readonly NamedVolume[],
+): NamedVolume[] {
+  const mounts = serviceMounts(view);
+  return volumes.map((volume) => ({
+    ...volume,
+    split: splitOf(view, volume, mounts.get(volume.name) ?? [], nodes.named(volume.name)),
+  }));
 }
 
 /** The name and its stack, if it has one. Nodes also know older volumes, and those that have no record. */
@@ -207,10 +222,33 @@ function whyUnreachable(machine: readonly Node[]): string {
     : 'the node is a Docker Engine';
 }
 
+async function removeSeparate(
+  context: VolumesContext,
+  { name, nodeId }: RemoveNamedVolumeRequest,
+): Promise<RemoveNamedVolumeResponse> {
+  const separate = context.store
+    .head((view) =>
+      withSplits(
+        view,
+        context.nodes,
+        listVolumes(view, () => undefined),
+      ),
+    )
+    .flatMap((volume) => (volume.name === name ? (volume.split?.volumes ?? []) : []))
+    .filter((each) => each.nodeId === nodeId);
+  if (separate.length === 0 || separate.some(({ usedBy }) => usedBy.length > 0)) {
+    throw failedPrecondition(
+      `cannot remove volume ${name}: that node has no unused separate volume of this name; see "skein volume ls"`,
+    );
+  }
+  return await deleteOn(context, nodeId, name, '');
+}
+
 async function removeWithData(
-  { store, env, nodes }: VolumesContext,
+  context: VolumesContext,
   request: RemoveNamedVolumeRequest,
 ): Promise<RemoveNamedVolumeResponse> {
+  const { store, env } = context;
   const { id } = request;
   if (id === '') {
     await store.update((tx) => removePolicy(tx, required(request.name, 'the volume name')));
@@ -218,11 +256,20 @@ async function removeWithData(
   }
   const { name, home } = await store.update((tx) => remove(tx, id, env.newId));
   if (home === undefined) return RemoveNamedVolumeResponse.create();
-  const machine = store.view((view) => nodesOfMachine(view, home.nodeId));
+  return await deleteOn(context, home.nodeId, name, id);
+}
+
+async function deleteOn(
+  { store, nodes }: VolumesContext,
+  nodeId: string,
+  name: string,
+  recordId: string,
+): Promise<RemoveNamedVolumeResponse> {
+  const machine = store.view((view) => nodesOfMachine(view, nodeId));
   const node = machine.find(
     (each) => each.status.state !== NodeStatusState.DOWN && nodes.takesOrders(each.id),
   );
   if (node === undefined) return { keptBecause: whyUnreachable(machine), failed: false };
-  const error = await nodes.delete(node.id, name, id);
+  const error = await nodes.delete(node.id, name, recordId);
   return { keptBecause: error, failed: error !== '' };
 }

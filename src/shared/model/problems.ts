@@ -46,6 +46,7 @@ export const PROBLEM_CODES = [
   'volume-unconfirmed',
   'volume-diverged',
   'data-left-behind',
+  'data-split',
   'node-down',
   'node-unreachable',
   'address',

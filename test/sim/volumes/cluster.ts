@@ -8,7 +8,7 @@ import {
   NodeSpecMembership,
   ServiceSpec,
 } from '../../../src/shared/wire/gen/specs.ts';
-import { MountType, TaskState } from '../../../src/shared/wire/gen/types.ts';
+import { type Mount, MountType, TaskState } from '../../../src/shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
 import type { Stage } from '../leader/stage.ts';
@@ -25,6 +25,9 @@ export type Options = {
   readonly constraints?: readonly string[];
   /** Of the volume; a stack's label unless given. */
   readonly labels?: Readonly<Record<string, string>>;
+  readonly serviceLabels?: Readonly<Record<string, string>>;
+  /** Instead of the volumes. */
+  readonly mounts?: readonly Init<Mount>[];
   readonly update?: Init<ServiceSpec>['update'];
 };
 
@@ -38,12 +41,12 @@ export function specOf(name: string, options: Options): ServiceSpec {
     readonly,
     volumeOptions: { labels },
   };
-  const mounts = [
+  const mounts = options.mounts ?? [
     first,
     ...(options.also === undefined ? [] : [{ ...first, source: options.also, target: '/also' }]),
   ];
   return ServiceSpec.create({
-    annotations: { name },
+    annotations: { name, labels: options.serviceLabels ?? {} },
     mode:
       replicas === 'global'
         ? { case: 'global', value: {} }

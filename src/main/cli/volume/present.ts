@@ -59,7 +59,7 @@ function failoverState({
 }
 
 function copyText({ record, settings, kept }: VolumeRow): string {
-  if (kept !== undefined) return ago(kept.at);
+  if (kept !== undefined) return kept.at === undefined ? '' : ago(kept.at);
   const copy = record && newestCopyOf(record);
   if (copy === undefined && settings?.copies === undefined) return '';
   const age = copy === undefined ? 'none' : ago(copy.capturedAt);
@@ -107,6 +107,13 @@ export function keptRows({ name, record }: NamedVolume): readonly VolumeRow[] {
     kept: { state, at, reason },
   }));
 }
+
+/** The volumes of the same name on other nodes. */
+export const separateRows = ({ name, split }: NamedVolume): readonly VolumeRow[] =>
+  (split?.volumes ?? []).map(({ nodeId, ...rest }) => ({
+    ...NamedVolume.create({ ...rest, name, nodeIds: [nodeId] }),
+    kept: { state: 'separate', at: undefined, reason: '' },
+  }));
 
 export const VOLUME_COLUMNS: readonly Column<VolumeRow>[] = [
   { title: 'name', cell: ({ name }) => name },
@@ -195,6 +202,11 @@ export function volumeJson(volume: VolumeRow): Json {
     since: record?.since === undefined ? null : timeText(record.since),
     formerNodes: record?.formerHomes.map((place) => place.hostname) ?? [],
     leftBehind: record?.leftBehind ?? false,
+    separate: (volume.split?.volumes ?? []).map((each) => ({
+      node: each.hostname,
+      sizeBytes: each.size?.bytes ?? null,
+      usedBy: each.usedBy,
+    })),
     backedUpAt: timeJson(volume.backupAt),
     backupError: volume.backupError,
     provenRestore: volume.restoreProof === undefined ? null : proofJson(volume.restoreProof),

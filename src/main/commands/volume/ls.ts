@@ -12,6 +12,7 @@ import {
   DRILL_COLUMN,
   keptRows,
   REASON_COLUMN,
+  separateRows,
   stateText,
   VOLUME_COLUMNS,
   volumeJson,
@@ -26,6 +27,9 @@ const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => b
   service: ({ usedBy }, value) => usedBy.includes(value),
   state: (volume, value) => stateText(volume) === value,
 };
+
+const splitNote = ({ name, split }: NamedVolume): string | undefined =>
+  split?.problem ? `volume ${name}: ${split.problem}: ${split.command}` : undefined;
 
 export class VolumeLsCommand extends ClientCommand {
   static override summary = 'List named volumes and the nodes that have their data';
@@ -43,7 +47,13 @@ export class VolumeLsCommand extends ClientCommand {
     const { flags } = await this.parse(VolumeLsCommand);
     const filters = [...filtersOf(flags.filter, Object.keys(FILTERS))];
     const volumes = await withCluster(flags.socket, listVolumes);
-    const all = flags.all ? volumes.flatMap((volume) => [volume, ...keptRows(volume)]) : volumes;
+    const isTable = !flags.quiet && flags.format === 'table';
+    // Scripts get one row for each name; the JSON has the separate volumes in a field.
+    const all = volumes.flatMap((volume) => [
+      volume,
+      ...(isTable ? separateRows(volume) : []),
+      ...(flags.all ? keptRows(volume) : []),
+    ]);
     const rows = all.filter((volume) =>
       filters.every(([key, values]) => values.some((value) => FILTERS[key]?.(volume, value))),
     );
@@ -57,8 +67,8 @@ export class VolumeLsCommand extends ClientCommand {
       ],
       json: volumeJson,
     });
-    if (flags.quiet || flags.format !== 'table') return;
-    const notes = [looseHint, placeNotes, workNotes, protectionNotes];
+    if (!isTable) return;
+    const notes = [looseHint, splitNote, placeNotes, workNotes, protectionNotes];
     const found = rows.flatMap((row) => notes.flatMap((note) => note(row) ?? []));
     this.terminal.err([...new Set(found.map((each) => warningsOf([each])))].join(''));
   }

@@ -14,7 +14,7 @@ export class VolumeRmCommand extends ClientCommand {
   static override summary = 'Remove volumes and delete their data';
   static override description =
     'Standby copies and data that was set aside are deleted too; backups are not. To delete only data that ' +
-    'was set aside, give its name from "skein volume ls --all". ' +
+    'was set aside, give its name from "skein volume ls --all". To delete only an unused separate volume, give NAME@NODE. ' +
     'A volume that a service mounts cannot be removed. On a Docker Engine, and on a node that is down, the ' +
     'data is kept; the command prints how to delete it.';
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
@@ -28,6 +28,7 @@ export class VolumeRmCommand extends ClientCommand {
     await withCluster(flags.socket, (cluster) =>
       eachReference('volume', argv, async (reference) => {
         if (await this.#removeSetAside(cluster, reference, flags)) return;
+        if (await this.#removeSeparate(cluster, reference, flags)) return;
         const volume = await findVolume(cluster, reference);
         const { name, hostname, usedBy } = volume;
         // The leader checks this too; here it spares the user a question that leads nowhere.
@@ -44,6 +45,27 @@ export class VolumeRmCommand extends ClientCommand {
         this.print(reference);
       }),
     );
+  }
+
+  /** Returns false if the reference does not name a separate volume. */
+  async #removeSeparate(
+    cluster: Cluster,
+    reference: string,
+    flags: { readonly yes: boolean },
+  ): Promise<boolean> {
+    const [name = '', node] = reference.split('@');
+    if (node === undefined) return false;
+    const separate = (await listVolumes(cluster))
+      .flatMap((volume) => (volume.name === name ? (volume.split?.volumes ?? []) : []))
+      .find(({ hostname, nodeId }) => hostname === node || nodeId === node);
+    if (separate === undefined) return false;
+    if (separate.usedBy.length > 0) throw new CommandError(mountedText(reference, separate.usedBy));
+    await confirm(flags, `The separate data of volume ${name} on node ${node} will be deleted.`);
+    const { keptBecause } = await cluster.volumes.Remove({ name, nodeId: separate.nodeId });
+    if (keptBecause !== '')
+      throw new CommandError(`cannot remove volume ${reference}: ${keptBecause}`);
+    this.print(reference);
+    return true;
   }
 
   /** Returns false if the reference does not name a directory of a volume. */

@@ -1894,6 +1894,42 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   'skein.v1.RemoveCompanionRequest': [['node_id', 'nodeId', 1, 'string', 'optional']],
   'skein.v1.RemoveCompanionResponse': [],
+  'skein.v1.PlannedAction': [
+    ['service', 'service', 1, 'string', 'optional'],
+    ['verb', 'verb', 2, 'string', 'optional'],
+    ['replicas', 'replicas', 3, 'uint32', 'optional'],
+  ],
+  'skein.v1.PlannedMode': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
+  ],
+  'skein.v1.PlannedDeploy': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['kept', 'kept', 2, 'string', 'repeated'],
+    ['modes', 'modes', 3, 'skein.v1.PlannedMode', 'repeated'],
+  ],
+  'skein.v1.PlannedDrain': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['leave_volumes', 'leaveVolumes', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.PlannedChange': [
+    ['specs', 'specs', 1, 'docker.swarmkit.v1.ServiceSpec', 'repeated'],
+    ['actions', 'actions', 2, 'skein.v1.PlannedAction', 'repeated'],
+    ['deploy', 'deploy', 3, 'skein.v1.PlannedDeploy', 'optional'],
+    ['drain', 'drain', 4, 'skein.v1.PlannedDrain', 'optional'],
+    ['moved_volume_id', 'movedVolumeId', 5, 'string', 'optional'],
+    ['stack', 'stack', 6, 'string', 'optional'],
+  ],
+  'skein.v1.Consequence': [
+    ['code', 'code', 1, 'string', 'optional'],
+    ['severity', 'severity', 2, 'string', 'optional'],
+    ['service', 'service', 3, 'string', 'optional'],
+    ['data', 'data', 4, 'string', 'optional'],
+    ['text', 'text', 5, 'string', 'optional'],
+  ],
+  'skein.v1.ListConsequencesResponse': [
+    ['consequences', 'consequences', 1, 'skein.v1.Consequence', 'repeated'],
+  ],
   'skein.v1.GetListenerRequest': [],
   'skein.v1.GetListenerResponse': [
     ['host', 'host', 1, 'string', 'optional'],
@@ -3425,6 +3461,18 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['protection_warnings', 'protectionWarnings', 20, 'string', 'repeated'],
     ['restore_proof', 'restoreProof', 30, 'skein.v1.RestoreProof', 'optional'],
     ['drill_error', 'drillError', 31, 'string', 'optional'],
+    ['split', 'split', 32, 'skein.v1.VolumeSplit', 'optional'],
+  ],
+  'skein.v1.VolumeSplit': [
+    ['volumes', 'volumes', 1, 'skein.v1.SeparateVolume', 'repeated'],
+    ['problem', 'problem', 2, 'string', 'optional'],
+    ['command', 'command', 3, 'string', 'optional'],
+  ],
+  'skein.v1.SeparateVolume': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['hostname', 'hostname', 2, 'string', 'optional'],
+    ['size', 'size', 3, 'skein.v1.VolumeSize', 'optional'],
+    ['used_by', 'usedBy', 4, 'string', 'repeated'],
   ],
   'skein.v1.VolumeSize': [['bytes', 'bytes', 1, 'uint64', 'optional']],
   'skein.v1.ListNamedVolumesRequest': [
@@ -3460,6 +3508,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.RemoveNamedVolumeRequest': [
     ['id', 'id', 1, 'string', 'optional'],
     ['name', 'name', 2, 'string', 'optional'],
+    ['node_id', 'nodeId', 3, 'string', 'optional'],
   ],
   'skein.v1.RemoveNamedVolumeResponse': [
     ['kept_because', 'keptBecause', 1, 'string', 'optional'],

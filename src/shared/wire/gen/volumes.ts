@@ -49,10 +49,11 @@ export type NamedVolume = {
   readonly protectionWarnings: readonly string[];
   readonly restoreProof: RestoreProof | undefined;
   readonly drillError: string;
+  readonly split: VolumeSplit | undefined;
 };
 
 const KNOWN_NamedVolume: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31, 32,
 ]);
 export const NamedVolume: Codec<NamedVolume> = {
   name: 'skein.v1.NamedVolume',
@@ -76,12 +77,19 @@ export const NamedVolume: Codec<NamedVolume> = {
       restoreProof:
         init.restoreProof === undefined ? undefined : RestoreProof.create(init.restoreProof),
       drillError: init.drillError ?? '',
+      split: init.split === undefined ? undefined : VolumeSplit.create(init.split),
     };
   },
   encode: (message) => encodeWith(NamedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.NamedVolume', NamedVolume.read, bytes),
   write(w: Writer, m: NamedVolume): void {
     let mark = 0;
+    if (m.split !== undefined) {
+      mark = w.length;
+      VolumeSplit.write(w, m.split);
+      w.close(mark);
+      w.varint(258);
+    }
     if (m.drillError !== '') {
       w.string(m.drillError);
       w.varint(250);
@@ -182,6 +190,7 @@ export const NamedVolume: Codec<NamedVolume> = {
     const _protectionWarnings: string[] = [];
     let _restoreProof: RestoreProof | undefined;
     let _drillError: string = '';
+    let _split: VolumeSplit | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -242,6 +251,10 @@ export const NamedVolume: Codec<NamedVolume> = {
         case 250:
           _drillError = r.string();
           break;
+        case 258:
+          _split = VolumeSplit.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NamedVolume);
       }
@@ -264,6 +277,148 @@ export const NamedVolume: Codec<NamedVolume> = {
       protectionWarnings: _protectionWarnings,
       restoreProof: _restoreProof,
       drillError: _drillError,
+      split: _split,
+    };
+  },
+};
+
+export type VolumeSplit = {
+  readonly volumes: readonly SeparateVolume[];
+  readonly problem: string;
+  readonly command: string;
+};
+
+const KNOWN_VolumeSplit: ReadonlySet<number> = new Set([1, 2, 3]);
+export const VolumeSplit: Codec<VolumeSplit> = {
+  name: 'skein.v1.VolumeSplit',
+  create(init: Init<VolumeSplit> = {}): VolumeSplit {
+    return {
+      volumes: (init.volumes ?? []).map((v) => SeparateVolume.create(v)),
+      problem: init.problem ?? '',
+      command: init.command ?? '',
+    };
+  },
+  encode: (message) => encodeWith(VolumeSplit.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VolumeSplit', VolumeSplit.read, bytes),
+  write(w: Writer, m: VolumeSplit): void {
+    let mark = 0;
+    if (m.command !== '') {
+      w.string(m.command);
+      w.varint(26);
+    }
+    if (m.problem !== '') {
+      w.string(m.problem);
+      w.varint(18);
+    }
+    for (let i = m.volumes.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SeparateVolume.write(w, m.volumes[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): VolumeSplit {
+    let inner = 0;
+    const _volumes: SeparateVolume[] = [];
+    let _problem: string = '';
+    let _command: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _volumes.push(SeparateVolume.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _problem = r.string();
+          break;
+        case 26:
+          _command = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_VolumeSplit);
+      }
+    }
+    return {
+      volumes: _volumes,
+      problem: _problem,
+      command: _command,
+    };
+  },
+};
+
+export type SeparateVolume = {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly size: VolumeSize | undefined;
+  readonly usedBy: readonly string[];
+};
+
+const KNOWN_SeparateVolume: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const SeparateVolume: Codec<SeparateVolume> = {
+  name: 'skein.v1.SeparateVolume',
+  create(init: Init<SeparateVolume> = {}): SeparateVolume {
+    return {
+      nodeId: init.nodeId ?? '',
+      hostname: init.hostname ?? '',
+      size: init.size === undefined ? undefined : VolumeSize.create(init.size),
+      usedBy: [...(init.usedBy ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(SeparateVolume.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SeparateVolume', SeparateVolume.read, bytes),
+  write(w: Writer, m: SeparateVolume): void {
+    let mark = 0;
+    for (let i = m.usedBy.length - 1; i >= 0; i -= 1) {
+      w.string(m.usedBy[i]!);
+      w.varint(34);
+    }
+    if (m.size !== undefined) {
+      mark = w.length;
+      VolumeSize.write(w, m.size);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.hostname !== '') {
+      w.string(m.hostname);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SeparateVolume {
+    let inner = 0;
+    let _nodeId: string = '';
+    let _hostname: string = '';
+    let _size: VolumeSize | undefined;
+    const _usedBy: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _hostname = r.string();
+          break;
+        case 26:
+          _size = VolumeSize.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 34:
+          _usedBy.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_SeparateVolume);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      hostname: _hostname,
+      size: _size,
+      usedBy: _usedBy,
     };
   },
 };
@@ -750,21 +905,27 @@ export const ResetVolumeResponse: Codec<ResetVolumeResponse> = {
 export type RemoveNamedVolumeRequest = {
   readonly id: string;
   readonly name: string;
+  readonly nodeId: string;
 };
 
-const KNOWN_RemoveNamedVolumeRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_RemoveNamedVolumeRequest: ReadonlySet<number> = new Set([1, 2, 3]);
 export const RemoveNamedVolumeRequest: Codec<RemoveNamedVolumeRequest> = {
   name: 'skein.v1.RemoveNamedVolumeRequest',
   create(init: Init<RemoveNamedVolumeRequest> = {}): RemoveNamedVolumeRequest {
     return {
       id: init.id ?? '',
       name: init.name ?? '',
+      nodeId: init.nodeId ?? '',
     };
   },
   encode: (message) => encodeWith(RemoveNamedVolumeRequest.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.RemoveNamedVolumeRequest', RemoveNamedVolumeRequest.read, bytes),
   write(w: Writer, m: RemoveNamedVolumeRequest): void {
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(26);
+    }
     if (m.name !== '') {
       w.string(m.name);
       w.varint(18);
@@ -777,6 +938,7 @@ export const RemoveNamedVolumeRequest: Codec<RemoveNamedVolumeRequest> = {
   read(r: Reader, end: number): RemoveNamedVolumeRequest {
     let _id: string = '';
     let _name: string = '';
+    let _nodeId: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -786,6 +948,9 @@ export const RemoveNamedVolumeRequest: Codec<RemoveNamedVolumeRequest> = {
         case 18:
           _name = r.string();
           break;
+        case 26:
+          _nodeId = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_RemoveNamedVolumeRequest);
       }
@@ -793,6 +958,7 @@ export const RemoveNamedVolumeRequest: Codec<RemoveNamedVolumeRequest> = {
     return {
       id: _id,
       name: _name,
+      nodeId: _nodeId,
     };
   },
 };

@@ -13,6 +13,7 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
   ['volume-diverged', 'critical'],
   ['volume-unconfirmed', 'critical'],
   ['data-left-behind', 'critical'],
+  ['data-split', 'critical'],
   ['job-failed', 'warning'],
   ['image-copies', 'minor'],
   ['mixed-images', 'minor'],

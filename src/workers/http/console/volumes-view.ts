@@ -6,13 +6,14 @@ import { hasDrills, tookText } from '../../../shared/model/drills.ts';
 import { newestCopyOf, operationText } from '../../../shared/model/volume-moves.ts';
 import { modeName } from '../../../shared/model/volumes.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
-import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import { NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { type ListQuery, Problems } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
 import { clipped, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
 
 const USERS_MAX = 20;
+const SEPARATE_MAX = 10;
 
 function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
   const { id, name, record, settings, restoreProof: proof } = volume;
@@ -54,6 +55,12 @@ function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
   };
 }
 
+const separateRows = ({ id, name, split }: NamedVolume): readonly VolumeRow[] =>
+  (split?.volumes ?? []).slice(0, SEPARATE_MAX).map(({ nodeId, ...rest }) => ({
+    ...volumeRow(NamedVolume.create({ ...rest, id: `${id || name}@${nodeId}`, name }), []),
+    state: 'separate',
+  }));
+
 export function volumesView(
   context: ViewContext,
   { filter, offset }: ListQuery,
@@ -78,7 +85,10 @@ export function volumesView(
         const codesOf = (id: string) => byVolume.get(id)?.map(({ code }) => code) ?? [];
         return {
           problems: problemRows(own),
-          volumes: rows.map((volume) => volumeRow(volume, codesOf(volume.id))),
+          volumes: rows.flatMap((volume) => [
+            volumeRow(volume, codesOf(volume.id)),
+            ...separateRows(volume),
+          ]),
           paging,
           volumeCount: volumes.length,
           notes: problems.notes.map((text) => clipped(text)),

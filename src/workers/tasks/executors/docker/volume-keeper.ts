@@ -76,7 +76,7 @@ export class VolumeKeeper {
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
     for (const { name, isLocal, stack, path, marker } of volumes) {
-      const isMeasured = withSizes && marker !== undefined;
+      const isMeasured = withSizes && (marker !== undefined || (isLocal && stack !== ''));
       if (isMeasured && !this.#sizes.has(name)) this.#sizes.set(name, await measure(path));
       const bytes = (isMeasured ? this.#sizes.get(name) : undefined) ?? -1;
       listed.push({

@@ -1,0 +1,150 @@
+/** Data that replicas have split over several hosts, under a real leader. The tests follow the advice as it is printed. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { splitData } from '../../../src/main/problems/split-data.ts';
+import { listVolumes } from '../../../src/main/volumes/listing.ts';
+import { serviceMounts } from '../../../src/main/volumes/mounts.ts';
+import { adopt, setMode } from '../../../src/main/volumes/operations.ts';
+import { splitOf } from '../../../src/main/volumes/split.ts';
+import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
+import { parseMode } from '../../../src/shared/model/volumes.ts';
+import { shellWords } from '../../../src/shared/spec/syntax/words.ts';
+import { MountType, NodeDescription } from '../../../src/shared/wire/gen/types.ts';
+import { ListNamedVolumesResponse, ReportedVolume } from '../../../src/shared/wire/gen/volumes.ts';
+import { alone } from '../leader/alone.ts';
+import { EPOCH_MS, World } from '../world.ts';
+import { type Options, VolumeCluster } from './cluster.ts';
+
+const STACK = { 'com.docker.stack.namespace': 'shop' };
+
+async function open() {
+  const world = new World(1n, undefined, EPOCH_MS);
+  const cluster = new VolumeCluster(world, alone(world), 3);
+  const { store, nowMs } = cluster.stage;
+  await cluster.open();
+  const deployed = new Map<string, Options>();
+  const deploy = async (name: string, change: Options): Promise<void> => {
+    const options = { serviceLabels: STACK, ...deployed.get(name), ...change };
+    deployed.set(name, options);
+    await cluster.deploy(name, options);
+    await world.pass(20_000);
+  };
+  const volumes = () =>
+    store.view((view) =>
+      listVolumes(view, () => undefined).map((volume) => {
+        const { name } = volume;
+        const report = ReportedVolume.create({ name, isLocal: true, stack: 'shop' });
+        const holders = cluster.engines.filter((engine) => engine.volumes.has(name));
+        const reports = new Map(holders.map(({ id }) => [id, report]));
+        const mounts = serviceMounts(view).get(name) ?? [];
+        return { ...volume, split: splitOf(view, volume, mounts, reports) };
+      }),
+    );
+  const source = splitData({
+    store,
+    call: ({ write }) =>
+      write(
+        ListNamedVolumesResponse.encode(ListNamedVolumesResponse.create({ volumes: volumes() })),
+      ),
+  });
+  const type = async (line: string): Promise<void> => {
+    const [, , verb, ...words] = shellWords(line);
+    const [flag, value = '', name = ''] = words;
+    if (verb === 'scale') {
+      for (const [service = '', count] of words.map((word) => word.split('=')))
+        await deploy(service, { replicas: Number(count) });
+    } else if (flag === '--label-add') {
+      const [key = '', label = ''] = value.split('=');
+      await deploy(name, { serviceLabels: { ...STACK, [key]: label } });
+    } else {
+      const mode = parseMode(value) ?? assert.fail(line);
+      await cluster.write((tx) => void setMode(tx, name, mode, world.env(nowMs).newId));
+    }
+  };
+  const problems = async () => (await source.read()).found;
+  const problem = async () => (await problems())[0] ?? assert.fail('no problem');
+  return {
+    cluster,
+    deploy,
+    volumes,
+    problems,
+    problem,
+    hosts: () => new Set([...deployed.keys()].flatMap((name) => cluster.runsOn(name))).size,
+    accept: async () => type((await problem()).reason.split('"')[1] ?? ''),
+    gather: async () => {
+      for (const line of (await problem()).command.split(' && ')) await type(line);
+    },
+  };
+}
+
+const HISTORIES: Readonly<Record<string, readonly string[]>> = {
+  'was scaled up': ['web=1', 'worker=1', 'web=3'],
+  'began with three replicas': ['web=3', 'worker=3'],
+  "joined another service's volume": ['worker=1', 'web=3'],
+};
+
+for (const [history, steps] of Object.entries(HISTORIES)) {
+  test(`[SPLIT1] [SPLIT2] the advice gathers a service that ${history}, and the rest stays listed`, async () => {
+    const { cluster, deploy, problem, problems, gather, hosts } = await open();
+    for (const [name = '', count] of steps.map((step) => step.split('=')))
+      await deploy(name, { replicas: Number(count) });
+    assert.match((await problem()).reason, /separate volumes on n1, n2, n3\./);
+    await gather();
+    assert.deepEqual([hosts(), cluster.runsOn('web').length], [1, 3]);
+    const others = cluster.engines.filter(({ running }) => running.length === 0);
+    assert.equal(
+      (await problem()).command,
+      `skein volume rm ${others.map(({ id }) => `data@${id}`).join(' ')}`,
+    );
+    for (const { volumes } of others) volumes.delete('data');
+    assert.deepEqual(await problems(), []);
+  });
+}
+
+test('[SPLIT1] [SPLIT2] what a user has asked for is no problem', async () => {
+  const { cluster, deploy, problems, volumes, accept } = await open();
+  await deploy('cache', { volume: 'cache', replicas: 3 });
+  await accept();
+  await deploy('agent', { volume: 'spool', replicas: 'global' });
+  await deploy('queue', { volume: 'queue-{{.Task.Slot}}', replicas: 3 });
+  await deploy('plain', { volume: 'plain', replicas: 3, labels: {}, serviceLabels: {} });
+  await deploy('db', {});
+  const other = cluster.engines.find((each) => !each.volumes.has('data')) ?? assert.fail();
+  other.volumes.set('data', 'copy');
+  await cluster.write((tx) =>
+    adopt(tx, cluster.records()[0]?.id ?? '', other.id, cluster.stage.nowMs()),
+  );
+  assert.deepEqual(await problems(), []);
+  assert.deepEqual(
+    volumes().flatMap(({ name, split }) => (split ? name : [])),
+    ['plain'],
+  );
+});
+
+for (const [choice, count] of [
+  ['accept', 3],
+  ['gather', 1],
+] as const) {
+  test(`[SPLIT4] a directory on several hosts is a problem until users ${choice} it`, async () => {
+    const lab = await open();
+    await lab.deploy('web', {
+      replicas: 3,
+      mounts: [{ type: MountType.BIND, source: '/srv/up', target: '/up' }],
+    });
+    assert.deepEqual(await lab.problems(), [], 'on Docker Engines it may be a network file system');
+    const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+    await lab.cluster.write((tx) => {
+      for (const node of Array.from(tx.nodes.all()))
+        tx.nodes.update({
+          ...node,
+          description: NodeDescription.create({ hostname: node.id, engine }),
+        });
+    });
+    assert.match(
+      (await lab.problem()).reason,
+      /^its data in \/srv\/up is split .* on n1, n2, n3\./,
+    );
+    await lab[choice]();
+    assert.deepEqual([await lab.problems(), lab.hosts()], [[], count]);
+  });
+}
