@@ -3,16 +3,13 @@
  * the leader may have replaced them, and replaces them otherwise.
  */
 import type { ResumeDecision } from '../../shared/lanes/tasks.ts';
+import { isVolume } from '../../shared/model/data.ts';
 import { writesDataBind } from '../../shared/model/node-data.ts';
 import { whyRunsOnce } from '../../shared/model/run-once.ts';
 import { CAUSE_WORDS } from '../../shared/model/task-cause.ts';
 import { Config, Task } from '../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../shared/wire/gen/specs.ts';
-import {
-  MountType,
-  RestartPolicyRestartCondition,
-  TaskState,
-} from '../../shared/wire/gen/types.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../kit/turns.ts';
 import type { Log } from '../log.ts';
 import type { ResumeFile } from './resume-file.ts';
@@ -121,8 +118,7 @@ export class Reboot {
     const once = whyRunsOnce(task);
     if (once !== undefined) return once;
     if (secrets.length > 0) return 'it needs a secret';
-    if (mounts.some(({ type }) => type === MountType.VOLUME || type === MountType.CLUSTER))
-      return 'it needs a volume';
+    if (mounts.some(isVolume)) return 'it needs a volume';
     if (writesDataBind(task.spec)) return 'it has a writable bind mount';
     return this.#configsOf(task).includes(undefined) ? 'its config was not saved' : undefined;
   }

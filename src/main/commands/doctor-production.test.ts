@@ -204,6 +204,28 @@ test('a volume that binds a directory is lost with its host, and its constraint 
   assert.match((await cluster.find('single-replica')).advice ?? '', /^Keep it on this host/);
 });
 
+test("a stack's service whose replicas do not share their data is named, with the fix", async () => {
+  await using cluster = await openCluster();
+  const stack = '--label com.docker.stack.namespace=shop';
+  await cluster.service('web', `${stack} ${MOUNT}`, 'a', 'b');
+  await cluster.service('files', `${stack} --mount type=bind,source=/srv/up,target=/up`, 'a', 'a');
+  await cluster.service('apart', `${stack} ${MOUNT} --replicas-max-per-node 1`, 'a', 'b');
+  await cluster.service('plain', MOUNT, 'a', 'b');
+  const commands = async () =>
+    (await cluster.findings()).flatMap((each) =>
+      each.code === 'unshared-data' ? each.commands : [],
+    );
+  assert.deepEqual(await commands(), [
+    'skein service update --label-add com.skein.data=shared files',
+    'skein service scale web=1',
+    'skein service update --label-add com.skein.data=shared web',
+    'skein service scale web=2',
+  ]);
+  for (const command of await commands()) await cluster.type(command);
+  assert.deepEqual(await commands(), []);
+  assert.match((await cluster.find('single-host')).advice ?? '', /host of directory \/srv\/up/);
+});
+
 test('a service on one host gets the advice that fits it', async () => {
   await using cluster = await openCluster();
   await cluster.service('spread', '', 'a', 'b');

@@ -1,9 +1,10 @@
 /** Why data of a volume has no record, without which it gets neither backups nor copies. */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
-import { claimantOfSlot } from '../../shared/model/data.ts';
+import { claimantOfSlot, isNamedVolume } from '../../shared/model/data.ts';
+import { mountsOf } from '../../shared/model/docker-socket.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { isLocalVolume } from '../../shared/model/volumes.ts';
-import { MountType, TaskState } from '../../shared/wire/gen/types.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   type VolumeRecord,
@@ -43,17 +44,9 @@ const isGlobal = ({ service }: ServiceMount): boolean =>
   ['global', 'globalJob'].includes(service.spec.mode?.case ?? '');
 
 const hasOtherDriver = (view: View, name: string): boolean =>
-  [...view.services.all()].some(
-    ({
-      spec: {
-        task: { runtime },
-      },
-    }) =>
-      runtime?.case === 'container' &&
-      runtime.value.mounts.some(
-        (mount) => mount.type !== MountType.BIND && mount.source === name && !isLocalVolume(mount),
-      ),
-  );
+  [...view.services.all()]
+    .flatMap(({ spec }) => mountsOf(spec.task))
+    .some((mount) => isNamedVolume(mount) && mount.source === name && !isLocalVolume(mount));
 
 /** For a volume without a record, or one that no task has written to. */
 export function untrackedCause(

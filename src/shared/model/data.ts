@@ -68,6 +68,10 @@ export function hostPathOf(mount: Mount): string | undefined {
   return device?.startsWith('/') === true ? device : undefined;
 }
 
+/** Whether the engine provides it, with or without a name. */
+export const isVolume = ({ type }: Mount): boolean =>
+  type === MountType.VOLUME || type === MountType.CLUSTER;
+
 /** Whether the engine knows the source as a volume, whatever its driver and options. */
 export const isNamedVolume = ({ type, source }: Mount): boolean =>
   type === MountType.VOLUME && source !== '';
@@ -99,7 +103,7 @@ export function dataUses(task: Claimant, reported = UNREPORTED): readonly DataUs
     mounts.every(({ target }) => cleanPath(target) !== path),
   );
   return [
-    ...mounts.flatMap((mount) => useOf(mount, task, reported) ?? []),
+    ...mounts.flatMap((mount) => dataUseOf(mount, task, reported) ?? []),
     ...unmounted.map((target) => anonymousUse(task, target, undefined)),
   ];
 }
@@ -108,7 +112,11 @@ export function dataUses(task: Claimant, reported = UNREPORTED): readonly DataUs
 export const specDataUses = (spec: ServiceSpec, reported?: ReportedData): readonly DataUse[] =>
   dataUses(claimantOfSlot({ id: spec.annotations.name, spec }, 1), reported);
 
-function useOf(mount: Mount, task: Claimant, reported: ReportedData): DataUse | undefined {
+export function dataUseOf(
+  mount: Mount,
+  task: Claimant,
+  reported = UNREPORTED,
+): DataUse | undefined {
   const kind = dataKindOf(mount);
   if (kind === undefined) return undefined;
   const target = cleanPath(mount.target);

@@ -3,7 +3,7 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import type { TaskMounts } from '../wire/gen/mounts.ts';
 import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import type { Mount } from '../wire/gen/types.ts';
-import { boundDirectoryOf, dataKindOf, hostPathOf, isNamedVolume } from './data.ts';
+import { dataKindOf, hostPathOf, isNamedVolume } from './data.ts';
 import { cleanPath, mountsOf } from './docker-socket.ts';
 
 /** The service label that overrides whether a task stays with its bind mounts. */
@@ -30,15 +30,6 @@ export function dataBindsOf(spec: TaskSpec): readonly Mount[] {
     .map((mount) => (isNamedVolume(mount) ? { ...mount, source: hostPathOf(mount) ?? '' } : mount));
 }
 
-/** The writable volumes with `o: bind`. */
-export const boundVolumesOf = (spec: TaskSpec): readonly { source: string; device: string }[] =>
-  mountsOf(spec).flatMap((mount) => {
-    const device = boundDirectoryOf(mount);
-    return mount.readonly || device === undefined
-      ? []
-      : { source: mount.source, device: cleanPath(device) };
-  });
-
 export const writesDataBind = (spec: TaskSpec): boolean =>
   dataBindsOf(spec).some(({ readonly }) => !readonly);
 
@@ -57,18 +48,18 @@ export function isSameContainer({ runtime: a }: TaskSpec, { runtime: b }: TaskSp
 }
 
 /** The lines of a Compose file that give a service's anonymous volume a name. */
-export function protectionText(service: string, target: string): string {
+export function namedVolumeText(service: string, target: string): string {
   // A deploy puts the stack's name in front again.
   const name =
     `${service.replace(/^[^_]+_(?=[a-z0-9])/i, '')}-${target.split('/').at(-1)}`.replaceAll(
       /[^\w.-]/g,
       '-',
     );
-  return (
-    `To keep it, add ${JSON.stringify(`${name}:${target}`)} to the service's volumes and "${name}:" to the ` +
-    'top-level volumes. The new volume starts empty, so copy existing data out first with "skein cp"'
-  );
+  return `add ${JSON.stringify(`${name}:${target}`)} to the service's volumes and "${name}:" to the top-level volumes`;
 }
+
+export const protectionText = (service: string, target: string): string =>
+  `To keep it, ${namedVolumeText(service, target)}. The new volume starts empty, so copy existing data out first with "skein cp"`;
 
 /** What a node has found in a task's container, as in `skein.v1.TaskMounts`. */
 export type MountFacts = Omit<TaskMounts, 'taskId'>;

@@ -1,8 +1,8 @@
 /** Checks a task's bind mounts on the node that it is about to move to. */
 import type Docker from 'dockerode';
+import { hostPathOf } from '../../shared/model/data.ts';
 import { isSocketMount } from '../../shared/model/docker-socket.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
-import { MountType } from '../../shared/wire/gen/types.ts';
 import { call, callOptional } from '../../shared/host/docker/calls.ts';
 import { imageReference } from '../../shared/host/docker/images.ts';
 
@@ -17,7 +17,7 @@ export async function checkBindMounts(docker: Docker, task: Task): Promise<void>
   const { runtime } = task.spec;
   if (runtime?.case !== 'container') return;
   const Mounts = runtime.value.mounts
-    .filter((mount) => mount.type === MountType.BIND && !isSocketMount(mount))
+    .filter((mount) => hostPathOf(mount) === mount.source && !isSocketMount(mount))
     // A template is expanded only for a task that has its node.
     .filter(({ source, bindOptions }) => !bindOptions?.createmountpoint && !source.includes('{{'))
     .map(({ source }, at) => ({ Type: 'bind' as const, Source: source, Target: `/check-${at}` }));

@@ -1,8 +1,9 @@
 /** What changes for the services of a cluster when its managers change kind. */
+import { claimantOfSlot, dataUses } from '../../../shared/model/data.ts';
+import { concurrencyOf, replicasShare } from '../../../shared/model/data-sharing.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { FEATURE_NAMES, FEATURES } from '../../../shared/model/features.ts';
-import { volumeNameOf } from '../../../shared/model/volume-names.ts';
-import { isSticky, localVolumesOf, MODE_LABEL } from '../../../shared/model/volumes.ts';
+import { isLocalVolume, isSticky, MODE_LABEL } from '../../../shared/model/volumes.ts';
 import type { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
@@ -19,24 +20,24 @@ async function listRecords<T>(control: Control, kind: RecordKind<T>): Promise<re
 
 const sorted = (names: readonly string[]): readonly string[] => [...new Set(names)].toSorted();
 
-/** The named volumes that belong to one task of the service each, and have no mode in its spec. */
-function exclusiveVolumes({ id, spec }: Service): readonly string[] {
+/** The named volumes of the service that get a record, and have no mode in its spec. */
+function trackedVolumes(service: Service): readonly string[] {
+  const { spec } = service;
   if (spec.mode?.case !== 'replicated') return [];
-  const { replicas } = spec.mode.value;
-  const owner = { serviceId: id, serviceAnnotations: spec.annotations, slot: 1 };
-  return localVolumesOf(spec.task)
-    .filter(
-      ({ readonly, volumeOptions }) => !readonly && volumeOptions?.labels[MODE_LABEL] === undefined,
+  return dataUses(claimantOfSlot(service, 1)).flatMap((use) => {
+    const { mount, scope, name, writes } = use;
+    if (
+      !writes ||
+      !mount ||
+      !isLocalVolume(mount) ||
+      mount.volumeOptions?.labels[MODE_LABEL] !== undefined
     )
-    .map(({ source }) => ({
-      source,
-      scope: volumeNameOf(source, owner).scope,
-      name: volumeNameOf(source, owner).name,
-    }))
-    .flatMap(({ source, scope, name }) => {
-      if (scope === 'slot') return [source];
-      return scope === 'service' && replicas <= 1n ? [name] : [];
-    });
+      return [];
+    if (scope === 'slot') return mount.source;
+    return scope === 'service' && (concurrencyOf(spec) <= 1 || replicasShare(spec, use))
+      ? name
+      : [];
+  });
 }
 
 /** After a takeover: the volumes whose tasks may start elsewhere without their data. */
@@ -48,7 +49,7 @@ export async function looseVolumeNotes(control: Control): Promise<readonly strin
     ...records.filter(({ mode }) => isSticky(mode)).flatMap(({ name, source }) => [name, source]),
     ...policies.filter(({ mode }) => mode !== VolumeMode.UNSET).map(({ name }) => name),
   ]);
-  const names = sorted(services.flatMap(exclusiveVolumes)).filter((name) => !decided.has(name));
+  const names = sorted(services.flatMap(trackedVolumes)).filter((name) => !decided.has(name));
   if (names.length === 0) return [];
   return [
     `These volumes are in mode loose: ${someOf(names)}. As under Docker, their tasks may start on ` +

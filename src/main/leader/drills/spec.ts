@@ -1,12 +1,11 @@
 /** Derives the run of a drill from a service, without its ways to live data (DRL2). */
-import { claimantOfSlot } from '../../../shared/model/data.ts';
+import { claimantOfSlot, dataKindOf, isVolume } from '../../../shared/model/data.ts';
 import { mountsOf, SOCKET_LABEL } from '../../../shared/model/docker-socket.ts';
 import {
   HOST_ACCESS_CONSTRAINT,
   HOST_LABEL_PREFIX,
   isHostLabel,
 } from '../../../shared/model/host-access.ts';
-import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { EXEC_LABEL } from '../../../shared/model/task-access.ts';
 import { GUARD_OPTION } from '../../../shared/model/volume-guard.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
@@ -16,7 +15,7 @@ import type { DrillScratch } from '../../../shared/wire/gen/backups.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { CreateRunRequest } from '../../../shared/wire/gen/runs.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { Mount, MountType } from '../../../shared/wire/gen/types.ts';
+import { Mount } from '../../../shared/wire/gen/types.ts';
 import { drillDirectory } from '../../volumes/moves/jobs.ts';
 import { runSpecOf } from '../runs/spec.ts';
 
@@ -25,14 +24,16 @@ const FIRST_OOM_VICTIM = 1000;
 
 /** These are usually configuration files. A writable bind mount has live data, on which a check could pass. */
 export const keptBindsOf = ({ spec }: Service): readonly Mount[] =>
-  dataBindsOf(spec.task).filter(({ type, readonly }) => readonly && type === MountType.BIND);
+  mountsOf(spec.task).filter(
+    (mount) => mount.readonly && !isVolume(mount) && dataKindOf(mount) === 'directory',
+  );
 
 function scratchMounts(service: Service, slot: number, scratch: DrillScratch): readonly Mount[] {
   const binds = keptBindsOf(service);
   return mountsOf(service.spec.task).flatMap((mount) => {
     const { type, source, target, readonly, volumeOptions } = mount;
-    if (type !== MountType.VOLUME)
-      return type === MountType.TMPFS || binds.includes(mount) ? mount : [];
+    // Only a tmpfs has no source.
+    if (!isVolume(mount)) return source === '' || binds.includes(mount) ? mount : [];
     const { name } = volumeNameOf(source, claimantOfSlot(service, slot));
     if (!scratch.snapshots.some((each) => each.name === name))
       return Mount.create({ type, target });

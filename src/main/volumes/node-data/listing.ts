@@ -1,15 +1,13 @@
 /** The data that services keep outside named volumes, for the warnings of commands. */
-import { claimantOfSlot, isWithin } from '../../../shared/model/data.ts';
-import { cleanPath, mountsOf } from '../../../shared/model/docker-socket.ts';
+import { claimantOfSlot, dataUses, isWithin } from '../../../shared/model/data.ts';
 import { bindModeOf, protectionText } from '../../../shared/model/node-data.ts';
-import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import type {
   AnonymousVolume,
   BoundDirectory,
   ServiceData,
 } from '../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import { MountType, TaskState } from '../../../shared/wire/gen/types.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
@@ -82,11 +80,8 @@ export function nestedVolumeCause(
 }
 
 function anonymousVolume(service: Service, target: string): AnonymousVolume {
-  const [outer] = mountsOf(service.spec.task)
-    .filter(({ source }) => source !== '')
-    .filter((mount) => isWithin(target, cleanPath(mount.target)))
+  const [outer] = dataUses(claimantOfSlot(service, 1))
+    .filter((use) => use.kind !== 'anonymous' && isWithin(target, use.target))
     .toSorted((a, b) => b.target.length - a.target.length);
-  if (outer === undefined) return { target, inside: '' };
-  const { name } = volumeNameOf(outer.source, claimantOfSlot(service, 1));
-  return { target, inside: outer.type === MountType.BIND ? cleanPath(name) : name };
+  return { target, inside: outer?.name ?? '' };
 }

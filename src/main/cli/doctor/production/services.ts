@@ -2,20 +2,22 @@
 import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import {
-  BIND_LABEL,
-  bindModeOf,
-  boundVolumesOf,
-  dataBindsOf,
-  protectionText,
-} from '../../../../shared/model/node-data.ts';
+  type DataUse,
+  dataText,
+  isNamedVolume,
+  specDataUses,
+} from '../../../../shared/model/data.ts';
+import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data-sharing.ts';
+import { BIND_LABEL, bindModeOf, protectionText } from '../../../../shared/model/node-data.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
 import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { isSticky, localVolumesOf, writesLocalVolume } from '../../../../shared/model/volumes.ts';
+import { isSticky, localVolumesOf } from '../../../../shared/model/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
+import { gatherCommands, shareCommand } from '../../../volumes/split.ts';
 import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
 
@@ -26,6 +28,18 @@ const replicasOf = ({ spec: { mode } }: Service): bigint | undefined =>
   mode?.case === 'replicated' ? mode.value.replicas : undefined;
 const hostsOf = (facts: Facts, service: Service): readonly string[] =>
   facts.hosts.of(facts.runningOf(service).map(({ nodeId }) => nodeId));
+
+/** Through a volume with `o: bind`. */
+const isBoundVolume = ({ kind, mount }: DataUse): boolean =>
+  kind === 'directory' && mount !== undefined && isNamedVolume(mount);
+
+/** The volumes and directories that a service writes to. The cluster lists the directories of a single replica, so its other binds are files. */
+const localWrites = (service: Service, data: ServiceData | undefined): readonly DataUse[] =>
+  specDataUses(service.spec).filter((use) => {
+    if (use.kind !== 'directory') return use.writes && use.kind === 'volume';
+    const isListed = data?.directories.some(({ path }) => path === use.key) === true;
+    return use.writes && (isListed || isBoundVolume(use) || replicasOf(service) !== 1n);
+  });
 
 /** How to get a second host for these services; undefined if they have one. */
 export function secondHostFix(
@@ -55,7 +69,13 @@ function spreadFix(service: Service, data: ServiceData | undefined): Fix {
     return {
       advice: `Find out why its other tasks do not run: ${skeinCommand('service', 'ps', name)}`,
     };
-  if (data !== undefined || writesLocalVolume(service.spec.task))
+  const uses = localWrites(service, data);
+  const shared = uses.find((use) => use.kind === 'directory' && replicasShare(service.spec, use));
+  if (shared !== undefined)
+    return {
+      advice: `All replicas run on the host of ${dataText(shared)}. Move that data to a named volume with a standby copy, or to shared storage`,
+    };
+  if (data !== undefined || uses.length > 0)
     return { advice: 'Run replicas on several hosts only if each can have its own data' };
   if (replicas > 1n) return { commands: [skeinCommand('rebalance', name)] };
   return {
@@ -98,7 +118,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     severity: 'outage',
     hosts,
     text: `service ${name} ${isReplaced ? 'is down until it has started on another host' : 'stays down'}`,
-    ...(boundVolumesOf(spec.task).length > 0
+    ...(localWrites(service, data).some(isBoundVolume)
       ? {
           advice:
             'Keep it on this host until its data is in a volume without driver options, or on shared storage',
@@ -136,7 +156,7 @@ function* ofUntracked(facts: Facts, service: Service): Iterable<Placed> {
       ({ writtenMode }) => writtenMode === VolumeMode.PER_NODE,
     );
     const advice =
-      'Run one replica, or give each replica a new volume with {{.Task.Slot}} in its name. If the data may be ' +
+      'Keep the replicas on one volume with mode follow, or give each replica a new volume with {{.Task.Slot}} in its name. If the data may be ' +
       `lost, declare that: ${skeinCommand('volume', 'update', '--mode', 'per-node', source)}`;
     yield isChosen ? { ...base, severity: 'note' } : { ...base, severity: 'data-loss', advice };
   }
@@ -151,7 +171,7 @@ function* ofOtherData(
   const isChosen = bindModeOf(service.spec) === 'unpinned';
   const advice = isChosen
     ? ''
-    : 'Copy the data into a named volume, or mount it read-only. If it may be lost, declare that: ' +
+    : 'Copy the data into a named volume, or mount it read-only. If it may be lost, and replicas need not share it, declare that: ' +
       skeinCommand('service', 'update', '--label-add', `${BIND_LABEL}=unpinned`, name);
   for (const { path, nodeIds } of data?.directories ?? []) {
     const text = `service ${name} loses the bind mount ${path}, which Skein cannot copy or back up`;
@@ -163,28 +183,18 @@ function* ofOtherData(
       advice,
     };
   }
-  // The cluster knows the kind of a source only for a single replica.
-  for (const { source, readonly, volumeOptions } of replicasOf(service) === 1n
-    ? []
-    : dataBindsOf(service.spec.task)) {
-    if (readonly || volumeOptions || data?.directories.some(({ path }) => path === source))
+  for (const use of localWrites(service, data)) {
+    if (use.kind !== 'directory' || data?.directories.some(({ path }) => path === use.key))
       continue;
-    const text = `service ${name} loses the bind mount ${source}, unless that is on shared storage`;
+    const source = use.mount?.source ?? use.name;
+    const [what, severity] = isBoundVolume(use)
+      ? ([`volume ${source}, a bind mount of ${use.name}`, 'data-loss'] as const)
+      : ([`the bind mount ${source}`, 'risk'] as const);
     yield {
       code: 'bind-mount',
-      severity: isChosen ? 'note' : 'risk',
+      severity: isChosen ? 'note' : severity,
       hosts: hostsOf(facts, service),
-      text,
-      advice,
-    };
-  }
-  for (const { source, device } of boundVolumesOf(service.spec.task)) {
-    if (data?.directories.some(({ path }) => path === device)) continue;
-    yield {
-      code: 'bind-mount',
-      severity: isChosen ? 'note' : 'data-loss',
-      hosts: hostsOf(facts, service),
-      text: `service ${name} loses volume ${source}, a bind mount of ${device}, unless that is on shared storage`,
+      text: `service ${name} loses ${what}, unless that is on shared storage`,
       advice,
     };
   }
@@ -199,6 +209,37 @@ function* ofOtherData(
   }
 }
 
+/** A stack's service whose replicas would share their data if it were created today. */
+function* ofOldDefault(
+  facts: Facts,
+  service: Service,
+  data: ServiceData | undefined,
+): Iterable<Placed> {
+  const { spec } = service;
+  const { name, labels } = spec.annotations;
+  if (stackOf(service) === undefined || replicasOf(service) === undefined || DATA_LABEL in labels)
+    return;
+  const labelled = {
+    ...spec,
+    annotations: { ...spec.annotations, labels: { ...labels, [DATA_LABEL]: SHARED } },
+  };
+  const apart = localWrites(service, data).filter((use) => {
+    const policy = facts.volumes.find((each) => each.name === use.key)?.writtenMode || undefined;
+    return replicasShare(labelled, use, policy) && !replicasShare(spec, use, policy);
+  });
+  if (apart.length === 0) return;
+  const isSplit = hostsOf(facts, service).length > 1;
+  yield {
+    code: 'unshared-data',
+    severity: 'risk',
+    hosts: [],
+    text: `replicas of service ${name} on different hosts ${isSplit ? 'do' : 'would'} not share ${apart.map(dataText).join(', ')}`,
+    advice: isSplit ? 'Bring them to one host. The data on the others is kept, but not merged' : '',
+    commands: gatherCommands(isSplit ? [spec] : [], shareCommand(name)),
+    compose: `deploy: { labels: { ${DATA_LABEL}: ${SHARED} } }`,
+  };
+}
+
 export const ofServices = (facts: Facts): Iterable<Finding> =>
   facts.services.flatMap((service) => {
     const name = nameOf(service);
@@ -207,5 +248,6 @@ export const ofServices = (facts: Facts): Iterable<Finding> =>
       ...ofTasks(facts, service, data),
       ...ofUntracked(facts, service),
       ...ofOtherData(facts, service, data),
+      ...ofOldDefault(facts, service, data),
     ].map((each): Finding => ({ ...each, kind: 'service', name, stack: stackOf(service) ?? '' }));
   });
