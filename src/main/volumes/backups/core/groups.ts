@@ -11,8 +11,13 @@ const hasHooks = ({ backup }: Member): boolean => backup.before.length + backup.
 
 const hooksOf = ({ backup }: Member) => [backup.before, backup.after, backup.service];
 
-const shareTask = (a: Member, b: Member): boolean =>
-  a.record.users.some((user) => b.record.users.some((other) => deepEqual(user, other)));
+/** Replicas that share two volumes may be recorded with a different slot in each. */
+function shareTask({ record: a }: Member, { record: b }: Member): boolean {
+  const isPerSlot = [a, b].some(({ source }) => source.includes('{{'));
+  return a.users.some(({ service, slot }) =>
+    b.users.some((other) => other.service === service && (other.slot === slot || !isPerSlot)),
+  );
+}
 
 /** A capture has one pair of hooks. */
 const areCompatible = (a: Member, b: Member): boolean =>
