@@ -77,6 +77,7 @@ import { LEASE_CALL_MS } from '../../shared/model/volume-failover.ts';
 import { LeaseBoard } from '../volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../volumes/leases/leased-volumes.ts';
 import { Dns } from '../dns/component.ts';
+import { consequencesService } from '../volumes/consequences.ts';
 
 export type ComponentContext = {
   readonly store: ReplicatedStore;
@@ -267,6 +268,11 @@ export class ManagerComponents {
       },
       requireSupport: (feature) => gate.require([{ feature, of: 'managers' }]),
     });
+    const consequences = consequencesService({
+      store,
+      nodes: this.#nodeVolumes,
+      reports: this.#volumeJobs,
+    });
     const clusterId = this.#context.security.identity.organization;
     const logins = consoleService({
       store,
@@ -280,7 +286,7 @@ export class ManagerComponents {
       new StoredLogs({ store, links: this.links, clusterId, nowMs: env.nowMs, hasLostAccess, log }),
       { name: 'control API', services: this.#control() },
       this.usage,
-      { name: 'volumes API', services: [volumes, mountsService(store, env)] },
+      { name: 'volumes API', services: [volumes, consequences, mountsService(store, env)] },
       { name: 'task access', services: [taskAccess({ store, links: this.links, hasLostAccess })] },
       { name: 'tokens', services: [tokensService({ store, nowMs: env.nowMs })] },
       { name: 'registries', services: [registriesService(this.#registries())] },

@@ -68,6 +68,7 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   Tokens: { tcp: 'leader', socket: 'leader' },
   TokenSockets: { tcp: 'here', socket: 'here' },
   Volumes: { tcp: 'leader', socket: 'leader' },
+  Consequences: { tcp: 'leader', socket: 'leader' },
   Mounts: { tcp: 'leader', socket: 'leader' },
   NodeVolumes: { tcp: 'leader', socket: 'leader' },
   VolumeLeases: { tcp: 'leader', socket: 'leader' },
@@ -88,6 +89,7 @@ const READABLE_HERE: ReadonlySet<ServiceName> = new Set([
   'Tokens',
   'Volumes',
   'Mounts',
+  'Consequences',
 ]);
 
 /** The services that refuse a write only from the newest state. */
@@ -98,11 +100,12 @@ const CONFIRMS_WRITES: ReadonlySet<ServiceName> = new Set([
   'Volumes',
 ]);
 
-/** Reads that need more than the store: which managers are reachable, and the sizes of volumes. */
+/** Reads that need more than the store: which managers are reachable, and what nodes report about volumes. */
 const READ_AT_LEADER: ReadonlySet<string> = new Set([
   SERVICES.Control.GetNode.path,
   SERVICES.Control.ListNodes.path,
   SERVICES.Volumes.ListNamedVolumes.path,
+  SERVICES.Consequences.ListConsequences.path,
 ]);
 
 /**

@@ -15,7 +15,7 @@ import { TokenPools } from './pools.ts';
 import { CLI_RULES } from './cli-rules.ts';
 import { DEPLOYER_RULES } from './deployer/rules.ts';
 import { HIDDEN, HIDDEN_FROM_DEPLOYERS, redactorOf } from './redact.ts';
-import { STACK_RULES, type StackRule, StackScope } from './stack-scope.ts';
+import { ALL_TOKEN_RULES, STACK_RULES, type StackRule, StackScope } from './stack-scope.ts';
 import { isBearer, tokenNamed, tokenOf } from './stored.ts';
 
 export const CALLS_PER_TOKEN_MAX = 256;
@@ -58,7 +58,7 @@ function stackRuleOf(
   credential: Credential,
   path: string,
 ): StackRule | undefined {
-  if (stack === '') return undefined;
+  if (stack === '') return ALL_TOKEN_RULES.get(path);
   const isDeployer = role === 'deployer';
   return (
     (isDeployer ? DEPLOYER_RULES.get(path) : undefined) ??

@@ -9,6 +9,7 @@ import type { ApiToken } from '../../shared/wire/gen/tokens.ts';
 import type { Codec } from '../../shared/wire/runtime.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
+import { grants } from '../../shared/model/tokens.ts';
 
 type Owned = Parameters<typeof stackOf>[0];
 
@@ -108,7 +109,25 @@ const {
   Usage,
 } = SERVICES;
 
+/** These also apply to a token without a stack. */
+export const ALL_TOKEN_RULES: ReadonlyMap<string, StackRule> = new Map([
+  rule(SERVICES.Consequences.ListConsequences, {
+    request: (change, scope) => {
+      // A comparison with the stored spec would confirm a guess of its hidden variables.
+      if (change.specs.length > 0 && !grants(scope.token, 'deployer'))
+        throw new RpcError(
+          Code.PERMISSION_DENIED,
+          'checking a spec needs the role deployer or admin',
+        );
+      if (scope.stack === '') return change;
+      if (change.drain !== undefined) throw scope.refusal('nodes belong to no stack');
+      return { ...change, stack: scope.only(change.stack) };
+    },
+  }),
+]);
+
 export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
+  ...ALL_TOKEN_RULES,
   rule(Tokens.Identify, {}),
   rule(CA.GetRootCACertificate, {}),
   rule(Control.GetService, {

@@ -20,6 +20,8 @@ export type Cluster = {
   readonly certificates: ServiceClient<'Certificates'>;
   /** The companions of Docker Engine nodes. Older managers answer Unimplemented. */
   readonly companions: ServiceClient<'Companions'>;
+  /** What a change would do to data; `checkChange` uses it. Older managers answer Unimplemented. */
+  readonly consequences: ServiceClient<'Consequences'>;
   /** Logins to the web console. */
   readonly logins: ServiceClient<'Console'>;
   /** Services and tasks in pages, filtered by the manager. Older managers answer Unimplemented. */

@@ -79,6 +79,7 @@ export const clusterOverLane = (calls: Calls): Cluster => ({
   storedLogs: client(calls, 'StoredLogs'),
   tokens: client(calls, 'Tokens'),
   usage: client(calls, 'Usage'),
+  consequences: client(calls, 'Consequences'),
   mounts: client(calls, 'Mounts'),
   volumes: client(calls, 'Volumes'),
   watch: client(calls, 'Watch'),

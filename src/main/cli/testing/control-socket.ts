@@ -31,6 +31,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { releasesService } from '../../releases/component.ts';
 import { hasImage } from '../../images/stored.ts';
+import { consequencesService } from '../../volumes/consequences.ts';
 
 export type ControlSocket = AsyncDisposable & {
   readonly path: string;
@@ -76,7 +77,8 @@ function volumeServices(store: Store): readonly Implementation[] {
     reports: NO_REPORTS,
     requireSupport: () => Promise.resolve(),
   });
-  return [volumes, nodes.implementation, mountsService(store, realEnv)];
+  const consequences = consequencesService({ store, nodes, reports: NO_REPORTS });
+  return [volumes, consequences, nodes.implementation, mountsService(store, realEnv)];
 }
 
 export async function openControlSocket(

@@ -209,6 +209,7 @@ import {
   RemoveCompanionRequest,
   RemoveCompanionResponse,
 } from './companions.ts';
+import { ListConsequencesResponse, PlannedChange } from './consequences.ts';
 import {
   CreateLoginCodeRequest,
   CreateLoginCodeResponse,
@@ -1428,6 +1429,17 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'admin',
+    },
+  },
+  Consequences: {
+    ListConsequences: {
+      path: '/skein.v1.Consequences/ListConsequences',
+      request: PlannedChange,
+      response: ListConsequencesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'operator',
     },
   },
   Console: {

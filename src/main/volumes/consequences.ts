@@ -1,0 +1,79 @@
+/** The `Consequences` service: what a change would do to data, from the leader's records (CHG1, CHG5). */
+import { consequences } from '../../shared/client/consequences/compare.ts';
+import type { Facts } from '../../shared/client/consequences/facts.ts';
+import { claimantOfSlot } from '../../shared/model/data.ts';
+import { mountsOf } from '../../shared/model/docker-socket.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
+import type { PlannedChange } from '../../shared/wire/gen/consequences.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
+import { implement, type Implementation } from '../rpc/service.ts';
+import type { View } from '../store/view.ts';
+import { listVolumes } from './listing.ts';
+import { reportedDataOf } from './locate.ts';
+import { listServiceData } from './node-data/listing.ts';
+import type { VolumesContext } from './service.ts';
+import { placeOf } from './stored.ts';
+
+type Context = Pick<VolumesContext, 'store' | 'nodes' | 'reports'>;
+
+const ENTRIES_MAX = 1000;
+
+function requireBounded({ specs, actions, deploy }: PlannedChange): void {
+  const mounts = specs.flatMap(({ task }) => mountsOf(task));
+  const lists = [specs, actions, mounts, deploy?.kept ?? [], deploy?.modes ?? []];
+  if (lists.every(({ length }) => length <= ENTRIES_MAX)) return;
+  throw new RpcError(
+    Code.RESOURCE_EXHAUSTED,
+    `cannot check the change: it has more than ${ENTRIES_MAX} services, mounts or modes`,
+  );
+}
+
+function lazy<T>(read: () => T): () => T {
+  let value: T | undefined;
+  return () => (value ??= read());
+}
+
+/** @param stack if set, nothing of another stack is among the facts, and so in no result */
+function factsOf(view: View, { reports }: Context, stack: string): Facts {
+  const services = [...view.services.all()].filter(
+    (each) => stack === '' || stackOf(each) === stack,
+  );
+  const names = lazy(() => new Set(services.map(({ spec }) => spec.annotations.name)));
+  const nodes = lazy(() => [...view.nodes.all()]);
+  return {
+    services,
+    nodes,
+    volumes: lazy(() =>
+      listVolumes(view, () => undefined).filter(
+        ({ record, usedBy }) =>
+          stack === '' || record?.stack === stack || usedBy.some((name) => names().has(name)),
+      ),
+    ),
+    binds: lazy(() => listServiceData(view).filter(({ service }) => names().has(service))),
+    abilities: () =>
+      nodes().flatMap((node) => {
+        const abilities = reports.abilitiesOf(node.id);
+        return abilities === undefined ? [] : { ...placeOf(node), abilities };
+      }),
+    reported: (service) => reportedDataOf(view, claimantOfSlot(service, 1)),
+    nodeIdsOf: ({ id }) => {
+      const placed = view.tasks
+        .byService(id)
+        .filter(({ nodeId, state }) => nodeId !== '' && state <= TaskState.RUNNING);
+      return [...new Set(placed.map(({ nodeId }) => nodeId))];
+    },
+    movesVolumes: true,
+    groupsData: true,
+  };
+}
+
+export const consequencesService = (context: Context): Implementation =>
+  implement('Consequences', {
+    ListConsequences: (change) => {
+      requireBounded(change);
+      return context.store.view((view) => ({
+        consequences: consequences(factsOf(view, context, change.stack), change),
+      }));
+    },
+  });

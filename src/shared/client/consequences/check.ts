@@ -1,0 +1,92 @@
+/** Asks the leader what a change would do to data, or compares in the client if the leader cannot (CHG1). */
+import { specDataUses } from '../../model/data.ts';
+import { BRIEF } from '../../rpc/brief.ts';
+import { Code, hasCode, unless } from '../../rpc/errors.ts';
+import { type Consequence, PlannedChange } from '../../wire/gen/consequences.ts';
+import { TaskState } from '../../wire/gen/types.ts';
+import type { Init } from '../../wire/runtime.ts';
+import type { Cluster } from '../cluster.ts';
+import { managerFeatures } from '../features.ts';
+import { consequences } from './compare.ts';
+import type { Facts } from './facts.ts';
+
+/** A note is a hint, about something that may be intended. Texts can contain names from users, so escape them. */
+export type Warning = string | { readonly note: string };
+
+export const warningText = (warning: Warning): string =>
+  typeof warning === 'string' ? warning : warning.note;
+
+export const warningsAmong = (found: readonly Consequence[]): readonly Warning[] =>
+  found
+    .filter(({ severity }) => severity !== 'refusal' && severity !== 'failure')
+    .map(({ severity, text }) => (severity === 'note' ? { note: text } : text));
+
+export const textsOf = (
+  found: readonly Consequence[],
+  wanted: 'refusal' | 'failure',
+): readonly string[] => found.flatMap(({ severity, text }) => (severity === wanted ? text : []));
+
+/** An older manager denies a token every call that it does not know. */
+const ifOffered = <T>(call: Promise<T>): Promise<T | undefined> =>
+  unless(Code.PERMISSION_DENIED, unless(Code.UNIMPLEMENTED, call));
+
+async function readFacts(
+  cluster: Cluster,
+  { drain }: PlannedChange,
+  groupsData: boolean,
+): Promise<Facts> {
+  const { control } = cluster;
+  const [{ services }, members, listed, data, managers = []] = await Promise.all([
+    control.ListServices({}),
+    ifOffered(control.ListNodes({})),
+    ifOffered(cluster.volumes.ListNamedVolumes({ withAbilities: true })),
+    ifOffered(cluster.mounts.ListServiceData({})),
+    drain && ifOffered(managerFeatures(cluster)),
+  ]);
+  const anonymous = new Map(data?.services.map((each) => [each.service, each.anonymousVolumes]));
+  const serviceIds = services.flatMap(({ id, spec }) =>
+    anonymous.has(spec.annotations.name) || specDataUses(spec).length > 0 ? id : [],
+  );
+  const tasks =
+    serviceIds.length === 0
+      ? []
+      : (await control.ListTasks({ filters: { serviceIds } }, { metadata: BRIEF })).tasks;
+  const placed = Map.groupBy(
+    tasks.filter(({ nodeId, status }) => nodeId !== '' && status.state <= TaskState.RUNNING),
+    ({ serviceId }) => serviceId,
+  );
+  return {
+    services,
+    nodes: () => members?.nodes ?? [],
+    volumes: () => listed?.volumes ?? [],
+    binds: () => data?.services,
+    abilities: () => listed?.nodes ?? [],
+    reported: ({ spec }) => ({
+      imageVolumes: anonymous.get(spec.annotations.name)?.map(({ target }) => target) ?? [],
+      portablePaths: [],
+    }),
+    nodeIdsOf: ({ id }) => [...new Set(placed.get(id)?.map(({ nodeId }) => nodeId))],
+    movesVolumes: managers.every(
+      ({ engine, features }) =>
+        engine || features.length === 0 || features.includes('volume-moves'),
+    ),
+    groupsData,
+  };
+}
+
+/** What a change would do to the data of services. Changes nothing. */
+export async function checkChange(
+  cluster: Cluster,
+  planned: Init<PlannedChange>,
+): Promise<readonly Consequence[]> {
+  const change = PlannedChange.create(planned);
+  let isCurrent = false;
+  try {
+    const answer = await ifOffered(cluster.consequences.ListConsequences(change));
+    if (answer !== undefined) return answer.consequences;
+  } catch (error) {
+    if (!hasCode(error, Code.RESOURCE_EXHAUSTED)) throw error;
+    isCurrent = true;
+  }
+  return consequences(await readFacts(cluster, change, isCurrent), change);
+}

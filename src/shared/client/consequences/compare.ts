@@ -1,0 +1,110 @@
+/** Compares the data of services before and after a change. Pure: the leader runs it, or else the client (CHG1). */
+import { isRun } from '../../model/runs.ts';
+import { isSticky } from '../../model/volumes.ts';
+import {
+  specAfterRestart,
+  specAfterScale,
+  specAfterStart,
+  specAfterStop,
+} from '../../rpc/operator-changes.ts';
+import { invalidArgument } from '../../rpc/refusals.ts';
+import type { PlannedAction, PlannedChange } from '../../wire/gen/consequences.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { discarded, lostVolumes, NOT_MOVED } from './discarded.ts';
+import { drained } from './drain.ts';
+import { boundServices, type Facts, type Finding, type Version, versionOf } from './facts.ts';
+import { leftBehind } from './left-behind.ts';
+import { replaced } from './replaced.ts';
+import { alsoWrittenBy, otherWriters, overlappingTasks, repositoryOf } from './second-writer.ts';
+import type { Update } from './update.ts';
+
+/** @throws RpcError if the action itself would be refused */
+function specAfter(
+  { spec, previousSpec }: Service,
+  { verb, replicas }: PlannedAction,
+): ServiceSpec {
+  if (verb === 'scale') return specAfterScale(spec, replicas);
+  if (verb === 'restart') return specAfterRestart(spec);
+  if (verb === 'stop') return specAfterStop(spec);
+  if (verb === 'start') return specAfterStart(spec);
+  if (verb === 'rollback') return previousSpec ?? spec;
+  throw invalidArgument('the verb must be scale, restart, stop, start, rollback, remove or move');
+}
+
+/** The services that use the volume, or another one that moves with it. */
+function movingWith(facts: Facts, volumeId: string): ReadonlySet<string> {
+  const volumes = volumeId === '' ? [] : facts.volumes().filter(({ mode }) => isSticky(mode));
+  const names = new Set(volumes.filter(({ id }) => id === volumeId).flatMap(boundServices));
+  const groups = volumes.map(boundServices);
+  for (const name of names)
+    for (const other of groups.filter((group) => group.includes(name)).flat()) names.add(other);
+  return names;
+}
+
+/** A new service that replaces a removed one with the same image may have lost its data in the same edit. */
+function predecessorOf(created: Version, removed: readonly Version[]): Version | undefined {
+  if (created.uses.length === 0) return undefined;
+  const candidates = removed.filter(
+    (old) => old.uses.length > 0 && repositoryOf(old) === repositoryOf(created),
+  );
+  return candidates.find((old) => alsoWrittenBy(old, created.uses).length > 0) ?? candidates[0];
+}
+
+function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
+  const byName = new Map(facts.services.map((each) => [each.spec.annotations.name, each]));
+  const current = (service: Service): Version => versionOf(service.spec, service, facts);
+  const updates = new Map<string, Update>();
+  const add = (spec: ServiceSpec, isRollback = false): void => {
+    const stored = byName.get(spec.annotations.name);
+    const after = versionOf(spec, stored, facts);
+    updates.set(after.name, {
+      facts,
+      deploy: change.deploy,
+      stored,
+      before: stored && current(stored),
+      after,
+      isRollback,
+    });
+  };
+  for (const spec of change.specs) add(spec);
+  const moves = Array.from(movingWith(facts, change.movedVolumeId), (service) => ({
+    service,
+    verb: 'move',
+    replicas: 0,
+  }));
+  const actions = new Map([...moves, ...change.actions].map((action) => [action.service, action]));
+  const removed: Version[] = [];
+  for (const [name, service] of byName) {
+    const action = actions.get(service.id) ?? actions.get(name);
+    if (action?.verb === 'move') yield* lostVolumes(facts, service, NOT_MOVED);
+    else if (action?.verb === 'remove') {
+      removed.push(current(service));
+      yield* lostVolumes(facts, service, 'Removing the service deletes that data');
+    } else if (action !== undefined) add(specAfter(service, action), action.verb === 'rollback');
+  }
+  const touched = new Set([...updates.keys(), ...removed.map(({ name }) => name)]);
+  let others: readonly Version[] | undefined;
+  const untouched = (): readonly Version[] =>
+    (others ??= facts.services
+      .map(current)
+      .filter(({ name, uses }) => uses.length > 0 && !touched.has(name)));
+  for (const update of updates.values()) {
+    const { after, before = predecessorOf(after, removed) } = update;
+    if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
+    yield* discarded(update);
+    if (before !== undefined) yield* replaced(before, after);
+    yield* leftBehind(update);
+    yield* overlappingTasks(update);
+    yield* otherWriters(update, untouched);
+  }
+}
+
+export function consequences(all: Facts, change: PlannedChange): readonly Finding[] {
+  const facts = { ...all, services: all.services.filter(({ spec }) => !isRun(spec.annotations)) };
+  const found = [
+    ...ofServices(facts, change),
+    ...(change.drain ? drained(facts, change.drain) : []),
+  ];
+  return [...new Map(found.map((finding) => [finding.text, finding])).values()];
+}

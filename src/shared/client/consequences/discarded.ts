@@ -1,0 +1,67 @@
+/** Data in anonymous volumes, which goes with its container (ANON4). */
+import { isJob } from '../../model/checks/service-checks.ts';
+import { type DataUse, isWithin } from '../../model/data.ts';
+import { replacesRunningTasks } from '../../model/dirty.ts';
+import { isSameContainer, namedVolumeText, protectionText } from '../../model/node-data.ts';
+import type { AnonymousVolume } from '../../wire/gen/mounts.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
+import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
+import { displacesTask, introduced, type Update } from './update.ts';
+
+export const NOT_MOVED = 'A task that moves to another node starts without that data';
+export const AT_RISK =
+  'That data is not backed up, and is lost when the service is updated, stopped or removed, or starts on another node, as during a reboot';
+
+function whereKept(service: string, { target, inside }: AnonymousVolume): string {
+  const outer = inside.startsWith('/') ? `the bind mount ${inside}` : `volume ${inside}`;
+  return `service ${service} keeps ${target} in an anonymous volume${inside === '' ? '' : `, not in ${outer}`}`;
+}
+
+/** For data that can still be saved. */
+export const anonymousText = (service: string, volume: AnonymousVolume, effect: string): string =>
+  `${whereKept(service, volume)}. ${effect}. ${protectionText(service, volume.target)}`;
+
+function findingOf({ name, uses }: Version, { target }: DataUse, effect: string): Finding {
+  const [outer] = uses
+    .filter((use) => use.kind !== 'anonymous' && isWithin(target, use.target))
+    .toSorted((a, b) => b.target.length - a.target.length);
+  const where = whereKept(name, { target, inside: outer?.name ?? '' });
+  return warning(
+    'discarded',
+    name,
+    target,
+    `${where}. ${effect}. To keep such data, ${namedVolumeText(name, target)}`,
+  );
+}
+
+/** For a change that ends containers of the service. A job's volumes last for one run by design. */
+export function lostVolumes(facts: Facts, service: Service, effect: string): Finding[] {
+  const version = versionOf(service.spec, service, facts);
+  const uses = version.uses.filter(({ kind, writes }) => kind === 'anonymous' && writes);
+  if (uses.length === 0 || isJob(service.spec) || facts.nodeIdsOf(service).length === 0) return [];
+  return uses.map((use) => findingOf(version, use, effect));
+}
+
+function effectOf(update: Update, from: Version['spec']): string | undefined {
+  const to = update.after.spec;
+  const overlaps =
+    (update.isRollback ? to.rollback : to.update)?.order === UpdateConfigUpdateOrder.START_FIRST;
+  if (
+    taskCount(to) === 0 ||
+    !isSameContainer(from.task, to.task) ||
+    (overlaps && replacesRunningTasks(from, to))
+  )
+    return 'This change discards that data';
+  if (taskCount(to) < taskCount(from))
+    return 'This change discards the data of the replicas that it removes';
+  return displacesTask(update) ? NOT_MOVED : undefined;
+}
+
+export function* discarded(update: Update): Iterable<Finding> {
+  const { facts, stored, after } = update;
+  const effect = stored && taskCount(stored.spec) > 0 ? effectOf(update, stored.spec) : undefined;
+  if (stored !== undefined && effect !== undefined) yield* lostVolumes(facts, stored, effect);
+  for (const use of introduced(update, (spec, { kind }) => kind === 'anonymous' && !isJob(spec)))
+    if (use.mount !== undefined) yield findingOf(after, use, AT_RISK);
+}

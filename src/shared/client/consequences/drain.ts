@@ -1,0 +1,144 @@
+/** What a drain does to the data on its node (VAPI18, BIND7). */
+import { dataText } from '../../model/data.ts';
+import { isSticky, modeName } from '../../model/volumes.ts';
+import type { PlannedDrain } from '../../wire/gen/consequences.ts';
+import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
+import { VolumeMode } from '../../wire/gen/volume_records.ts';
+import type { NamedVolume } from '../../wire/gen/volumes.ts';
+import { skeinCommand } from '../diagnosis.ts';
+import { lostVolumes, NOT_MOVED } from './discarded.ts';
+import {
+  boundServices,
+  type Facts,
+  type Finding,
+  homeOf,
+  isLooseByDefault,
+  isOnNode,
+  taskCount,
+  versionOf,
+  warning,
+} from './facts.ts';
+import { followCommand } from './left-behind.ts';
+
+const WITHOUT_DATA = 'moves to another node without its data';
+
+const left = (
+  severity: Finding['severity'],
+  service: string,
+  data: string,
+  text: string,
+): Finding => ({ ...warning('left-behind', service, data, text), severity });
+
+/** Nodes can share a Docker Engine, and with it their data. */
+const isOnlyHere = (facts: Facts, { nodeId }: PlannedDrain, nodeIds: readonly string[]): boolean =>
+  nodeIds.includes(nodeId) &&
+  !facts
+    .nodes()
+    .some(
+      ({ id, spec }) =>
+        id !== nodeId && nodeIds.includes(id) && spec.availability === NodeSpecAvailability.ACTIVE,
+    );
+
+function* ofVolume(volume: NamedVolume, moves: boolean): Iterable<Finding> {
+  const { name, hostname, mode, nodeIds } = volume;
+  const waits = `stops and waits until node ${hostname} is active again`;
+  const services = boundServices(volume);
+  for (const service of services) {
+    yield moves && mode === VolumeMode.FOLLOW
+      ? left(
+          'note',
+          service,
+          name,
+          `service ${service} moves to another node with volume ${name}. If the volume cannot move, the service ${waits}`,
+        )
+      : left(
+          'warning',
+          service,
+          name,
+          `service ${service} ${isSticky(mode) ? waits : WITHOUT_DATA}: volume ${name} is on this node (mode ${modeName(mode)})`,
+        );
+  }
+  const [first] = services;
+  if (first === undefined || nodeIds.length > 1 || !isLooseByDefault(volume)) return;
+  const text =
+    `service ${first} would start on another node without the data of volume ${name}. ` +
+    `Run "${followCommand(name)}" first, or "--mode loose" to accept that`;
+  yield left('refusal', first, name, text);
+}
+
+/** During an upgrade, a drain would stop the tasks and then fail to move their volumes. */
+function* unverified(facts: Facts, nodeId: string): Iterable<Finding> {
+  const volume = facts
+    .volumes()
+    .find(
+      ({ mode, nodeIds, usedBy }) =>
+        mode === VolumeMode.FOLLOW && nodeIds.includes(nodeId) && usedBy.length > 0,
+    );
+  const nodes = facts.abilities();
+  const older = nodes.filter(({ abilities }) => !abilities.verifiesCopies);
+  const others = nodes.filter((node) => node.nodeId !== nodeId);
+  const own = older.filter((node) => node.nodeId === nodeId);
+  const [cause] = own.length === 0 && others.every((node) => older.includes(node)) ? others : own;
+  // An older leader does not say which node is which.
+  if (volume === undefined || cause === undefined || cause.nodeId === '') return;
+  const text =
+    `volume ${volume.name} cannot move, because node ${cause.hostname} runs an older version of Skein. ` +
+    'Upgrade it first, which needs no drain, or add --leave-volumes';
+  yield left('refusal', volume.usedBy[0] ?? '', volume.name, text);
+}
+
+function* ofDirectories(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
+  for (const { service, stays, directories } of facts.binds() ?? []) {
+    const here = directories.filter(({ nodeIds }) => isOnlyHere(facts, drain, nodeIds));
+    for (const { path, hostname } of here) {
+      const effect = stays ? `cannot run until node ${hostname} is active again` : WITHOUT_DATA;
+      yield left(
+        'warning',
+        service,
+        path,
+        `service ${service} ${effect}: the bind mount ${path} stays behind`,
+      );
+    }
+    if (here[0] === undefined || !stays || drain.leaveVolumes) continue;
+    const spec = facts.services.find((each) => each.spec.annotations.name === service)?.spec;
+    if (spec?.mode?.case !== 'replicated' || taskCount(spec) === 0) continue;
+    const { path, hostname } = here[0];
+    const text =
+      `cannot move service ${service}: the bind mount ${path} is on node ${hostname}, so its task ` +
+      `waits. Copy the directory to another node and run "${skeinCommand('volume', 'adopt', path)} NODE", ` +
+      `or run "${skeinCommand('node', 'update', '--availability', 'active', hostname)}". ` +
+      'For a reboot, drain with --leave-volumes';
+    yield left('failure', service, path, text);
+  }
+}
+
+/** Anonymous volumes, and the data of replicas that have their own on each node. */
+function* unrecorded(facts: Facts, nodeId: string): Iterable<Finding> {
+  for (const service of facts.services) {
+    const version = versionOf(service.spec, service, facts);
+    const { name, spec, uses } = version;
+    if (uses.length === 0 || !facts.nodeIdsOf(service).includes(nodeId)) continue;
+    yield* lostVolumes(facts, service, NOT_MOVED);
+    if (spec.mode?.case !== 'replicated') continue;
+    for (const use of uses.filter((each) => each.writes && isOnNode(each))) {
+      const home = homeOf(facts, version, use);
+      if (home !== undefined && (use.scope === 'slot' || home.nodeIds.includes(nodeId))) continue;
+      yield left(
+        'warning',
+        name,
+        use.name,
+        `a task of service ${name} leaves this node without its data: ${dataText(use)} stays behind`,
+      );
+    }
+  }
+}
+
+export function* drained(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
+  const { nodeId, leaveVolumes } = drain;
+  for (const volume of facts.volumes())
+    if (isOnlyHere(facts, drain, volume.nodeIds))
+      yield* ofVolume(volume, facts.movesVolumes && !leaveVolumes);
+  if (!leaveVolumes) yield* unverified(facts, nodeId);
+  yield* ofDirectories(facts, drain);
+  yield* unrecorded(facts, nodeId);
+}

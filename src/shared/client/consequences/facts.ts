@@ -1,0 +1,133 @@
+/** What the comparison of a change knows about the cluster, and the form of its results. */
+import { constraintTest } from '../../model/constraints.ts';
+import { concurrencyOf } from '../../model/data-sharing.ts';
+import {
+  claimantOfSlot,
+  type DataUse,
+  dataUses,
+  isWithin,
+  type ReportedData,
+} from '../../model/data.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { isSticky } from '../../model/volumes.ts';
+import type { Consequence } from '../../wire/gen/consequences.ts';
+import type { ServiceData } from '../../wire/gen/mounts.ts';
+import type { Node, Service } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { VolumeMode } from '../../wire/gen/volume_records.ts';
+import type { NamedVolume, NodeVolumeAbilities } from '../../wire/gen/volumes.ts';
+
+/** The functions let a manager skip the lists for services without data. */
+export type Facts = {
+  readonly services: readonly Service[];
+  readonly nodes: () => readonly Node[];
+  readonly volumes: () => readonly NamedVolume[];
+  /** Undefined if the leader does not track bind mounts. */
+  readonly binds: () => readonly ServiceData[] | undefined;
+  readonly abilities: () => readonly NodeVolumeAbilities[];
+  readonly reported: (service: Service) => ReportedData | undefined;
+  /** The nodes on which the service has a task that has not ended. */
+  readonly nodeIdsOf: (service: Service) => readonly string[];
+  readonly movesVolumes: boolean;
+  /** Whether the leader honors `com.skein.data=shared`. */
+  readonly groupsData: boolean;
+};
+
+/** For a comparison of specs alone. */
+export const specFacts = (services: readonly Service[]): Facts => ({
+  services,
+  nodes: () => [],
+  volumes: () => [],
+  binds: () => [],
+  abilities: () => [],
+  reported: () => undefined,
+  nodeIdsOf: () => [],
+  movesVolumes: false,
+  groupsData: true,
+});
+
+export type Finding = Consequence & {
+  readonly code: 'discarded' | 'left-behind' | 'replaced' | 'second-writer';
+  readonly severity: 'note' | 'warning' | 'refusal' | 'failure';
+};
+
+export const warning = (
+  code: Finding['code'],
+  service: string,
+  data: string,
+  text: string,
+): Finding => ({ code, severity: 'warning', service, data, text });
+
+/** A service on one side of a change. */
+export type Version = {
+  readonly name: string;
+  readonly spec: ServiceSpec;
+  readonly uses: readonly DataUse[];
+};
+
+export function versionOf(spec: ServiceSpec, stored?: Service, facts?: Facts): Version {
+  const { name } = spec.annotations;
+  const claimant = claimantOfSlot({ id: stored?.id ?? name, spec }, 1);
+  const uses = dataUses(claimant, stored && facts?.reported(stored));
+  return { name, spec, uses: uses.filter(({ scope }) => scope !== 'task') };
+}
+
+export const taskCount = (spec: ServiceSpec): number => (isStopped(spec) ? 0 : concurrencyOf(spec));
+
+export const isOnNode = ({ kind }: DataUse): boolean => kind === 'volume' || kind === 'directory';
+
+export const newAmong = (uses: readonly DataUse[], old: readonly DataUse[] = []): DataUse[] =>
+  uses.filter((use) => !old.some(({ key }) => key === use.key));
+
+/** Services that are bound to the volume, which excludes a global service that merely mounts its name. */
+export const boundServices = ({ record, usedBy }: NamedVolume): readonly string[] =>
+  usedBy.filter((name) => record?.users.some(({ service }) => service === name));
+
+/** Volumes are loose by default after an upgrade or a takeover, so the user may not know that they are. */
+export const isLooseByDefault = ({ mode, writtenMode }: NamedVolume): boolean =>
+  mode === VolumeMode.LOOSE && writtenMode !== VolumeMode.LOOSE;
+
+/** Whether the spec's constraints rule out each of these nodes. */
+export function excludes(facts: Facts, { task }: ServiceSpec, nodeIds: readonly string[]): boolean {
+  const nodes = facts.nodes().filter(({ id }) => nodeIds.includes(id));
+  return nodes.length > 0 && !nodes.some(constraintTest(task.placement?.constraints ?? []));
+}
+
+export type Home = {
+  readonly hostname: string;
+  readonly nodeIds: readonly string[];
+  /** Whether a task waits for that node instead of starting elsewhere without the data. */
+  readonly stays: boolean;
+  readonly volume?: NamedVolume;
+};
+
+/** The recorded node of the data that a service has, or would get. The service need not exist yet. */
+export function homeOf(facts: Facts, { name, spec }: Version, use: DataUse): Home | undefined {
+  if (!isOnNode(use)) return undefined;
+  const homes =
+    use.kind === 'volume'
+      ? facts.volumes().flatMap((volume) => {
+          if (volume.name !== use.key || volume.record?.home === undefined) return [];
+          const { hostname, nodeIds, mode } = volume;
+          return {
+            hostname,
+            nodeIds,
+            volume,
+            stays: isSticky(mode),
+            isOwn: boundServices(volume).includes(name),
+          };
+        })
+      : (facts.binds() ?? []).flatMap(({ service, stays, directories }) =>
+          directories
+            .filter(({ path }) => isWithin(use.key, path))
+            .map(({ hostname, nodeIds }) => ({
+              hostname,
+              nodeIds,
+              stays,
+              isOwn: service === name,
+            })),
+        );
+  return (
+    homes.find(({ isOwn }) => isOwn) ?? homes.find(({ nodeIds }) => !excludes(facts, spec, nodeIds))
+  );
+}

@@ -1,0 +1,178 @@
+/** Data that stays on a node while a changed service runs, or may run, without it. */
+import {
+  DATA_LABEL,
+  keepsReplicasApart,
+  replicasShare,
+  SHARED,
+  sharesData,
+} from '../../model/data-sharing.ts';
+import { dataText, type DataUse, isSameData } from '../../model/data.ts';
+import { bindModeOf } from '../../model/node-data.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { VolumeMode } from '../../wire/gen/volume_records.ts';
+import { skeinCommand } from '../diagnosis.ts';
+import {
+  type Finding,
+  type Home,
+  homeOf,
+  isLooseByDefault,
+  isOnNode,
+  newAmong,
+  taskCount,
+  warning,
+} from './facts.ts';
+import { chosenMode, displacesTask, introduced, type Update } from './update.ts';
+
+const left = ({ after }: Update, use: DataUse, text: string): Finding =>
+  warning('left-behind', after.name, use.name, text);
+
+const replicasOf = (spec: ServiceSpec): number =>
+  spec.mode?.case === 'replicated' ? taskCount(spec) : 0;
+
+const inOrder = (...commands: readonly string[]): string =>
+  commands.map((each) => `"${each}"`).join(', then ');
+
+export const followCommand = (volume: string): string =>
+  skeinCommand('volume', 'update', '--mode', 'follow', volume);
+
+export const looseText = (volume: string): string =>
+  `volume ${volume} has mode loose, so its task may start on another node without the data. ` +
+  `To keep the task with its data: ${followCommand(volume)}`;
+
+function* unmounted(update: Update): Iterable<Finding> {
+  const { before, after } = update;
+  for (const old of before?.uses ?? []) {
+    if (!old.writes || old.kind === 'anonymous') continue;
+    if (after.uses.some((use) => use.target === old.target || isSameData(use, old))) continue;
+    yield left(
+      update,
+      old,
+      `service ${after.name} no longer mounts ${dataText(old)} at ${old.target}, and runs without that data`,
+    );
+  }
+}
+
+/** The leader refuses to join copies that tasks write to, so each fix first returns to the replica that has the data. */
+function splitFix(
+  { facts, before, after: { name, spec } }: Update,
+  home: Home | undefined,
+): string {
+  if (keepsReplicasApart(spec))
+    return 'remove the placement setting or host port that keeps them apart';
+  const scale = (count: number): string => skeinCommand('service', 'scale', `${name}=${count}`);
+  if (before === undefined || home?.stays !== true || !(home.volume ?? facts.groupsData))
+    return 'constrain the service to the node that has the data';
+  const share = home.volume
+    ? followCommand(home.volume.name)
+    : skeinCommand('service', 'update', '--label-add', `${DATA_LABEL}=${SHARED}`, name);
+  return `run ${inOrder(scale(1), share, scale(replicasOf(spec)))}`;
+}
+
+const ON_ONE_NODE = /^\s*node\.(?:id|hostname)\s*==/;
+
+function* split(update: Update): Iterable<Finding> {
+  const { facts, before, after } = update;
+  const isSplit = (spec: ServiceSpec, use: DataUse, mode: VolumeMode | undefined): boolean => {
+    const isChosen = use.kind === 'volume' ? mode !== undefined : bindModeOf(spec) === 'unpinned';
+    if (!isOnNode(use) || use.scope !== 'service' || isChosen || replicasOf(spec) <= 1)
+      return false;
+    if (spec.task.placement?.constraints.some((text) => ON_ONE_NODE.test(text)) === true)
+      return false;
+    return !facts.groupsData || !replicasShare(spec, use);
+  };
+  for (const use of introduced(update, isSplit)) {
+    const home = homeOf(facts, after, use);
+    const hasData = home !== undefined || before?.uses.some(({ key }) => key === use.key) === true;
+    if (!hasData) continue;
+    const text =
+      `only one replica of service ${after.name} stays with the data of ${dataText(use)}${home ? ` on node ${home.hostname}` : ''}; ` +
+      `replicas on other nodes get a separate ${use.kind}. To give all replicas the same data, ${splitFix(update, home)}`;
+    yield left(update, use, text);
+  }
+}
+
+/** Tasks that a smaller scale or a new constraint takes away from their data. */
+function* departed(update: Update): Iterable<Finding> {
+  const { facts, stored, before, after } = update;
+  if (stored === undefined || before === undefined) return;
+  const shrinks = replicasOf(after.spec) > 0 && replicasOf(after.spec) < replicasOf(before.spec);
+  for (const use of before.uses.filter((each) => each.writes && isOnNode(each))) {
+    const isShared = facts.groupsData && replicasShare(before.spec, use, chosenMode(facts, use));
+    if (shrinks && (use.scope === 'slot' || (!isShared && facts.nodeIdsOf(stored).length > 1))) {
+      const text =
+        `the replicas of service ${after.name} have separate data at ${use.target}. The data of those that this ` +
+        `change removes stays in their own ${use.kind}, and is not merged`;
+      yield left(update, use, text);
+    } else if (displacesTask(update) && homeOf(facts, before, use)?.stays !== true) {
+      yield left(
+        update,
+        use,
+        `the new constraints move service ${after.name} away from its data: ${dataText(use)} stays behind`,
+      );
+    }
+  }
+}
+
+function* unprotected(update: Update): Iterable<Finding> {
+  const { facts, after } = update;
+  for (const use of introduced(
+    update,
+    (spec, _, mode) => replicasOf(spec) === 1 && mode === undefined,
+  )) {
+    const volume = homeOf(facts, after, use)?.volume;
+    if (volume !== undefined && isLooseByDefault(volume))
+      yield { ...left(update, use, looseText(use.name)), severity: 'note' };
+    if (
+      use.kind !== 'directory' ||
+      facts.binds() !== undefined ||
+      bindModeOf(after.spec) !== undefined
+    )
+      continue;
+    const text =
+      `service ${after.name} may start on another node without the data of the bind mount ${use.name}, ` +
+      'because this manager does not track bind mounts. Upgrade the managers, or use a placement constraint';
+    yield left(update, use, text);
+  }
+}
+
+const follows = ({ volume }: Home): boolean => volume?.mode === VolumeMode.FOLLOW;
+
+function moveFix({ name }: DataUse, from: Home, { hostname }: Home): string {
+  if (from.volume === undefined)
+    return `copy the directory to node ${hostname} and run "${skeinCommand('volume', 'adopt', `${name}@${from.hostname}`, hostname)}"`;
+  const move = skeinCommand('volume', 'move', `${name}@${from.hostname}`, hostname);
+  return `run ${follows(from) ? inOrder(move) : inOrder(followCommand(name), move)}`;
+}
+
+function* onTwoNodes(update: Update): Iterable<Finding> {
+  const { facts, deploy, before, after } = update;
+  const { name, spec, uses } = after;
+  if (uses.length < 2 || newAmong(uses, before?.uses).length === 0) return;
+  const mobility = (home: Home): number =>
+    Number(home.volume !== undefined) + Number(follows(home));
+  const [anchor, ...rest] = uses
+    .filter(
+      (use) => taskCount(spec) === 1 || replicasShare(spec, use, chosenMode(facts, use, deploy)),
+    )
+    .filter(({ kind }) => kind !== 'directory' || bindModeOf(spec) !== 'unpinned')
+    .flatMap((use) => {
+      const home = homeOf(facts, after, use);
+      return home?.stays === true ? { use, home } : [];
+    })
+    .toSorted((a, b) => mobility(a.home) - mobility(b.home));
+  if (anchor === undefined) return;
+  const apart = rest.filter(
+    ({ home }) => !home.nodeIds.some((id) => anchor.home.nodeIds.includes(id)),
+  );
+  const isMoved = facts.groupsData && sharesData(spec) && apart.every(({ home }) => follows(home));
+  for (const { use, home } of apart) {
+    const effect = isMoved
+      ? 'Skein moves the data to one node, which briefly stops the tasks that use it'
+      : `Its task waits until both are on one node: ${moveFix(use, home, anchor.home)}`;
+    const text = `service ${name} needs ${dataText(anchor.use)} on node ${anchor.home.hostname} and ${dataText(use)} on node ${home.hostname}. ${effect}`;
+    yield left(update, use, text);
+  }
+}
+
+export const leftBehind = (update: Update): Finding[] =>
+  [unmounted, split, departed, unprotected, onTwoNodes].flatMap((rule) => Array.from(rule(update)));

@@ -1,0 +1,107 @@
+/** Data that gets a second writer: the service's own next task, or another service (OWN4). */
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { isJob } from '../../model/checks/service-checks.ts';
+import { hasSeveralWriters } from '../../model/data-sharing.ts';
+import { dataText, type DataUse, isSameData } from '../../model/data.ts';
+import { containerOf } from '../../spec/edit.ts';
+import { stackOf } from '../../stack/labels.ts';
+import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
+import { type Finding, isOnNode, newAmong, taskCount, type Version, warning } from './facts.ts';
+import { introduced, type Update } from './update.ts';
+
+/** Many services may write to one log directory. */
+const NAMED_MAX = 3;
+
+const runs = (spec: Version['spec']): boolean => !isJob(spec) && taskCount(spec) > 0;
+
+export const overlappingTasks = (update: Update): Finding[] =>
+  introduced(
+    update,
+    (spec, use, mode) =>
+      use.kind !== 'anonymous' &&
+      runs(spec) &&
+      [spec.update, spec.rollback].some(
+        (config) => config?.order === UpdateConfigUpdateOrder.START_FIRST,
+      ) &&
+      !hasSeveralWriters(spec, use, mode),
+  ).map((use) => {
+    const { name } = update.after;
+    const text =
+      `service ${name} has order start-first, so the old and the new task write to ` +
+      `${dataText(use)} at the same time during an update. Use stop-first for a database`;
+    return warning('second-writer', name, use.name, text);
+  });
+
+const writtenBy = ({ spec, uses }: Version): readonly DataUse[] =>
+  runs(spec) ? uses.filter(({ writes, kind }) => writes && kind !== 'anonymous') : [];
+
+/** The data that a service begins to write to with this change. */
+export const newlyWritten = (before: Version | undefined, after: Version): readonly DataUse[] =>
+  newAmong(writtenBy(after), before && writtenBy(before));
+
+/** A node that has a volume of that name uses it, whatever the options of the mount. */
+const isSameSource = (a: DataUse, b: DataUse): boolean =>
+  a.key === b.key ||
+  (a.mount?.source === b.mount?.source && a.mount?.source.includes('{{') === false);
+
+export const alsoWrittenBy = (other: Version, uses: readonly DataUse[]): readonly DataUse[] =>
+  uses.filter((use) =>
+    writtenBy(other).some((each) => isSameData(use, each) || isSameSource(use, each)),
+  );
+
+export const repositoryOf = ({ spec }: Version): string =>
+  containerOf(spec).image.replace(/(?::[^/:@]+)?(?:@.*)?$/, '');
+
+const constraintsOf = ({ spec }: Version): string => String(spec.task.placement?.constraints ?? []);
+
+function commandOf(version: Version): unknown {
+  const { command, args } = containerOf(version.spec);
+  return [repositoryOf(version), command, args];
+}
+
+const programOf = (version: Version): unknown => [
+  commandOf(version),
+  containerOf(version.spec).env.toSorted(),
+  constraintsOf(version),
+];
+
+/** Another program, or one with several replicas, may share the data on purpose. */
+const isRenamed = (old: Version, next: Version): boolean =>
+  [old, next].every(({ spec }) => taskCount(spec) === 1) &&
+  deepEqual(programOf(old), programOf(next)) &&
+  writtenBy(old).some((a) => writtenBy(next).some((b) => isSameSource(a, b)));
+
+/** @param others the services that the change leaves alone */
+export function otherWriters(
+  { deploy, before, after }: Update,
+  others: () => readonly Version[],
+): Finding[] {
+  // A service that only starts again has run beside the others before.
+  const uses = newAmong(
+    writtenBy(after),
+    before?.uses.filter(({ writes }) => writes),
+  );
+  const found = (uses.length === 0 ? [] : others()).flatMap((other): Finding | [] => {
+    const [use] = alsoWrittenBy(other, uses);
+    if (use === undefined) return [];
+    const text = `service ${after.name} would write to ${dataText(use)} together with service ${other.name}`;
+    const finding = (rest: string): Finding =>
+      warning('second-writer', after.name, use.name, text + rest);
+    if (deploy?.kept.includes(other.name) === true) {
+      return {
+        ...finding(
+          ', which is not in the files. If you renamed it, deploy with --prune; to run both, have both in the files',
+        ),
+        severity: before === undefined && isRenamed(other, after) ? 'refusal' : 'warning',
+      };
+    }
+    const isInFiles = deploy !== undefined && stackOf(other) === deploy.stack;
+    const [own, theirs] = [after, other].map(constraintsOf);
+    const isApart = isOnNode(use) && own !== '' && theirs !== '' && own !== theirs;
+    if (isInFiles || isApart || !deepEqual(commandOf(other), commandOf(after))) return [];
+    return finding(', which runs the same program. A database must have only one of them');
+  });
+  return found
+    .toSorted((a, b) => Number(b.severity === 'refusal') - Number(a.severity === 'refusal'))
+    .slice(0, NAMED_MAX);
+}
