@@ -1,8 +1,11 @@
 /** Which record governs each of a task's named volumes. */
 import { constraintTest } from '../../shared/model/constraints.ts';
-import { type Claimant, claimantOfSlot } from '../../shared/model/data.ts';
+import { nodesOfGroup } from '../../shared/model/data-groups.ts';
+import { concurrencyOf, replicasShare } from '../../shared/model/data-sharing.ts';
+import { type Claimant, claimantOfSlot, dataUseOf, dataUses } from '../../shared/model/data.ts';
 import { volumeNameOf } from '../../shared/model/volume-names.ts';
 import { isSticky, localVolumesOf, MODE_LABEL, parseMode } from '../../shared/model/volumes.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../shared/wire/gen/specs.ts';
 import { type Mount, TaskState } from '../../shared/wire/gen/types.ts';
@@ -30,6 +33,8 @@ export type Binding = {
   readonly holder: number;
   /** Whether the binding holds only because the service has a single replica. */
   readonly isBySize: boolean;
+  /** Whether it holds only because replicas share by default. The record then follows the holder's task, not this one. */
+  readonly followsHolder: boolean;
 };
 
 const NONE: readonly Binding[] = [];
@@ -53,24 +58,38 @@ function bindingOf(
   claimant: Claimant,
   mount: Mount,
 ): Binding | undefined {
-  const { name, scope } = volumeNameOf(mount.source, claimant);
-  if (scope === 'node' || scope === 'task') return undefined;
+  const use = dataUseOf(mount, claimant);
+  if (use === undefined || use.scope === 'node' || use.scope === 'task') return undefined;
+  const { name, scope } = use;
   const written =
     policyModeOf(view, name, mount.source) ?? parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
   if (written === VolumeMode.PER_NODE) return undefined;
   const records = volumeRecords.find(view, name);
   const own = records.find(({ value }) => userSlotOf(value, service) !== undefined);
-  const record = own ?? records.find(({ value }) => canShare(view, value, claimant.spec));
+  const record =
+    own ??
+    records.find(({ value }) => canShare(view, value, claimant.spec)) ??
+    records.find(({ value }) => canBring(view, value, service));
   const isOfAllSlots =
     scope === 'slot' ||
     isSerialJob(service) ||
     isSticky(written) ||
     (mount.readonly && isSticky(record?.value.mode));
   const holder = holderOf(view, service, own?.value, claimant.slot);
-  if (!isOfAllSlots && holder !== claimant.slot) return undefined;
+  const followsHolder = !isOfAllSlots && holder !== claimant.slot;
+  if (followsHolder && !replicasShare(service.spec, use, written)) return undefined;
   const isUser = own !== undefined;
   const isBySize = !isOfAllSlots && !isUser;
-  return { mount, name, written, record, isUser, holder: holder ?? claimant.slot, isBySize };
+  return {
+    mount,
+    name,
+    written,
+    record,
+    isUser,
+    holder: holder ?? claimant.slot,
+    isBySize,
+    followsHolder,
+  };
 }
 
 const userSlotOf = ({ users }: VolumeRecord, { spec }: Service): number | undefined =>
@@ -93,11 +112,8 @@ function holderOf(
   return own === undefined ? undefined : 1;
 }
 
-export function isSerialJob({ spec: { mode } }: Service): boolean {
-  if (mode?.case !== 'replicatedJob') return false;
-  const { maxConcurrent, totalCompletions } = mode.value;
-  return Number(maxConcurrent) === 1 || Number(totalCompletions) <= 1;
-}
+export const isSerialJob = ({ spec }: Service): boolean =>
+  spec.mode?.case === 'replicatedJob' && concurrencyOf(spec) === 1;
 
 /** A service whose constraints exclude the home has other data under the same name. */
 function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): boolean {
@@ -105,14 +121,20 @@ function canShare(view: View, { home }: VolumeRecord, { placement }: TaskSpec): 
   return node === undefined || constraintTest(placement?.constraints ?? [])(node);
 }
 
-/** The names of the local volumes that a task can write to, tracked or not. */
-export function writtenNamesOf(row: TaskRow): string[] {
-  const mounts = localVolumesOf(row.shared().spec).filter(({ readonly }) => !readonly);
-  return mounts.flatMap(({ source }) => {
-    const { name, scope } = volumeNameOf(source, claimantOf(row));
-    return scope === 'task' ? [] : [name];
+/** In a group, such a service gets the same data if a node suits all of them. The volume then has to move (DATA5). */
+function canBring(view: View, { users, mode }: VolumeRecord, service: Service): boolean {
+  const isOfStack = users.some((user) => {
+    const other = view.services.byName(user.service);
+    return other !== undefined && stackOf(other) === stackOf(service);
   });
+  return isOfStack && isSticky(mode) && nodesOfGroup(service.spec, view.nodes.all()).length > 0;
 }
+
+/** The names of the local volumes that a task can write to, tracked or not. */
+export const writtenNamesOf = (row: TaskRow): string[] =>
+  dataUses(claimantOf(row)).flatMap(({ kind, writes, scope, name }) =>
+    kind === 'volume' && writes && scope !== 'task' ? name : [],
+  );
 
 /** The slots of a service that keep a volume which its other slots do not have. */
 export function holderSlotsOf(view: View, service: Service): ReadonlySet<number> {

@@ -9,7 +9,7 @@ import { isSticky } from '../../shared/model/volumes.ts';
 import { VolumeMode, type VolumePlace } from '../../shared/wire/gen/volume_records.ts';
 import type { View } from '../store/view.ts';
 import { bindingsOf } from './bindings.ts';
-import { bindsOf, tiesOf } from './node-data/binds.ts';
+import { allBindsOf, tiesOf } from './node-data/binds.ts';
 import { bindRecords, mountsRecordOf } from './node-data/stored.ts';
 import { policyModeOf } from './stored.ts';
 
@@ -53,7 +53,7 @@ export function locate(view: View, task: Claimant, use: DataUse): DataLocation {
     }
     case 'directory': {
       const tie = tiesOf(view, task).find(({ source }) => source === use.key);
-      const own = bindsOf(view, task).find(({ path }) => path === use.key)?.own?.value;
+      const own = allBindsOf(view, task).find(({ path }) => path === use.key)?.own?.value;
       return { home: tie?.home ?? own?.home, stays: tie !== undefined, canMove: false };
     }
     case 'anonymous':

@@ -6,6 +6,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../wire/gen/types.ts';
 import { VolumeMode } from '../wire/gen/volume_records.ts';
+import { groupNameOf } from './data-groups.ts';
 import { type DataUse, isSameData, specDataUses } from './data.ts';
 import { bindModeOf } from './node-data.ts';
 import { preferenceOf } from './preferences.ts';
@@ -50,7 +51,9 @@ export function keepsReplicasApart(spec: ServiceSpec): boolean {
  */
 export function replicasShare(spec: ServiceSpec, use: DataUse, policy?: VolumeMode): boolean {
   if (use.scope !== 'service') return false;
-  const byDefault = sharesData(spec) && !keepsReplicasApart(spec);
+  // Data that no service writes to may have been put on every node.
+  const changes = use.writes || groupNameOf(spec) !== undefined;
+  const byDefault = sharesData(spec) && changes && !keepsReplicasApart(spec);
   switch (use.kind) {
     case 'volume': {
       const mode = policy ?? parseMode(use.mount?.volumeOptions?.labels[MODE_LABEL]);

@@ -8,6 +8,7 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import type { ManagerFeatures } from '../wire/gen/operations.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL, ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
+import { DATA_LABEL, sharesData } from './data-sharing.ts';
 import { labelledSocketMode, SOCKET_LABEL } from './docker-socket.ts';
 import { FORMER_MANAGER_LABEL, isFormerManager } from './engine-managers.ts';
 import { containerLabelsOf, hasAccessConstraint, HOST_LABEL_PREFIX } from './host-access.ts';
@@ -117,6 +118,11 @@ const TABLE = {
     without:
       'a task may start on another node without the data of its bind mounts, and a restart loses anonymous volumes',
     inService: (spec) => (bindModeOf(spec) === 'pinned' ? [BIND_LABEL] : []),
+  },
+  'shared-data': {
+    title: 'data that replicas share',
+    without: 'replicas may start on other nodes, each with volumes and directories of its own',
+    inService: (spec) => (sharesData(spec) ? [DATA_LABEL] : []),
   },
   'host-access': {
     title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',

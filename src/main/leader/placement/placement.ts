@@ -21,7 +21,7 @@ import { ThreadPool } from '../../threads/thread-pool.ts';
 import { workerEntry } from '../../threads/entry.ts';
 import { NO_INVENTORY, type VolumeInventory } from '../../volumes/inventory.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
-import { claimDirectories, hasDirectories } from '../volumes/data-pin.ts';
+import { claimDirectories, hasData } from '../volumes/data-pin.ts';
 import { VolumeClaims } from '../volumes/claim.ts';
 import type { Pin } from '../volumes/pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
@@ -282,7 +282,7 @@ export class Placement implements Controller {
     if (this.#withVolumes.pinOf(taskId) === undefined) return true;
     const row = tx.tasks.get(taskId, place);
     const node = tx.nodes.get(nodeId);
-    if (row === undefined || node === undefined || !hasDirectories(tx, row, node)) return false;
+    if (row === undefined || node === undefined || !hasData(tx, row, node)) return false;
     if (!this.#claims.claim(tx, row, node)) return false;
     claimDirectories(tx, row, node, this.#leading.env);
     return true;

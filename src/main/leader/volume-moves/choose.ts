@@ -5,7 +5,7 @@ import { MOVE_ATTEMPTS } from '../../../shared/model/volume-moves.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import {
   type VolumeOperation,
-  type VolumeOperationCause,
+  VolumeOperationCause,
   VolumeOperationKind,
   VolumeOperationStep,
   VolumeOutcome,
@@ -13,10 +13,17 @@ import {
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { startOperation, whyImmovable } from '../../volumes/moves/begin.ts';
+import { startOperation, whyImmovable, whyNotMoveNow } from '../../volumes/moves/begin.ts';
 import { groupOf, membersOf, type Volume } from '../../volumes/moves/groups.ts';
 import { directoryOf, isInPlace } from '../../volumes/moves/transitions.ts';
-import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
+import {
+  apartFrom,
+  homeNodesOf,
+  isHomeExcluded,
+  isLost,
+  isUp,
+  mayMove,
+} from '../../volumes/moves/wishes.ts';
 import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
 import type { Write } from '../../store/controller.ts';
@@ -201,7 +208,24 @@ const isSameReason = (a: string, b: string): boolean =>
 export const hasReason = (known: string | undefined, reason: string): boolean =>
   known !== undefined && isSameReason(known, reason);
 
-/** Begins the move that a drain or a constraint calls for, or stores why there can be none. */
+const volumesOn = (view: View, group: readonly Volume[], nodeId = ''): readonly Volume[] =>
+  group.filter(({ value }) => isSameMachine(view, nodeId, value.home?.nodeId ?? ''));
+
+/** Of the nodes with a group's other data, those that this volume goes to: less data moves to more, if it can (DATA5). */
+function gatheringTargets(context: Context, volume: Volume, group: readonly Volume[]): Node[] {
+  const { view } = context;
+  const homeId = volume.value.home?.nodeId ?? '';
+  const bytesOn = (nodeId: string): number =>
+    volumesOn(view, group, nodeId).reduce((sum, each) => sum + bytesOf(context, each), 0);
+  return apartFrom(view, volume).filter(({ id }) => {
+    const others = volumesOn(view, group, id);
+    if (others.length === 0 || !others.every(({ value }) => mayMove(value))) return true;
+    const difference = bytesOn(id) - bytesOn(homeId);
+    return difference === 0 ? (others[0]?.value.home?.nodeId ?? '') < homeId : difference > 0;
+  });
+}
+
+/** Begins the move that a drain, a constraint or other data calls for, or stores why there can be none. */
 export function moveUnasked(context: Context, volume: Volume, cause: VolumeOperationCause): Action {
   const { view, env } = context;
   const { outcome, home } = volume.value;
@@ -210,10 +234,12 @@ export function moveUnasked(context: Context, volume: Volume, cause: VolumeOpera
   const retryAtMs =
     failures === 0 || outcome?.gaveUp === true ? 0 : millisOf(outcome?.at) + RETRY_MS;
   if (retryAtMs > env.nowMs()) return { againMs: retryAtMs };
-  const volumes = groupOf(view, volume).filter(({ value }) =>
-    isSameMachine(view, home?.nodeId ?? '', value.home?.nodeId ?? ''),
-  );
-  if (volumes.some(({ value }) => value.operation !== undefined)) return after(context, POLL_MS);
+  const group = groupOf(view, volume);
+  const volumes = volumesOn(view, group, home?.nodeId);
+  const gathers = cause !== VolumeOperationCause.DRAIN && !isHomeExcluded(view, volume);
+  const candidates = gathers ? gatheringTargets(context, volume, group) : undefined;
+  const isBusy = (gathers ? group : volumes).some(({ value }) => value.operation !== undefined);
+  if (isBusy || candidates?.length === 0) return after(context, POLL_MS);
   const giveUp = (error: string): Write | undefined => {
     if (outcome?.gaveUp === true && hasReason(outcome.error, error)) return undefined;
     return (tx) => {
@@ -231,9 +257,14 @@ export function moveUnasked(context: Context, volume: Volume, cause: VolumeOpera
       context.log.warn({ volume: volume.value.name, reason: error }, 'cannot move a volume');
     };
   };
-  const problem = whyImmovable(view, volumes);
+  const problem = gathers ? whyNotMoveNow(view, volumes) : whyImmovable(view, volumes);
   if (problem === undefined && isSending(view, volume)) return after(context, POLL_MS);
-  const request = { kind: MOVE, source: undefined, target: undefined };
+  const request = {
+    kind: MOVE,
+    source: undefined,
+    target: undefined,
+    ...(candidates && { candidates }),
+  };
   const route =
     problem === undefined ? routeOf(context, volumes, request) : { problem, isBrief: false };
   if ('problem' in route) {

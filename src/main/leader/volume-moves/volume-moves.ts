@@ -3,8 +3,10 @@ import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { VolumeOperationStep } from '../../../shared/wire/gen/volume_records.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
+import { groupOf, type Volume } from '../../volumes/moves/groups.ts';
 import { NO_REPORTS } from '../../volumes/moves/job-board.ts';
-import { causeToMove } from '../../volumes/moves/wishes.ts';
+import { apartFrom, causeToMove } from '../../volumes/moves/wishes.ts';
+import { bindRecords } from '../../volumes/node-data/stored.ts';
 import { volumeDiscards, volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Enqueue, Leading, Reconciliation } from '../../store/controller.ts';
 import { tendLease } from './auto-failover.ts';
@@ -64,8 +66,18 @@ export class VolumeMoves implements Controller {
       if (own !== undefined) {
         this.#keys.add(own.id);
         enqueue(own.id);
+        const volume = volumeRecords.of(change);
+        if (volume !== undefined) this.#enqueueApart(volume, enqueue);
       } else if (this.#keys.size > 0 && concernsAll(change)) enqueue(ALL);
     }
+  }
+
+  /** It may be the other volumes of its group that have to move. */
+  #enqueueApart(volume: Volume, enqueue: Enqueue): void {
+    this.#leading.store.view((view) => {
+      if (apartFrom(view, volume).length > 0)
+        for (const { id } of groupOf(view, volume)) enqueue(id);
+    });
   }
 
   *reconcile(key: string, enqueue: Enqueue): Reconciliation {
@@ -131,4 +143,4 @@ function firstOf(actions: readonly Action[]): Action {
 const concernsAll = (change: Change): boolean =>
   change.kind === 'node' ||
   (change.kind === 'service' && localVolumesOf(change.object.spec.task).length > 0) ||
-  volumePolicies.of(change) !== undefined;
+  (volumePolicies.of(change) ?? bindRecords.of(change)) !== undefined;

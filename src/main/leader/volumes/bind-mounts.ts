@@ -1,5 +1,6 @@
 /** Keeps the records of bind mounts in step with the tasks that use them. Placement creates most records. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { concurrencyOf, sharesData } from '../../../shared/model/data-sharing.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import type { BindRecord } from '../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -94,13 +95,14 @@ function nextWrite(view: View, name: string, newId: () => string): Write | undef
   const records = bindRecords.find(view, name);
   const slots = records.map(({ value }) => value.slot);
   const rows = service === undefined ? [] : newestFirst(tasksOf(view, service, slots));
-  const started = rows.find(hasStarted);
+  const ran = rows.filter(hasStarted);
+  const started = ran.find((row) => bindsOf(view, claimantOf(row)).length > 0) ?? ran[0];
   // While a service is scaled down to one replica, it is not yet known which one remains.
   const isSettled =
     service !== undefined &&
     (isSerialJob(service) || rows.every(({ slot }) => slot === started?.slot));
   for (const bind of started === undefined ? [] : bindsOf(view, claimantOf(started))) {
-    if (started === undefined || (bind.own === undefined && !isSettled)) continue;
+    if (started === undefined || (bind.own === undefined && !isSettled && !bind.isShared)) continue;
     const next = afterStart(view, bind, started);
     if (next === undefined || deepEqual(next, bind.own?.value)) continue;
     if (next.readonly && !isLive(started)) continue;
@@ -110,13 +112,13 @@ function nextWrite(view: View, name: string, newId: () => string): Write | undef
   return unused && ((tx) => bindRecords.remove(tx, unused.id));
 }
 
-/** Of a service with several replicas, only the slots that keep a directory are read. */
+/** Of a service whose replicas have their own data, only the slots that keep a directory are read. */
 function tasksOf(view: View, service: Service, slots: readonly number[]): readonly TaskRow[] {
-  const { mode } = service.spec;
-  const isSingle = mode?.case === 'replicated' ? mode.value.replicas <= 1n : isSerialJob(service);
-  const rows = isSingle
-    ? view.tasks.byService(service.id)
-    : [...new Set(slots)].flatMap((slot) => view.tasks.bySlot(service.id, slot));
+  const { spec } = service;
+  const rows =
+    concurrencyOf(spec) <= 1 || (sharesData(spec) && slots.length > 0)
+      ? view.tasks.byService(service.id)
+      : [...new Set(slots)].flatMap((slot) => view.tasks.bySlot(service.id, slot));
   return rows.filter(({ desiredState }) => desiredState < TaskState.REMOVE);
 }
 

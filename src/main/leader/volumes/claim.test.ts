@@ -69,7 +69,7 @@ test('[OWN3] a record keeps the first stack that declares its volume', async () 
       const owner = { serviceId: id, serviceAnnotations: annotations, slot: 1 };
       tx.tasks.create(Task.create({ id, ...owner, spec: task }));
       const row = tx.tasks.get(id)!;
-      record = withUser(record, row, bindingsOf(tx, claimantOf(row))[0]!);
+      record = withUser(record, claimantOf(row), bindingsOf(tx, claimantOf(row))[0]!);
       stacks.push(record.stack);
     }
   });

@@ -1,6 +1,8 @@
 /** Writes the records of a task's volumes in the transaction that assigns it to a node (VOL1, VOL5). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import { GROUP_LABEL } from '../../../shared/model/data-groups.ts';
+import type { Claimant } from '../../../shared/model/data.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
@@ -41,17 +43,17 @@ export const newRecord = (
       epoch: 1,
       since: timestampOf(nowMs),
     }),
-    row,
+    claimantOf(row),
     binding,
   );
 
 /** The same object if the record lists the task's service and slot already. */
 export function withUser(
   record: VolumeRecord,
-  row: TaskRow,
+  task: Claimant,
   { holder, mount }: Binding,
 ): VolumeRecord {
-  const service = row.shared().serviceAnnotations.name;
+  const service = task.serviceAnnotations.name;
   if (record.users.some((user) => user.service === service && user.slot === holder)) return record;
   const others = record.users.filter((user) => user.service !== service);
   const stack = record.stack || (declaringStackOf(mount) ?? '');
@@ -97,7 +99,8 @@ export class VolumeClaims {
 
   /** Creates the record for existing data. @returns whether that changes where the task goes */
   #recordExistingData(tx: Transaction, row: TaskRow, binding: Binding, chosen: Node): boolean {
-    if (binding.mount.readonly) return false;
+    const isInGroup = GROUP_LABEL in row.shared().serviceAnnotations.labels;
+    if (binding.mount.readonly && !isInGroup) return false;
     const { name, written } = binding;
     if (written === undefined && this.#inventory.holders(name).some(({ isLocal }) => !isLocal)) {
       updatePolicy(tx, name, { mode: VolumeMode.PER_NODE }, this.#env.newId);
@@ -135,7 +138,7 @@ export class VolumeClaims {
       volumeRecords.create(tx, this.#env.newId(), newRecord(row, binding, place, nowMs));
       return;
     }
-    let next = withUser(record.value, row, binding);
+    let next = withUser(record.value, claimantOf(row), binding);
     if (next.home === undefined) next = { ...next, home: placeOf(node), since: timestampOf(nowMs) };
     else if (next.home.nodeId !== node.id && isSameMachine(tx, next.home.nodeId, node.id)) {
       next = { ...next, home: placeOf(node) };

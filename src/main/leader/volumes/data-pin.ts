@@ -11,6 +11,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
+import { isGathering } from '../../volumes/moves/wishes.ts';
 import {
   bindsOf,
   hostnameOf,
@@ -20,7 +21,8 @@ import {
   writeBindRecord,
 } from '../../volumes/node-data/binds.ts';
 import { staysWithBinds } from '../../volumes/node-data/stored.ts';
-import { type Pin, pinOf } from './pin.ts';
+import { groupPinOf } from './group-pin.ts';
+import { gatheringText, NO_PIN, type Pin, pinOf } from './pin.ts';
 import { preferredNodeOf } from './anonymous.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 
@@ -28,6 +30,8 @@ import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 export function taskPinOf(view: View, row: TaskRow): Pin {
   const pin = dataPinOf(view, claimantOf(row));
   if (pin.homes !== undefined || pin.preferred !== undefined) return pin;
+  const ofGroup = groupPinOf(view, claimantOf(row));
+  if (ofGroup !== NO_PIN) return ofGroup;
   const preferred = preferredNodeOf(view, row);
   return preferred === undefined ? pin : { ...pin, preferred };
 }
@@ -65,6 +69,8 @@ export function dataPinOf(view: View, claimant: Claimant): Pin {
     ofVolumes.homes?.includes(record?.value.home?.nodeId ?? ''),
   );
   const name = away?.name ?? 'VOLUME';
+  if (away?.record !== undefined && isGathering(view, away.record))
+    return nowhere(gatheringText(away.record.value));
   return nowhere(
     `${ofVolumes.lead}, while directory ${tie.path} is on node ${hostname}. Run "skein volume move ` +
       `${name} ${hostname}", or copy the directory and run: skein volume adopt ${tie.path} NODE`,
@@ -88,9 +94,9 @@ function whyNot(node: Node | undefined, matches: (node: Node) => boolean): strin
   return `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back`;
 }
 
-/** False if a record that the placement thread did not know puts one of the task's directories elsewhere. */
-export const hasDirectories = (view: View, row: TaskRow, node: Node): boolean =>
-  tiesOf(view, claimantOf(row)).every(({ home }) => isSameMachine(view, home.nodeId, node.id));
+/** False if a record that the placement thread did not know puts the data of the task or its group elsewhere. */
+export const hasData = (view: View, row: TaskRow, node: Node): boolean =>
+  taskPinOf(view, row).homes?.includes(node.id) !== false;
 
 /** Gives the task's directories a tentative home, in the transaction that assigns it (BIND3). */
 export function claimDirectories(tx: Transaction, row: TaskRow, node: Node, env: Env): void {

@@ -1,7 +1,9 @@
 /** Updates a volume's record from the states of one slot's tasks (VOL2, VOL5, VOL8). */
+import { sharesData } from '../../../shared/model/data-sharing.ts';
+import { claimantOfSlot } from '../../../shared/model/data.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
-import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
@@ -11,6 +13,7 @@ import {
 import type { TaskRow, View } from '../../store/view.ts';
 import { type Binding, bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
+import { placedTasks } from '../../volumes/mounts.ts';
 import { placeOf, rehomed } from '../../volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
@@ -55,12 +58,25 @@ export function nextEdit(
   return undefined;
 }
 
+/** Lists a sharing service in the record of a volume that it has yet to use, so that they move together (DATA5). */
+export function enlist(view: View, service: Service): Edit | undefined {
+  if (!sharesData(service.spec)) return undefined;
+  const claimant = claimantOfSlot(service, Number(service.spec.mode?.case === 'replicated'));
+  for (const binding of bindingsOf(view, claimant)) {
+    const { record, isUser, name } = binding;
+    if (isUser || record === undefined || !isSticky(record.value.mode)) continue;
+    if (placedTasks(view, [service.spec.annotations.name], name).length > 0) continue;
+    return { id: record.id, record: withUser(record.value, claimant, binding) };
+  }
+  return undefined;
+}
+
 /** The task was placed by a leader that kept no records, or before its volume was tracked. */
 function adopt(view: View, { row, node, binding, nowMs }: Observed): Edit | undefined {
   const { record, mount } = binding;
   if (mount.readonly || row.desiredState === TaskState.REMOVE) return undefined;
   if (record !== undefined && isSameMachine(view, record.value.home?.nodeId ?? '', node.id)) {
-    return { id: record.id, record: withUser(record.value, row, binding) };
+    return { id: record.id, record: withUser(record.value, claimantOf(row), binding) };
   }
   return { id: undefined, record: newRecord(row, binding, inUseOn(node, binding), nowMs) };
 }
@@ -98,7 +114,7 @@ function atHome(record: VolumeRecord, { row, binding, nowMs }: Observed): Volume
 /** A task writes on another machine: it keeps running, and the record lists both places. */
 function elsewhere(record: VolumeRecord, observed: Observed): VolumeRecord | undefined {
   const { row, node, binding, nowMs } = observed;
-  if (binding.mount.readonly || !hasStarted(row)) return undefined;
+  if (binding.mount.readonly || binding.followsHolder || !hasStarted(row)) return undefined;
   const sinceMs = millisOf(record.since);
   const runs = isWanted(row) && !hasEnded(row);
   const isNews =

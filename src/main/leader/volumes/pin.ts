@@ -16,7 +16,7 @@ import type { VolumePlace, VolumeRecord } from '../../../shared/wire/gen/volume_
 import type { View } from '../../store/view.ts';
 import { bindingsOf } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
-import { isLost, mayMove, outlastsDrain } from '../../volumes/moves/wishes.ts';
+import { isGathering, isLost, mayMove, outlastsDrain } from '../../volumes/moves/wishes.ts';
 import { settingsOf } from '../../volumes/stored.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
@@ -43,7 +43,8 @@ type Homed = VolumeRecord & { readonly home: VolumePlace };
 const isHomed = (record: VolumeRecord | undefined): record is Homed => record?.home !== undefined;
 
 export function pinOf(view: View, claimant: Claimant): Pin {
-  const bound = bindingsOf(view, claimant).flatMap(({ record }) => record?.value ?? []);
+  const volumes = bindingsOf(view, claimant).flatMap(({ record }) => record ?? []);
+  const bound = volumes.map(({ value }) => value);
   const held = bound.find(isHalted) ?? bound.find(({ unconfirmed }) => unconfirmed !== undefined);
   if (held !== undefined) {
     const doubt = held.operation ? undefined : unconfirmedDoubt(held, isLost(view, held));
@@ -61,9 +62,14 @@ export function pinOf(view: View, claimant: Claimant): Pin {
   const lead = `${CAUSE_WORDS.volume}${first.name}, which is on node ${hostnameOf(view, first)}`;
   const apart = others.find(({ home }) => nodes.every(({ id }) => id !== home.nodeId));
   if (apart !== undefined && nodes.length > 0) {
-    const problem =
-      `${lead}, while volume ${apart.name} is on node ${hostnameOf(view, apart)}. Bring them ` +
-      'to one node with "skein volume move", or copy one by hand and run: skein volume adopt VOLUME NODE';
+    const moving =
+      bound.find(({ operation }) => operation !== undefined) ??
+      volumes.find((each) => isGathering(view, each))?.value;
+    const problem = moving
+      ? gatheringText(moving)
+      : `${lead}, while volume ${apart.name} is on node ${hostnameOf(view, apart)}. Bring them ` +
+        'to one node with "skein volume move", or copy one by hand and run: skein volume adopt VOLUME NODE' +
+        (moveProblem(first) || moveProblem(apart));
     return { homes: [], preferred: undefined, lead, problem };
   }
   const matches = constraintTest(claimant.spec.placement?.constraints ?? []);
@@ -91,6 +97,10 @@ export function pinOf(view: View, claimant: Claimant): Pin {
   const why = whyNot(view, first, matches);
   return { ...pin, problem: `${lead} ${why}${moveProblem(first)}${failoverHint(view, first)}` };
 }
+
+export const gatheringText = (record: VolumeRecord): string =>
+  `${CAUSE_WORDS.volume}${record.name}, which is ` +
+  (record.operation ? operationText(record) : "moving to one node with the task's other data");
 
 const moveProblem = ({ outcome }: VolumeRecord): string =>
   outcome?.gaveUp === true ? `. It cannot move: ${outcome.error}` : '';

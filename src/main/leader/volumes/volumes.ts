@@ -1,4 +1,5 @@
 /** Keeps the records of volumes in step with the tasks that use them. Placement creates most records. */
+import { groupNameOf } from '../../../shared/model/data-groups.ts';
 import { type Claimant, claimantOfSlot } from '../../../shared/model/data.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { type VolumeName, volumeNameOf } from '../../../shared/model/volume-names.ts';
@@ -14,7 +15,7 @@ import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/c
 import { hasEnded, isWanted, lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';
-import { type Edit, nextEdit } from './observe.ts';
+import { type Edit, enlist, nextEdit } from './observe.ts';
 
 /** Precedes the id of a tentative record in a key. Any other key is the id of a service. */
 const TENTATIVE = 'tentative ';
@@ -27,6 +28,8 @@ export class Volumes implements Controller {
   readonly #leading: Leading;
   /** Services that mount a local volume, with the slots whose tasks have changed; undefined for all. */
   readonly #services = new Map<string, Set<number> | undefined>();
+  /** Those of them that belong to a group, and so may have to be listed in a new record. */
+  readonly #grouped = new Set<string>();
   /** Ids of the records in state NEW, by volume name. */
   readonly #tentative = new Map<string, Set<string>>();
 
@@ -68,6 +71,7 @@ export class Volumes implements Controller {
     enqueue: Enqueue,
   ): void {
     const { id, spec } = object;
+    this.#grouped.delete(id);
     if (action === 'remove') {
       if (!this.#services.delete(id)) return;
       for (const ids of this.#tentative.values()) for (const each of ids) enqueue(TENTATIVE + each);
@@ -75,6 +79,7 @@ export class Volumes implements Controller {
     }
     const isNumbered = spec.mode?.case === 'replicated' || spec.mode?.case === 'replicatedJob';
     if (!isNumbered || localVolumesOf(spec.task).length === 0) return;
+    if (groupNameOf(spec) !== undefined) this.#grouped.add(id);
     this.#services.set(id, undefined);
     enqueue(id);
   }
@@ -90,6 +95,7 @@ export class Volumes implements Controller {
         this.#tentative.set(value.name, ids.add(id));
         enqueue(TENTATIVE + id);
       } else if (ids.delete(id) && ids.size === 0) this.#tentative.delete(value.name);
+      if (change.action === 'create') for (const each of this.#grouped) enqueue(each);
     }
     if (volumePolicies.of(change) === undefined) return;
     for (const id of this.#services.keys()) {
@@ -105,7 +111,7 @@ export class Volumes implements Controller {
   }
 
   *#observe(serviceId: string): Part {
-    const { store } = this.#leading;
+    const { store, env } = this.#leading;
     const service = store.head((view) => view.services.get(serviceId));
     if (service === undefined || !this.#services.has(serviceId)) return;
     const changed = this.#services.get(serviceId);
@@ -119,9 +125,13 @@ export class Volumes implements Controller {
       });
       let read = 0;
       for (const slot of changed ?? slots) {
-        yield* this.#observeSlot(serviceId, slot, slots.size === 1);
+        const isOnlySlot = slots.size === 1;
+        yield* this.#apply((view) =>
+          nextEdit(view, view.tasks.bySlot(serviceId, slot), { isOnlySlot, nowMs: env.nowMs() }),
+        );
         if ((read += 1) % AT_ONCE === 0) yield undefined;
       }
+      yield* this.#apply((view) => enlist(view, service));
       isDone = true;
     } finally {
       // A failed reconcile is retried, and must not miss the slots that it had taken.
@@ -129,12 +139,10 @@ export class Volumes implements Controller {
     }
   }
 
-  *#observeSlot(serviceId: string, slot: number, isOnlySlot: boolean): Part {
+  *#apply(next: (view: View) => Edit | undefined): Part {
     const { store, env } = this.#leading;
     for (;;) {
-      const edit = store.head((view) =>
-        nextEdit(view, view.tasks.bySlot(serviceId, slot), { isOnlySlot, nowMs: env.nowMs() }),
-      );
+      const edit = store.head(next);
       if (edit === undefined) return;
       this.#warnOfSplit(edit);
       yield (tx) => {

@@ -1,5 +1,6 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { groupNameOf } from '../../../shared/model/data-groups.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
@@ -80,7 +81,9 @@ export class WaitingTasks {
     this.#store.view((view) => {
       const hasRecord = (name: string): boolean => volumeRecords.find(view, name).length > 0;
       for (const [id, waiting] of this.#tasks) {
+        const spec = view.services.get(waiting.serviceId)?.spec;
         const isConcerned =
+          (spec !== undefined && groupNameOf(spec) !== undefined) ||
           (hasNodes && waiting.names.some(hasRecord)) ||
           (waiting.hasBinds && (hasNodes || hasBindRecords || services.size > 0)) ||
           services.has(waiting.serviceId) ||

@@ -13,6 +13,9 @@ const OF_STACK = new Set(['com.docker.stack.namespace', 'com.skein.cluster']);
 const ALLOWED = {
   service: [
     'com.docker.stack.image',
+    'com.skein.data',
+    'com.skein.data-group',
+    'com.skein.data-group.constraints',
     'com.skein.drain',
     'com.skein.exec',
     'com.skein.logs.store',

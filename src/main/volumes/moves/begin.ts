@@ -112,6 +112,10 @@ function whyNotRestarted(view: View, group: readonly Volume[]): string | undefin
   );
 }
 
+/** For a move that can wait, unlike that of a drain. */
+export const whyNotMoveNow = (view: View, group: readonly Volume[]): string | undefined =>
+  whyImmovable(view, group) ?? runUsing(view, group) ?? whyNotRestarted(view, group);
+
 export function beginMove(
   tx: Transaction,
   env: Env,
@@ -124,8 +128,7 @@ export function beginMove(
   const [busy] = group.flatMap(({ value: { name, operation } }) =>
     operation === undefined ? [] : [busyText(name, operation)],
   );
-  const problem =
-    busy ?? whyImmovable(tx, group) ?? runUsing(tx, group) ?? whyNotRestarted(tx, group);
+  const problem = busy ?? whyNotMoveNow(tx, group);
   if (problem !== undefined)
     throw failedPrecondition(`cannot move volume ${volume.value.name}: ${problem}`);
   const isThere = ({ value }: Volume): boolean =>
@@ -231,7 +234,9 @@ export function cancelOperation(tx: Transaction, env: Env, id: string): void {
   if (operation.cause === VolumeOperationCause.DRAIN)
     throw refuse('its node is drained. Make the node active, or drain it with --leave-volumes');
   if (operation.cause === VolumeOperationCause.CONSTRAINTS)
-    throw refuse('the constraints of a service exclude its node. Change them');
+    throw refuse(
+      'the constraints of a service exclude its node, or it needs data on another node. Change the service',
+    );
   callOff(tx, env, operation.id, CANCELED);
 }
 

@@ -1,6 +1,7 @@
 /** Which node has the directories of a task's bind mounts (BIND1 to BIND3). */
 import { constraintTest } from '../../../shared/model/constraints.ts';
-import { type Claimant, claimantOfSlot, isWithin } from '../../../shared/model/data.ts';
+import { replicasShare } from '../../../shared/model/data-sharing.ts';
+import { type Claimant, claimantOfSlot, dataUses, isWithin } from '../../../shared/model/data.ts';
 import { cleanPath } from '../../../shared/model/docker-socket.ts';
 import { bindModeOf, dataBindsOf } from '../../../shared/model/node-data.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
@@ -26,6 +27,10 @@ export type Bind = {
   readonly path: string;
   readonly readonly: boolean;
   readonly own: Stored<BindRecord> | undefined;
+  /** Whether all replicas stay with the directory. */
+  readonly isShared: boolean;
+  /** Whether the record follows another slot's task. */
+  readonly followsHolder: boolean;
 };
 
 /** The source as the task mounts it; undefined if each node or task has its own. */
@@ -36,22 +41,28 @@ export function pathOf({ source }: Mount, claimant: Claimant): string | undefine
 
 const NONE: readonly Bind[] = [];
 
-/** The binds of a service's only task, or of the slot that keeps them after scaling. Other tasks have none. */
-export function bindsOf(view: View, claimant: Claimant): readonly Bind[] {
-  const mounts = dataBindsOf(claimant.spec);
-  const service = mounts.length === 0 ? undefined : view.services.get(claimant.serviceId);
+/** The binds whose records follow this task: it is its service's only one, or its slot keeps them after scaling. */
+export const bindsOf = (view: View, claimant: Claimant): readonly Bind[] =>
+  allBindsOf(view, claimant).filter(({ followsHolder }) => !followsHolder);
+
+/** Also those that the task shares with the slot that keeps them. */
+export function allBindsOf(view: View, claimant: Claimant): readonly Bind[] {
+  const uses = dataUses(claimant).filter(({ kind }) => kind === 'directory');
+  const service = uses.length === 0 ? undefined : view.services.get(claimant.serviceId);
   if (service === undefined || isRun(service.spec.annotations)) return NONE;
   const { slot } = claimant;
   const records = bindRecords.find(view, service.spec.annotations.name);
   const binds = new Map<string, Bind>();
-  for (const mount of mounts) {
-    const path = pathOf(mount, claimant);
-    if (path === undefined) continue;
+  for (const use of uses) {
+    const { key: path, scope, writes } = use;
+    if (scope === 'node' || scope === 'task') continue;
     const own = records.find(({ value }) => value.path === path);
-    if (!isHolder(view, service, slot, own?.value)) continue;
+    const isShared = replicasShare(service.spec, use);
+    const holds = (isShared && own === undefined) || isHolder(view, service, slot, own?.value);
+    if (!holds && !isShared) continue;
     // A directory that is mounted twice is writable if either mount is.
-    const readonly = mount.readonly && binds.get(path)?.readonly !== false;
-    binds.set(path, { service, slot, path, readonly, own });
+    const readonly = !writes && binds.get(path)?.readonly !== false;
+    binds.set(path, { service, slot, path, readonly, own, isShared, followsHolder: !holds });
   }
   return [...binds.values()];
 }
@@ -60,7 +71,7 @@ const exists = (row: TaskRow): boolean => row.desiredState < TaskState.REMOVE;
 
 function isHolder(view: View, service: Service, slot: number, own?: BindRecord): boolean {
   const { mode } = service.spec;
-  if (mode?.case !== 'replicated') return isSerialJob(service);
+  if (mode?.case !== 'replicated') return isSerialJob(service) || own?.slot === slot;
   if (own === undefined) return mode.value.replicas <= 1n;
   if (view.tasks.bySlot(service.id, own.slot).some(exists)) return slot === own.slot;
   return mode.value.replicas <= 1n || slot === 1;
@@ -77,7 +88,7 @@ export type Tie = {
 
 /** Where the task's directories are, if its service stays with them. */
 export function tiesOf(view: View, claimant: Claimant): readonly Tie[] {
-  const binds = bindsOf(view, claimant);
+  const binds = allBindsOf(view, claimant);
   if (binds[0] === undefined || !staysWithBinds(view, binds[0].service)) return [];
   return binds.flatMap((bind) => {
     const own = bind.own?.value;

@@ -1,4 +1,5 @@
 /** The stored records of bind mounts and anonymous volumes. */
+import { sharesData } from '../../../shared/model/data-sharing.ts';
 import { cleanPath, mountsOf } from '../../../shared/model/docker-socket.ts';
 import {
   anonymousTargetsOf,
@@ -65,7 +66,8 @@ export function noteNewBinds(
 /** Whether the service's task waits for the node that has its directories. */
 export function staysWithBinds(view: View, { id, spec }: Service): boolean {
   const mode = bindModeOf(spec);
-  return mode === undefined ? mountsRecordOf(view, id)?.staysByDefault === true : mode === 'pinned';
+  if (mode !== undefined) return mode === 'pinned';
+  return sharesData(spec) || mountsRecordOf(view, id)?.staysByDefault === true;
 }
 
 /**

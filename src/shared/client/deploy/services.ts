@@ -11,6 +11,7 @@ import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import { withNetworkTargets } from '../references.ts';
 import { specDigest } from '../spec-digest.ts';
+import { DataDefaults, withStoredDataLabels } from './data-defaults.ts';
 import { differencesOf } from './differences.ts';
 import { byLowerName, type Draft, nameOf } from './draft.ts';
 import { type Move, orderOf, type Transition } from './order.ts';
@@ -35,7 +36,8 @@ export type ServicesPlan = {
 };
 
 export function planServices(draft: Draft, objects: PlannedObjects): ServicesPlan {
-  const transitions = transitionsOf(draft, objects);
+  const data = new DataDefaults(draft);
+  const transitions = transitionsOf(draft, objects, data);
   checkServices(draft, transitions, objects.networks);
   checkKeptWriters(draft, transitions);
   checkMovedRoutes(draft, transitions);
@@ -46,7 +48,7 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
     if (before !== after) draft.warnings.push(...olderDefaultsWarnings(after.spec));
   }
   draft.warnings.push(...renameWarnings(transitions));
-  const writer = new ServiceSteps(draft, objects);
+  const writer = new ServiceSteps(draft, objects, data);
   for (const old of earlierWriters(transitions)) writer.remove(old, { awaitsTasks: true });
   for (const move of orderOf(transitions)) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);
@@ -63,7 +65,11 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
 }
 
 /** One for each service that the files or the cluster have: those of the files first. */
-function transitionsOf(draft: Draft, objects: PlannedObjects): readonly Transition[] {
+function transitionsOf(
+  draft: Draft,
+  objects: PlannedObjects,
+  data: DataDefaults,
+): readonly Transition[] {
   const resolve = resolverOf(draft, objects);
   const { services } = draft.current;
   const byName = byLowerName(services);
@@ -81,10 +87,16 @@ function transitionsOf(draft: Draft, objects: PlannedObjects): readonly Transiti
     ) {
       draft.refuseThat('name-taken', subject, 'is defined twice');
     } else if (holder === undefined) {
-      const after = { ...Service.create({ id: draft.newId() }), spec };
+      const after = { ...Service.create({ id: draft.newId() }), spec: data.labelled(spec) };
       byName.set(subject.name.toLowerCase(), after);
       transitions.set(after.id, { role: 'created', before: undefined, after });
-    } else if (draft.claim(subject, holder)) transitions.set(holder.id, updateOf(holder, spec));
+    } else if (draft.claim(subject, holder)) {
+      const kept = updateOf(holder, withStoredDataLabels(spec, holder.spec));
+      transitions.set(
+        holder.id,
+        kept.role === 'unchanged' ? kept : updateOf(holder, data.labelled(spec)),
+      );
+    }
   }
   for (const stored of [...draft.owned(services), ...services]) {
     const role =
@@ -134,10 +146,12 @@ class ServiceSteps {
   /** By ID. */
   readonly services: Map<string, Service>;
   readonly #draft: Draft;
+  readonly #data: DataDefaults;
   readonly #networkNames: ReadonlyMap<string, string>;
   readonly #released = new Set<string>();
 
-  constructor(draft: Draft, { networks }: PlannedObjects) {
+  constructor(draft: Draft, { networks }: PlannedObjects, data: DataDefaults) {
+    this.#data = data;
     this.#draft = draft;
     this.services = new Map(draft.current.services.map((service) => [service.id, service]));
     this.#networkNames = new Map(networks.map((network) => [network.id, nameOf(network)]));
@@ -163,7 +177,8 @@ class ServiceSteps {
         ...target,
         spec: encodeSpec(ServiceSpec, after.spec),
       });
-      this.#draft.record('created', target);
+      const details = this.#data.details(after.spec);
+      this.#draft.record('created', target, details.length > 0 ? details : undefined);
       this.planned.push({ id: after.id, name: target.name, acceptsRollback: false });
     } else if (role !== 'other') this.#update(before, after.spec, role === 'updated');
   }
@@ -201,6 +216,7 @@ class ServiceSteps {
             this.#named(starts ? startedSpec(before.spec) : before.spec),
             this.#named(spec),
           ),
+          ...this.#data.details(spec),
         ]
       : [];
     if (starts) details.push('start the stopped service');

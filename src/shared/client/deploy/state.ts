@@ -1,4 +1,5 @@
 /** Reads everything that a plan depends on. Reading changes nothing in the cluster. */
+import { writesSharableData } from '../../model/data.ts';
 import { serviceNeeds } from '../../model/features.ts';
 import { labelledRoutes } from '../../model/http-routes.ts';
 import { isProtected } from '../../model/route-options.ts';
@@ -16,7 +17,7 @@ import { hostsInMaintenance } from '../maintenance.ts';
 import { hasCommand } from '../runnable.ts';
 import type { DesiredStack } from './steps.ts';
 import { DIGEST_LABEL, fileName } from './versions.ts';
-import { readVolumeOwners } from './volume-owners.ts';
+import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
 import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
 import { isRun } from '../../model/runs.ts';
@@ -31,14 +32,14 @@ export type SettingsCheck =
   | SetVolumeSettingsResponse
   | Extract<ModeCheck, { readonly refusal: string }>;
 
-export type ClusterState = {
+export type ClusterState = KnownVolumes & {
   readonly networks: readonly Network[];
   readonly secrets: readonly Secret[];
   readonly configs: readonly Config[];
   readonly services: readonly Service[];
   /** One-off commands, which are not among `services`. */
   readonly runs?: readonly Service[];
-  /** Empty if every desired service has a command. */
+  /** Empty if every desired service has a command, and none writes data. */
   readonly nodes: readonly Node[];
   /** Empty if no desired service uses a feature that an older manager may lack. */
   readonly managers: readonly ManagerFeatures[];
@@ -51,8 +52,6 @@ export type ClusterState = {
   /** By the name of the volume. */
   readonly volumeModes: ReadonlyMap<string, ModeCheck>;
   readonly volumeSettings?: ReadonlyMap<string, SettingsCheck>;
-  /** The stack that created a volume, by the name of the volume. */
-  readonly volumeOwners?: ReadonlyMap<string, string>;
   /** The hosts in maintenance. Empty if no desired route is protected. */
   readonly maintenance?: readonly string[];
 };
@@ -69,7 +68,8 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const wanted = new Set(desired.networks.map(({ annotations }) => annotations.name));
   const surplus = networks.filter(({ spec }) => !wanted.has(spec.annotations.name));
   const mayRemove = ofStack(stack, [...secrets, ...configs, ...surplus]).length > 0;
-  const usesFeatures = desired.services.some((spec) => serviceNeeds(spec).length > 0);
+  const hasData = desired.services.some(({ task }) => writesSharableData(task));
+  const usesFeatures = hasData || desired.services.some((spec) => serviceNeeds(spec).length > 0);
   const routes = desired.services.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
   return {
     networks,
@@ -77,14 +77,15 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     configs,
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runs: services.filter(({ spec }) => isRun(spec.annotations)),
-    nodes: desired.services.every(hasCommand) ? [] : (await control.ListNodes({})).nodes,
+    nodes:
+      desired.services.every(hasCommand) && !hasData ? [] : (await control.ListNodes({})).nodes,
     managers: usesFeatures ? await managerFeatures(cluster) : [],
     oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],
     releases: mayRemove ? await listReleases(cluster, stack) : [],
     matchingSecrets: await matchingSecrets(control, ofStack(stack, secrets), desired),
     volumeModes: await checkModes(cluster, desired),
     volumeSettings: await checkSettings(cluster, desired),
-    volumeOwners: await readVolumeOwners(cluster, desired),
+    ...(await readKnownVolumes(cluster, desired)),
     maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
   };
 }

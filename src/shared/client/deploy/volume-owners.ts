@@ -1,10 +1,12 @@
 /** Finds the volumes that a stack declares, and the stacks that created them (OWN1, OWN2). */
 import { volumeNameOf } from '../../model/volume-names.ts';
+import { localVolumesOf } from '../../model/volumes.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { declaringStackOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { MountType } from '../../wire/gen/types.ts';
+import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { ListNamedVolumesResponse } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import type { DesiredStack } from './steps.ts';
@@ -49,14 +51,22 @@ export const namesWithSettings = ({
   volumeProtections = [],
 }: DesiredStack): readonly string[] => [...volumes, ...volumeProtections].map(({ name }) => name);
 
-/** The stack that created each volume of the files, as far as the leader knows. It outlasts `stack rm`. */
-export async function readVolumeOwners(
+export type KnownVolumes = {
+  /** The stack that created a volume, by the name of the volume. It outlasts `stack rm`. */
+  readonly volumeOwners?: ReadonlyMap<string, string>;
+  /** The modes that users have set. They stay when a file no longer has the key. */
+  readonly writtenModes?: ReadonlyMap<string, VolumeMode>;
+};
+
+/** What the leader knows about the volumes of the files. */
+export async function readKnownVolumes(
   cluster: Cluster,
   desired: DesiredStack,
-): Promise<ReadonlyMap<string, string>> {
+): Promise<KnownVolumes> {
   const mounted = desired.services.flatMap((spec) => declaredIn(spec)).map(({ name }) => name);
   const names = new Set([...mounted, ...namesWithSettings(desired)]);
-  if (names.size === 0) return new Map();
+  if (names.size === 0 && desired.services.every(({ task }) => localVolumesOf(task).length === 0))
+    return {};
   const { owners, volumes } = await namedVolumes(cluster, [...names]);
   const services = new Set(desired.services.map(({ annotations }) => annotations.name));
   const result = new Map(Object.entries(owners));
@@ -66,5 +76,9 @@ export async function readVolumeOwners(
       result.delete(name);
     }
   }
-  return result;
+  const modes = volumes.filter(({ writtenMode }) => writtenMode !== VolumeMode.UNSET);
+  return {
+    volumeOwners: result,
+    writtenModes: new Map(modes.map(({ name, writtenMode }) => [name, writtenMode])),
+  };
 }
