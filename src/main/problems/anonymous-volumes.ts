@@ -1,4 +1,4 @@
-/** A single replica that has restarted on another node, and so without its anonymous volumes (ANON5). */
+/** Tasks that have restarted without their anonymous volumes: on another node (ANON5), or after a prune (GONE3). */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { isSameContainer, protectionText } from '../../shared/model/node-data.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
@@ -10,11 +10,29 @@ import { isSameMachine } from '../volumes/machines.ts';
 import { anonymousVolumesOf } from '../volumes/node-data/stored.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
+import { hasLostVolumes } from '../volumes/node-data/reports.ts';
 
 /** Nothing can be repaired in the running service, so the problem ends by itself. */
 const LISTED_MS = 3_600_000;
 
-function ofService(view: View, service: Service, nowMs: number): Found[] {
+function lostBy(view: View, service: Service, nowMs: number): Found[] {
+  const [path] = anonymousVolumesOf(view, service, { ofAnyImage: false });
+  if (path === undefined) return [];
+  const row = view.tasks
+    .byService(service.id)
+    .find((each) => nowMs - each.createdAtMs < LISTED_MS && hasLostVolumes(each));
+  if (row === undefined) return [];
+  const { name } = service.spec.annotations;
+  const hostname = view.nodes.get(row.nodeId)?.description?.hostname ?? row.nodeId;
+  const reason =
+    `its task started on node ${hostname} without the data in ${path}, because the container with that anonymous ` +
+    `volume was deleted. "docker volume ls -f dangling=true" there may still list it. ${protectionText(name, path)}`;
+  const command = skeinCommand('service', 'ps', name);
+  const object = { kind: 'service', objectId: service.id, name, stack: stackOf(service) } as const;
+  return [{ code: 'data-lost', ...object, sinceMs: row.createdAtMs, reason, command }];
+}
+
+function leftBy(view: View, service: Service, nowMs: number): Found[] {
   const { mode, annotations } = service.spec;
   if (mode?.case !== 'replicated' || mode.value.replicas !== 1n) return [];
   const [path] = anonymousVolumesOf(view, service, { ofAnyImage: false });
@@ -51,7 +69,10 @@ export const leftAnonymousVolumes = ({
   pollMs: 5000,
   read: () => ({
     found: store.view((view) =>
-      [...view.services.all()].flatMap((service) => ofService(view, service, nowMs())),
+      [...view.services.all()].flatMap((service) => [
+        ...leftBy(view, service, nowMs()),
+        ...lostBy(view, service, nowMs()),
+      ]),
     ),
   }),
 });

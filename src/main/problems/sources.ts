@@ -3,6 +3,7 @@ import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { Certificates } from './certificates.ts';
 import type { ProblemsContext } from './context.ts';
+import { foreignWriterProblems } from './foreign-writers.ts';
 import { Hosts } from './hosts.ts';
 import { lostDockerRules } from './docker-firewall.ts';
 import { failingLogins, mixedImages } from './images.ts';
@@ -44,6 +45,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   new VolumeProblems(context),
   leftAnonymousVolumes(context),
   splitData(context),
+  foreignWriterProblems(context),
   new Ports(context),
   listenerProblems(context),
   unreachableRoutes(context),

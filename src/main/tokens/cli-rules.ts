@@ -104,6 +104,7 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
     response: ({ services }, scope) =>
       withOwnership(scope, (own) => ({
         services: services.filter(({ service }) => own.hasService(service)),
+        guardedPaths: [],
       })),
   }),
   rule(Volumes.ListNamedVolumes, {

@@ -14,8 +14,10 @@ import { reportedDataOf } from './locate.ts';
 import { listServiceData } from './node-data/listing.ts';
 import type { VolumesContext } from './service.ts';
 import { placeOf } from './stored.ts';
+import { composeRefusals } from './foreign/refusals.ts';
+import { NO_INVENTORY, type VolumeInventory } from './inventory.ts';
 
-type Context = Pick<VolumesContext, 'store' | 'nodes' | 'reports'>;
+type Context = Pick<VolumesContext, 'store' | 'reports'> & { readonly nodes?: VolumeInventory };
 
 const ENTRIES_MAX = 1000;
 
@@ -72,8 +74,10 @@ export const consequencesService = (context: Context): Implementation =>
   implement('Consequences', {
     ListConsequences: (change) => {
       requireBounded(change);
-      return context.store.view((view) => ({
-        consequences: consequences(factsOf(view, context, change.stack), change),
-      }));
+      return context.store.view((view) => {
+        const facts = factsOf(view, context, change.stack);
+        const ofCompose = composeRefusals(view, context.nodes ?? NO_INVENTORY, facts, change);
+        return { consequences: [...ofCompose, ...consequences(facts, change)] };
+      });
     },
   });

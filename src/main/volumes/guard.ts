@@ -1,11 +1,12 @@
-/** Keeps a task from starting on anything but its record's data (VOL2). */
+/** Keeps a task from starting on anything but its record's data (VOL2, GONE1, GONE2). */
 import {
   EPOCH_LABEL,
   GUARD_OPTION,
+  missingDirectoryText,
   missingVolumeText,
   RECORD_LABEL,
 } from '../../shared/model/volume-guard.ts';
-import { isLocalVolume, isSticky, localVolumesOf } from '../../shared/model/volumes.ts';
+import { isLocalVolume, isSticky } from '../../shared/model/volumes.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import {
   Driver,
@@ -18,23 +19,42 @@ import { type VolumeRecord, VolumeRecordState } from '../../shared/wire/gen/volu
 import type { Stored } from '../store/record-kind.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import { bindingsOf, claimantOf } from './bindings.ts';
+import { dataUses, type DataUse } from '../../shared/model/data.ts';
+import { mountsOf } from '../../shared/model/docker-socket.ts';
+import { isSameMachine } from './machines.ts';
+import { guardedDirectories } from './node-data/stored.ts';
+
+/** The task's directories that have held data on its host. */
+function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
+  return dataUses(claimantOf(row)).filter(
+    ({ kind, key }) =>
+      kind === 'directory' &&
+      guardedDirectories(view).some(
+        ({ path, home }) => path === key && isSameMachine(view, row.nodeId, home?.nodeId ?? ''),
+      ),
+  );
+}
 
 /** The task as its node gets it; undefined where that is the stored task. */
 export function guardedTask(view: View, row: TaskRow): Task | undefined {
-  if (row.state > TaskState.RUNNING || localVolumesOf(row.shared().spec).length === 0) {
-    return undefined;
-  }
+  const asked = row.state > TaskState.RUNNING ? undefined : mountsOf(row.shared().spec);
+  if (asked === undefined || asked.length === 0) return undefined;
   const records = new Map<string, Stored<VolumeRecord>>();
   for (const { mount, record, isUser } of bindingsOf(view, claimantOf(row))) {
-    if (isUser && record !== undefined && isSticky(record.value.mode)) {
+    if (!isUser || record === undefined) continue;
+    const { mode, home } = record.value;
+    if (isSticky(mode) || isSameMachine(view, row.nodeId, home?.nodeId ?? ''))
       records.set(mount.source, record);
-    }
   }
-  if (records.size === 0) return undefined;
+  const creates = asked.some(({ bindOptions }) => bindOptions?.createmountpoint === true);
+  const paths = creates ? recordedDirectoriesOf(view, row).map(({ mount }) => mount?.source) : [];
+  if (records.size + paths.length === 0) return undefined;
   const task = row.toTask();
   const { runtime } = task.spec;
   if (runtime?.case !== 'container') return undefined;
   const mounts = runtime.value.mounts.map((mount) => {
+    if (mount.bindOptions !== undefined && paths.includes(mount.source))
+      return { ...mount, bindOptions: { ...mount.bindOptions, createmountpoint: false } };
     const record = isLocalVolume(mount) ? records.get(mount.source) : undefined;
     return record === undefined ? mount : guarded(mount, record);
   });
@@ -44,7 +64,9 @@ export function guardedTask(view: View, row: TaskRow): Task | undefined {
 
 function guarded(mount: Mount, { id, value: record }: Stored<VolumeRecord>): Mount {
   const options = mount.volumeOptions ?? MountVolumeOptions.create();
-  const labels = { ...options.labels, [RECORD_LABEL]: id, [EPOCH_LABEL]: String(record.epoch) };
+  // Without an epoch the node writes no marker. A loose volume changes nodes without a new one.
+  const epoch = isSticky(record.mode) && { [EPOCH_LABEL]: String(record.epoch) };
+  const labels = { ...options.labels, [RECORD_LABEL]: id, ...epoch };
   const driverConfig =
     record.state === VolumeRecordState.NEW
       ? options.driverConfig
@@ -52,13 +74,22 @@ function guarded(mount: Mount, { id, value: record }: Stored<VolumeRecord>): Mou
   return { ...mount, volumeOptions: { ...options, labels, driverConfig } };
 }
 
-/** A reported status, with an engine's complaint about the guard option replaced by what it means. */
+/** How engines report the missing source of a bind mount, and the missing device of a volume. */
+const lacksPath = (err: string, path: string): boolean =>
+  new RegExp(
+    `source path does not exist: ${RegExp.escape(path)}/?(?: |$)|mount ${RegExp.escape(path)}/?:.*no such file`,
+  ).test(err);
+
+/** A reported status, with an engine's complaint about recorded data replaced by what it means. */
 export function withGuardExplained(view: View, row: TaskRow, status: TaskStatus): TaskStatus {
-  if (status.state <= TaskState.RUNNING || !status.err.includes(GUARD_OPTION)) return status;
+  if (status.state <= TaskState.RUNNING || status.err === '') return status;
+  const hostname = view.nodes.get(row.nodeId)?.description?.hostname ?? row.nodeId;
+  const gone = recordedDirectoriesOf(view, row).find(({ key }) => lacksPath(status.err, key));
+  if (gone !== undefined) return { ...status, err: missingDirectoryText(gone.key, hostname) };
+  if (!status.err.includes(GUARD_OPTION)) return status;
   const names = bindingsOf(view, claimantOf(row)).map(({ name }) => name);
   // Engines write `create NAME: invalid option: ...`.
   const name = names.find((each) => status.err.includes(` ${each}:`)) ?? names[0];
   if (name === undefined) return status;
-  const hostname = view.nodes.get(row.nodeId)?.description?.hostname ?? row.nodeId;
   return { ...status, err: missingVolumeText(name, hostname) };
 }

@@ -1,4 +1,5 @@
 /** What the leader knows of the volumes that nodes have. Docker Engines do not report theirs. */
+import type { ForeignContainer } from '../../shared/wire/gen/volumes.ts';
 
 export type VolumeHolder = {
   readonly nodeId: string;
@@ -9,6 +10,10 @@ export type VolumeHolder = {
 export type VolumeInventory = {
   /** The nodes that have reported a volume of this name to this leader. */
   readonly holders: (name: string) => readonly VolumeHolder[];
+  /** The containers with data that are not tasks, by node ID. */
+  readonly containers?: ReadonlyMap<string, readonly ForeignContainer[]>;
+  /** Sets the one function that is called when `containers` has changed. */
+  readonly watchContainers?: (changed: () => void) => void;
 };
 
 export const NO_INVENTORY: VolumeInventory = { holders: () => [] };

@@ -5,6 +5,7 @@
 import { REPORTED_VOLUMES_MAX } from '../../shared/lanes/volumes.ts';
 import type { Env } from '../../shared/kit/env.ts';
 import type {
+  ForeignContainer,
   ReportedVolume,
   ReportVolumesRequest,
   VolumeOrder,
@@ -20,6 +21,8 @@ import type { VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
 import { volumeRecords } from './stored.ts';
 import { noteReport } from './unconfirmed.ts';
+import { deepEqual } from '../../shared/kit/deep-equal.ts';
+import { REPORTED_CONTAINERS_MAX } from '../../shared/stack/foreign-data.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
 const ORDER_TIMEOUT_MS = 45_000;
@@ -33,6 +36,8 @@ type PendingOrder = { readonly nodeId: string; readonly complete: (error: string
 
 export class NodeVolumes implements VolumeInventory {
   readonly implementation: Implementation;
+  readonly containers = new Map<string, readonly ForeignContainer[]>();
+  #onContainers: (() => void) | undefined;
   readonly #store: Store;
   readonly #env: Env;
   readonly #log: Log;
@@ -69,8 +74,14 @@ export class NodeVolumes implements VolumeInventory {
   stop(): void {
     this.#feed.stop();
     this.#reports.clear();
+    this.containers.clear();
+    this.#onContainers = undefined;
     for (const { complete } of this.#pending.values())
       complete('the leader changed before the node responded');
+  }
+
+  watchContainers(changed: () => void): void {
+    this.#onContainers = changed;
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
@@ -108,7 +119,14 @@ export class NodeVolumes implements VolumeInventory {
     return this.#feed.get(nodeId) !== undefined;
   }
 
-  async report(nodeId: string, { volumes, truncated }: ReportVolumesRequest): Promise<void> {
+  async report(
+    nodeId: string,
+    {
+      volumes,
+      truncated,
+      containers = [],
+    }: Omit<ReportVolumesRequest, 'containers'> & Partial<ReportVolumesRequest>,
+  ): Promise<void> {
     this.#feed.requireLeader();
     if (volumes.length > REPORTED_VOLUMES_MAX) {
       throw new RpcError(
@@ -118,6 +136,10 @@ export class NodeVolumes implements VolumeInventory {
     }
     const byName = new Map(volumes.map((volume) => [volume.name, volume]));
     this.#reports.set(nodeId, { volumes: byName, isComplete: !truncated });
+    if (!deepEqual(containers, this.containers.get(nodeId) ?? [])) {
+      this.containers.set(nodeId, containers.slice(0, REPORTED_CONTAINERS_MAX));
+      this.#onContainers?.();
+    }
     await this.#believe(nodeId);
     const records = this.#store.head((view) => volumeRecords.all(view));
     await Promise.all(
@@ -167,6 +189,7 @@ export class NodeVolumes implements VolumeInventory {
       if (change.kind !== 'node' || (change.action !== 'remove' && !isGone(change.object)))
         continue;
       this.#reports.delete(change.object.id);
+      this.containers.delete(change.object.id);
       isAnyGone = true;
     }
     // A listener of the store must not write to it.

@@ -42,6 +42,7 @@ import { splitOf } from './split.ts';
 import { placeOf, updatePolicy, volumeRecords } from './stored.ts';
 import { confirmPlace } from './unconfirmed.ts';
 import { refuseAutomaticFailover } from './leases/refusals.ts';
+import { foreignWriters } from './foreign/writers.ts';
 
 export type VolumesContext = {
   readonly store: Store;
@@ -88,6 +89,7 @@ export function volumesService(context: VolumesContext): Implementation {
         }));
       }),
     }),
+    ListForeignWriters: () => ({ writers: store.view((view) => foreignWriters(view, nodes)) }),
     SetMode: (request) => changeMode(context, request),
     SetSettings: (request) => changeSettings(context, request),
     Move: (request) => write((tx) => beginMove(tx, env, request)),

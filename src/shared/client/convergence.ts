@@ -342,7 +342,7 @@ export function completedSlots(service: Service, current: readonly Task[]): Read
 }
 
 const waitsInVain = (task: Task): boolean =>
-  isLive(task) && taskCause(task.status) === 'dependency-failed';
+  isLive(task) && ['dependency-failed', 'compose-wait'].includes(taskCause(task.status) ?? '');
 
 /** A waiting task's error names each dependency that is not ready, as in `waits for db to start`. */
 function awaitedBy({ spec }: Service, current: readonly Task[]): readonly string[] {

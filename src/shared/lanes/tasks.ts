@@ -15,7 +15,7 @@ import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { OpenTask } from './mesh.ts';
 import type { RunningContainer } from './telemetry.ts';
 import type { Bridge, NamedTask } from '../model/named-tasks.ts';
-import type { FenceFailure, NodeVolume, VolumeFence, VolumeRequest } from './volumes.ts';
+import type { FenceFailure, NodeStorage, VolumeFence, VolumeRequest } from './volumes.ts';
 
 /** A worker's executor and its settings. */
 export type ExecutorChoice = ExecutorSettings & {
@@ -71,7 +71,7 @@ export type TaskThreadData = {
 /** What the main thread calls on a controller thread. */
 export type ControllerCalls = AccessCalls & {
   /** A list has one more volume than is reported, if there are that many. A deletion returns none. */
-  volumes(request: VolumeRequest): readonly NodeVolume[];
+  volumes(request: VolumeRequest): NodeStorage;
   /** Replaces the fences of the thread's containers. */
   fence(list: readonly VolumeFence[]): readonly FenceFailure[];
 };

@@ -1,4 +1,5 @@
 /** What the main thread asks a node's first controller thread about the engine's named volumes. */
+import type { ForeignContainer } from '../wire/gen/volumes.ts';
 
 /** Named volumes that one node reports. Those with a marker come first. */
 export const REPORTED_VOLUMES_MAX = 1000;
@@ -15,6 +16,13 @@ export type NodeVolume = {
   /** On disk; -1 if it was not measured. */
   readonly bytes: number;
 };
+
+export type NodeStorage = {
+  readonly volumes: readonly NodeVolume[];
+  readonly containers: readonly ForeignContainer[];
+};
+
+export const NO_STORAGE: NodeStorage = { volumes: [], containers: [] };
 
 export type VolumeRequest =
   | { readonly op: 'list'; readonly withSizes: boolean }

@@ -16,6 +16,9 @@ export const bindModeOf = ({ annotations }: ServiceSpec): (typeof BIND_MODES)[nu
 /** In an assignment: the task on the same node whose anonymous volumes this task takes over. */
 export const VOLUMES_FROM_LABEL = 'com.skein.volumes-from';
 
+/** On a container, and then on its stored task: the container with those volumes was gone (GONE3). */
+export const VOLUMES_LOST_LABEL = 'com.skein.volumes-lost';
+
 /** Of one report about mounts: its tasks, the paths in each list, and the length of a path. */
 export const MOUNT_REPORT_LIMITS = { tasks: 100, targets: 32, pathLength: 256 } as const;
 

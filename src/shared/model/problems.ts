@@ -46,6 +46,8 @@ export const PROBLEM_CODES = [
   'volume-unconfirmed',
   'volume-diverged',
   'data-left-behind',
+  'data-lost',
+  'foreign-writer',
   'data-split',
   'node-down',
   'node-unreachable',

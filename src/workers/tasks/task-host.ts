@@ -13,7 +13,7 @@ import {
   type ResumeDecision,
   type ToTasks,
 } from '../../shared/lanes/tasks.ts';
-import type { NodeVolume, VolumeRequest } from '../../shared/lanes/volumes.ts';
+import { NO_STORAGE, type NodeStorage, type VolumeRequest } from '../../shared/lanes/volumes.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { accessHandler } from '../../shared/host/tasks/access-host.ts';
@@ -46,7 +46,7 @@ export type TaskHostOptions = {
   readonly beforeRemoval?: RunnerHost['beforeRemoval'];
   readonly askToResume?: (taskId: string) => Promise<ResumeDecision>;
   readonly fences?: Fences | undefined;
-  readonly volumes?: (request: VolumeRequest) => Promise<readonly NodeVolume[]>;
+  readonly volumes?: (request: VolumeRequest) => Promise<NodeStorage>;
 };
 
 export class TaskHost {
@@ -95,7 +95,7 @@ export class TaskHost {
         volumes: (request, { signal }) =>
           new Promise((resolve, reject) => {
             signal.addEventListener('abort', () => reject(signal.reason));
-            Promise.resolve(options.volumes?.(request) ?? []).then(resolve, reject);
+            Promise.resolve(options.volumes?.(request) ?? NO_STORAGE).then(resolve, reject);
           }),
       },
       { failureOf: messageOnly },

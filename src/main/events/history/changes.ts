@@ -9,6 +9,7 @@ import type { TaskRow } from '../../store/view.ts';
 import { describe } from '../describe.ts';
 import { secondText } from '../../../shared/model/volume-failover.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
+import { hasLostVolumes } from '../../volumes/node-data/reports.ts';
 
 /** Nodes and users supply some of the texts. */
 export const clipped = (text: string, max = 1024): string =>
@@ -134,6 +135,15 @@ function failoverEvent(change: ObjectChange): HistoryEvent | undefined {
   });
 }
 
+/** A task has started without the anonymous volumes that it was to take over (GONE3). */
+function lossEvent(row: TaskRow, old: TaskRow, context: ChangeContext): HistoryEvent | undefined {
+  const mayBeNews = old.state >= TaskState.ASSIGNED && !row.sameBody(old);
+  if (!mayBeNews || !hasLostVolumes(row) || hasLostVolumes(old)) return undefined;
+  const event = failure(row, 'data-lost', context);
+  const error = 'its anonymous volumes are empty, because the previous container was deleted';
+  return { ...event, attributes: { ...event.attributes, error } };
+}
+
 /** Task changes are summed per service. A failure is an event of its own. */
 export function eventsOf({ changes }: Commit, context: ChangeContext): HistoryEvent[] {
   const events: HistoryEvent[] = [];
@@ -146,6 +156,8 @@ export function eventsOf({ changes }: Commit, context: ChangeContext): HistoryEv
     }
     const row = change.object;
     if (change.action === 'remove') continue;
+    const loss = change.action === 'update' ? lossEvent(row, change.old, context) : undefined;
+    if (loss !== undefined) events.push(loss);
     if (change.action === 'update' && change.old.state === row.state) continue;
     const counted = change.action === 'create' ? 'created' : COUNTED[row.state];
     const failed = FAILURES[row.state];

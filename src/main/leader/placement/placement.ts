@@ -80,7 +80,12 @@ export class Placement implements Controller {
     inventory: VolumeInventory = NO_INVENTORY,
   ) {
     this.#leading = leading;
-    this.#withVolumes = new WaitingTasks(leading.store);
+    this.#withVolumes = new WaitingTasks(leading.store, inventory);
+    inventory.watchContainers?.(() => {
+      if (this.#isStopped) return;
+      this.#withVolumes.refresh('all', (row) => this.#mirror.repin(row));
+      if (this.#mirror.hasNews) this.#enqueue();
+    });
     this.#claims = new VolumeClaims(leading.env, inventory);
     this.#threads = open({
       name: 'placement',

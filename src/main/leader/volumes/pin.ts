@@ -12,7 +12,11 @@ import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import type { VolumePlace, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import {
+  type VolumePlace,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { bindingsOf } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
@@ -53,7 +57,10 @@ export function pinOf(view: View, claimant: Claimant): Pin {
     return { homes: [], preferred: undefined, lead: problem, problem };
   }
   const records = bound.filter(isHomed);
-  const [first, ...others] = records.filter(({ mode }) => isSticky(mode));
+  // On another node, the task of a missing loose volume would start empty.
+  const [first, ...others] = records.filter(
+    ({ mode, state }) => isSticky(mode) || state === VolumeRecordState.MISSING,
+  );
   if (first === undefined) {
     const preferred = records[0]?.home.nodeId;
     return preferred === undefined ? NO_PIN : { ...NO_PIN, preferred };

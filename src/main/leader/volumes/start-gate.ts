@@ -13,7 +13,7 @@ import { mountsOf } from '../../../shared/model/docker-socket.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
-import { GATED_LABEL } from '../../../shared/model/volume-guard.ts';
+import { FIRST_USE_LABEL, GATED_LABEL } from '../../../shared/model/volume-guard.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
 import { isSticky, localVolumesOf } from '../../../shared/model/volumes.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -40,6 +40,7 @@ import {
   writtenBy,
 } from './stopping-writers.ts';
 import { missingVolumeOf, CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { firstUsesOf } from './first-use.ts';
 
 /** Docker Engine's default stop grace period. */
 const STOP_GRACE_MS = 10_000;
@@ -203,7 +204,14 @@ export function withGateLabel(view: View, row: TaskRow, task: Task | undefined):
   const node = view.nodes.get(row.nodeId);
   if (node === undefined || isEngineNode(node)) return task;
   const whole = task ?? row.toTask();
-  const labels = { ...whole.annotations.labels, [GATED_LABEL]: 'true' };
+  const targets = firstUsesOf(view, row)
+    .map(({ target }) => target)
+    .join('\n');
+  const labels = {
+    ...whole.annotations.labels,
+    [GATED_LABEL]: 'true',
+    ...(targets !== '' && { [FIRST_USE_LABEL]: targets }),
+  };
   return { ...whole, annotations: { ...whole.annotations, labels } };
 }
 

@@ -6,13 +6,16 @@ import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, Store, TaskChange } from '../../store/transaction.ts';
-import type { TaskRow } from '../../store/view.ts';
+import type { TaskRow, View } from '../../store/view.ts';
 import { claimantOf } from '../../volumes/bindings.ts';
 import { bindRecords } from '../../volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
 import { taskPinOf } from './data-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
+import { writesSharableData } from '../../../shared/model/data.ts';
+import type { VolumeInventory } from '../../volumes/inventory.ts';
+import { withComposeData } from './compose-pin.ts';
 
 type Waiting = {
   readonly serviceId: string;
@@ -24,9 +27,11 @@ type Waiting = {
 
 export class WaitingTasks {
   readonly #store: Store;
+  readonly #inventory: VolumeInventory;
   readonly #tasks = new Map<string, Waiting>();
 
-  constructor(store: Store) {
+  constructor(store: Store, inventory: VolumeInventory) {
+    this.#inventory = inventory;
     this.#store = store;
   }
 
@@ -35,12 +40,22 @@ export class WaitingTasks {
     const { spec } = row.shared();
     const mounts = localVolumesOf(spec);
     const hasBinds = dataBindsOf(spec).length > 0;
-    if (mounts.length === 0 && !hasBinds && !this.#hasAnonymousVolumes(row)) return NO_PIN;
+    if (
+      mounts.length === 0 &&
+      !hasBinds &&
+      !writesSharableData(spec) &&
+      !this.#hasAnonymousVolumes(row)
+    )
+      return NO_PIN;
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
-    const pin = this.#store.view((view) => taskPinOf(view, row));
+    const pin = this.#store.view((view) => this.#pinOf(view, row));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, pin });
     return pin;
+  }
+
+  #pinOf(view: View, row: TaskRow): Pin {
+    return withComposeData(view, this.#inventory, row, taskPinOf(view, row));
   }
 
   #hasAnonymousVolumes({ serviceId }: TaskRow): boolean {
@@ -63,14 +78,14 @@ export class WaitingTasks {
     return this.#tasks.size === 0 ? undefined : this.#tasks.get(taskId)?.pin;
   }
 
-  /** Calls `changed` for each task whose pin these changes have altered. */
-  refresh(changes: readonly Change[], changed: (row: TaskRow) => void): void {
+  /** Calls `changed` for each task whose pin these changes have altered. `all` is for a change outside the store. */
+  refresh(changes: readonly Change[] | 'all', changed: (row: TaskRow) => void): void {
     if (this.#tasks.size === 0) return;
     const names = new Set<string>();
     const services = new Set<string>();
-    let hasNodes = false;
+    let hasNodes = changes === 'all';
     let hasBindRecords = false;
-    for (const change of changes) {
+    for (const change of changes === 'all' ? [] : changes) {
       if (change.kind === 'node') hasNodes = true;
       if (change.kind === 'service') services.add(change.object.id);
       if (bindRecords.of(change) !== undefined) hasBindRecords = true;
@@ -83,13 +98,15 @@ export class WaitingTasks {
       for (const [id, waiting] of this.#tasks) {
         const spec = view.services.get(waiting.serviceId)?.spec;
         const isConcerned =
+          changes === 'all' ||
+          (hasNodes && waiting.pin.homes !== undefined) ||
           (spec !== undefined && groupNameOf(spec) !== undefined) ||
           (hasNodes && waiting.names.some(hasRecord)) ||
           (waiting.hasBinds && (hasNodes || hasBindRecords || services.size > 0)) ||
           services.has(waiting.serviceId) ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
-        const pin = row && taskPinOf(view, row);
+        const pin = row && this.#pinOf(view, row);
         if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
         waiting.pin = pin;
         changed(row);

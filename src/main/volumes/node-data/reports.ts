@@ -5,6 +5,7 @@ import {
   anonymousTargetsOf,
   dataBindsOf,
   MOUNT_REPORT_LIMITS,
+  VOLUMES_LOST_LABEL,
 } from '../../../shared/model/node-data.ts';
 import { invalidArgument } from '../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -44,7 +45,18 @@ export function believeMounts(
     if (row?.nodeId !== nodeId || row.desiredState === TaskState.REMOVE || !service) continue;
     believeBinds(tx, { row, service, found }, newId);
     believeImageVolumes(tx, { row, service, found }, newId);
+    if (found.lostVolumes && found.anonymousTargets.length > 0) noteLoss(tx, row);
   }
+}
+
+export const hasLostVolumes = (row: TaskRow): boolean =>
+  VOLUMES_LOST_LABEL in row.toTask().annotations.labels;
+
+function noteLoss(tx: Transaction, row: TaskRow): void {
+  if (hasLostVolumes(row)) return;
+  const task = row.toTask();
+  const labels = { ...task.annotations.labels, [VOLUMES_LOST_LABEL]: 'true' };
+  tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
 }
 
 const union = (a: readonly string[], b: readonly string[]): string[] =>

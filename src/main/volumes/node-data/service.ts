@@ -5,10 +5,14 @@ import type { Store } from '../../store/transaction.ts';
 import { adoptDirectory } from './adopt.ts';
 import { listServiceData } from './listing.ts';
 import { believeMounts } from './reports.ts';
+import { guardedDirectories } from './stored.ts';
 
 export const mountsService = (store: Store, env: Env): Implementation =>
   implement('Mounts', {
-    ListServiceData: () => ({ services: store.view(listServiceData) }),
+    ListServiceData: () => ({
+      services: store.view(listServiceData),
+      guardedPaths: store.view(guardedDirectories).map(({ path }) => path),
+    }),
     AdoptDirectory: (request) => store.update((tx) => adoptDirectory(tx, request, env.nowMs())),
     Report: async (request, { nodeId }) => {
       await store.update((tx) => believeMounts(tx, nodeId, request, env.newId));

@@ -63,6 +63,13 @@ export function noteNewBinds(
   if (isNew) updateMountsRecord(tx, id, { staysByDefault: true }, newId);
 }
 
+/** The directories that have held data, and so are not created again (GONE1). `unpinned` says that there is none to keep. */
+export const guardedDirectories = (view: View): readonly BindRecord[] =>
+  bindRecords.all(view).flatMap(({ value }) => {
+    const spec = view.services.byName(value.service)?.spec;
+    return value.isUsed && (spec === undefined || bindModeOf(spec) !== 'unpinned') ? value : [];
+  });
+
 /** Whether the service's task waits for the node that has its directories. */
 export function staysWithBinds(view: View, { id, spec }: Service): boolean {
   const mode = bindModeOf(spec);

@@ -11,7 +11,7 @@ import type { ThreadVolumes } from './thread-volumes.ts';
 
 type Leader = ServiceClient<'NodeVolumes'>;
 
-/** How long changes are gathered before the volumes are listed again. */
+/** Between two lists. The first change is reported at once, because a deploy may follow a `docker stop` immediately. */
 const GATHER_MS = 200;
 const CALL_TIMEOUT_MS = 10_000;
 /** `skein leave` waits 5 s for its response. */
@@ -32,10 +32,12 @@ export class VolumeAgent {
     const leader = (this.#leader = channel.service('NodeVolumes'));
     const { mounts } = this.#volumes;
     await follow({ signal, log: this.#log }, 'receive volume requests', async (stream) => {
+      let gathered = Promise.resolve();
       report<ReportVolumesRequest>(stream, 'volumes', {
         watch: (changed) => (this.#volumes.onChange = changed),
-        read: async (sent) => {
-          if (sent !== undefined) await sleep(GATHER_MS, undefined, { signal: stream.signal });
+        read: async () => {
+          await gathered;
+          gathered = sleep(GATHER_MS, undefined, { ref: false });
           return this.#inventory(stream.signal);
         },
         send: leader.Report,
@@ -62,7 +64,7 @@ export class VolumeAgent {
     }
     try {
       const signal = AbortSignal.timeout(HELD_TIMEOUT_MS);
-      const volumes = await this.#volumes.ask({ op: 'list', withSizes: false }, signal);
+      const { volumes } = await this.#volumes.ask({ op: 'list', withSizes: false }, signal);
       return volumes.filter(({ recordId }) => recordId !== '').map(({ name }) => name);
     } catch (error) {
       this.#log.warn({ error }, 'cannot list the volumes of this node before it leaves');
@@ -71,11 +73,14 @@ export class VolumeAgent {
   }
 
   async #inventory(signal: AbortSignal): Promise<ReportVolumesRequest> {
-    const all = await this.#volumes.ask({ op: 'list', withSizes: true }, signal);
+    const { volumes: all, containers } = await this.#volumes.ask(
+      { op: 'list', withSizes: true },
+      signal,
+    );
     const volumes = all
       .slice(0, REPORTED_VOLUMES_MAX)
       .map(({ bytes, ...volume }) => ({ ...volume, size: bytes < 0 ? undefined : { bytes } }));
-    return { volumes, truncated: all.length > volumes.length };
+    return { volumes, containers, truncated: all.length > volumes.length };
   }
 
   async #obey(leader: Leader, order: VolumeOrder, signal: AbortSignal): Promise<void> {

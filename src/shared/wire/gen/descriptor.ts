@@ -2418,6 +2418,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['local_targets', 'localTargets', 2, 'string', 'repeated'],
     ['portable_targets', 'portableTargets', 3, 'string', 'repeated'],
     ['anonymous_targets', 'anonymousTargets', 4, 'string', 'repeated'],
+    ['lost_volumes', 'lostVolumes', 5, 'bool', 'optional'],
   ],
   'skein.v1.ReportMountsRequest': [['tasks', 'tasks', 1, 'skein.v1.TaskMounts', 'repeated']],
   'skein.v1.ReportMountsResponse': [],
@@ -2442,6 +2443,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListServiceDataRequest': [],
   'skein.v1.ListServiceDataResponse': [
     ['services', 'services', 1, 'skein.v1.ServiceData', 'repeated'],
+    ['guarded_paths', 'guardedPaths', 2, 'string', 'repeated'],
   ],
   'skein.v1.AdoptDirectoryRequest': [
     ['path', 'path', 1, 'string', 'optional'],
@@ -3571,6 +3573,15 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['names', 'names', 2, 'string', 'repeated'],
     ['unchanged_names', 'unchangedNames', 3, 'string', 'repeated'],
   ],
+  'skein.v1.ListForeignWritersRequest': [],
+  'skein.v1.ForeignWriter': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['reason', 'reason', 2, 'string', 'optional'],
+    ['command', 'command', 3, 'string', 'optional'],
+  ],
+  'skein.v1.ListForeignWritersResponse': [
+    ['writers', 'writers', 1, 'skein.v1.ForeignWriter', 'repeated'],
+  ],
   'skein.v1.ReportedVolume': [
     ['name', 'name', 1, 'string', 'optional'],
     ['is_local', 'isLocal', 2, 'bool', 'optional'],
@@ -3579,9 +3590,24 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['size', 'size', 5, 'skein.v1.VolumeSize', 'optional'],
     ['stack', 'stack', 6, 'string', 'optional'],
   ],
+  'skein.v1.ForeignMount': [
+    ['kind', 'kind', 1, 'string', 'optional'],
+    ['key', 'key', 2, 'string', 'optional'],
+    ['volume', 'volume', 3, 'string', 'optional'],
+    ['target', 'target', 4, 'string', 'optional'],
+    ['task_id', 'taskId', 5, 'string', 'optional'],
+  ],
+  'skein.v1.ForeignContainer': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['project', 'project', 2, 'string', 'optional'],
+    ['service', 'service', 3, 'string', 'optional'],
+    ['is_running', 'isRunning', 4, 'bool', 'optional'],
+    ['mounts', 'mounts', 5, 'skein.v1.ForeignMount', 'repeated'],
+  ],
   'skein.v1.ReportVolumesRequest': [
     ['volumes', 'volumes', 1, 'skein.v1.ReportedVolume', 'repeated'],
     ['truncated', 'truncated', 2, 'bool', 'optional'],
+    ['containers', 'containers', 3, 'skein.v1.ForeignContainer', 'repeated'],
   ],
   'skein.v1.ReportVolumesResponse': [],
   'skein.v1.WatchVolumeOrdersRequest': [],

@@ -234,9 +234,10 @@ export type TaskMounts = {
   readonly localTargets: readonly string[];
   readonly portableTargets: readonly string[];
   readonly anonymousTargets: readonly string[];
+  readonly lostVolumes: boolean;
 };
 
-const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const TaskMounts: Codec<TaskMounts> = {
   name: 'skein.v1.TaskMounts',
   create(init: Init<TaskMounts> = {}): TaskMounts {
@@ -245,11 +246,16 @@ export const TaskMounts: Codec<TaskMounts> = {
       localTargets: [...(init.localTargets ?? [])],
       portableTargets: [...(init.portableTargets ?? [])],
       anonymousTargets: [...(init.anonymousTargets ?? [])],
+      lostVolumes: init.lostVolumes ?? false,
     };
   },
   encode: (message) => encodeWith(TaskMounts.write, message),
   decode: (bytes) => decodeWith('skein.v1.TaskMounts', TaskMounts.read, bytes),
   write(w: Writer, m: TaskMounts): void {
+    if (m.lostVolumes !== false) {
+      w.bool(m.lostVolumes);
+      w.varint(40);
+    }
     for (let i = m.anonymousTargets.length - 1; i >= 0; i -= 1) {
       w.string(m.anonymousTargets[i]!);
       w.varint(34);
@@ -272,6 +278,7 @@ export const TaskMounts: Codec<TaskMounts> = {
     const _localTargets: string[] = [];
     const _portableTargets: string[] = [];
     const _anonymousTargets: string[] = [];
+    let _lostVolumes: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -287,6 +294,9 @@ export const TaskMounts: Codec<TaskMounts> = {
         case 34:
           _anonymousTargets.push(r.string());
           break;
+        case 40:
+          _lostVolumes = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_TaskMounts);
       }
@@ -296,6 +306,7 @@ export const TaskMounts: Codec<TaskMounts> = {
       localTargets: _localTargets,
       portableTargets: _portableTargets,
       anonymousTargets: _anonymousTargets,
+      lostVolumes: _lostVolumes,
     };
   },
 };
@@ -613,14 +624,16 @@ export const ListServiceDataRequest: Codec<ListServiceDataRequest> = {
 
 export type ListServiceDataResponse = {
   readonly services: readonly ServiceData[];
+  readonly guardedPaths: readonly string[];
 };
 
-const KNOWN_ListServiceDataResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_ListServiceDataResponse: ReadonlySet<number> = new Set([1, 2]);
 export const ListServiceDataResponse: Codec<ListServiceDataResponse> = {
   name: 'skein.v1.ListServiceDataResponse',
   create(init: Init<ListServiceDataResponse> = {}): ListServiceDataResponse {
     return {
       services: (init.services ?? []).map((v) => ServiceData.create(v)),
+      guardedPaths: [...(init.guardedPaths ?? [])],
     };
   },
   encode: (message) => encodeWith(ListServiceDataResponse.write, message),
@@ -628,6 +641,10 @@ export const ListServiceDataResponse: Codec<ListServiceDataResponse> = {
     decodeWith('skein.v1.ListServiceDataResponse', ListServiceDataResponse.read, bytes),
   write(w: Writer, m: ListServiceDataResponse): void {
     let mark = 0;
+    for (let i = m.guardedPaths.length - 1; i >= 0; i -= 1) {
+      w.string(m.guardedPaths[i]!);
+      w.varint(18);
+    }
     for (let i = m.services.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ServiceData.write(w, m.services[i]!);
@@ -638,6 +655,7 @@ export const ListServiceDataResponse: Codec<ListServiceDataResponse> = {
   read(r: Reader, end: number): ListServiceDataResponse {
     let inner = 0;
     const _services: ServiceData[] = [];
+    const _guardedPaths: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -645,12 +663,16 @@ export const ListServiceDataResponse: Codec<ListServiceDataResponse> = {
           _services.push(ServiceData.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 18:
+          _guardedPaths.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ListServiceDataResponse);
       }
     }
     return {
       services: _services,
+      guardedPaths: _guardedPaths,
     };
   },
 };

@@ -444,6 +444,8 @@ import {
   DrainVolumesResponse,
   FailOverVolumeRequest,
   FailOverVolumeResponse,
+  ListForeignWritersRequest,
+  ListForeignWritersResponse,
   ListHeldVolumesRequest,
   ListHeldVolumesResponse,
   ListNamedVolumesRequest,
@@ -2446,6 +2448,15 @@ export const SERVICES = {
     },
   },
   Volumes: {
+    ListForeignWriters: {
+      path: '/skein.v1.Volumes/ListForeignWriters',
+      request: ListForeignWritersRequest,
+      response: ListForeignWritersResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
+    },
     ListNamedVolumes: {
       path: '/skein.v1.Volumes/ListNamedVolumes',
       request: ListNamedVolumesRequest,

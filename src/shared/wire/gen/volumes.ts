@@ -1824,6 +1824,134 @@ export const RevertVolumeResponse: Codec<RevertVolumeResponse> = {
   },
 };
 
+export type ListForeignWritersRequest = {};
+
+const KNOWN_ListForeignWritersRequest: ReadonlySet<number> = new Set([]);
+export const ListForeignWritersRequest: Codec<ListForeignWritersRequest> = {
+  name: 'skein.v1.ListForeignWritersRequest',
+  create(_init: Init<ListForeignWritersRequest> = {}): ListForeignWritersRequest {
+    return {};
+  },
+  encode: (message) => encodeWith(ListForeignWritersRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListForeignWritersRequest', ListForeignWritersRequest.read, bytes),
+  write(_w: Writer, _m: ListForeignWritersRequest): void {},
+  read(r: Reader, end: number): ListForeignWritersRequest {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ListForeignWritersRequest);
+      }
+    }
+    return {};
+  },
+};
+
+export type ForeignWriter = {
+  readonly serviceId: string;
+  readonly reason: string;
+  readonly command: string;
+};
+
+const KNOWN_ForeignWriter: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ForeignWriter: Codec<ForeignWriter> = {
+  name: 'skein.v1.ForeignWriter',
+  create(init: Init<ForeignWriter> = {}): ForeignWriter {
+    return {
+      serviceId: init.serviceId ?? '',
+      reason: init.reason ?? '',
+      command: init.command ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ForeignWriter.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ForeignWriter', ForeignWriter.read, bytes),
+  write(w: Writer, m: ForeignWriter): void {
+    if (m.command !== '') {
+      w.string(m.command);
+      w.varint(26);
+    }
+    if (m.reason !== '') {
+      w.string(m.reason);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ForeignWriter {
+    let _serviceId: string = '';
+    let _reason: string = '';
+    let _command: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _reason = r.string();
+          break;
+        case 26:
+          _command = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ForeignWriter);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      reason: _reason,
+      command: _command,
+    };
+  },
+};
+
+export type ListForeignWritersResponse = {
+  readonly writers: readonly ForeignWriter[];
+};
+
+const KNOWN_ListForeignWritersResponse: ReadonlySet<number> = new Set([1]);
+export const ListForeignWritersResponse: Codec<ListForeignWritersResponse> = {
+  name: 'skein.v1.ListForeignWritersResponse',
+  create(init: Init<ListForeignWritersResponse> = {}): ListForeignWritersResponse {
+    return {
+      writers: (init.writers ?? []).map((v) => ForeignWriter.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ListForeignWritersResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListForeignWritersResponse', ListForeignWritersResponse.read, bytes),
+  write(w: Writer, m: ListForeignWritersResponse): void {
+    let mark = 0;
+    for (let i = m.writers.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ForeignWriter.write(w, m.writers[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListForeignWritersResponse {
+    let inner = 0;
+    const _writers: ForeignWriter[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _writers.push(ForeignWriter.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ListForeignWritersResponse);
+      }
+    }
+    return {
+      writers: _writers,
+    };
+  },
+};
+
 export type ReportedVolume = {
   readonly name: string;
   readonly isLocal: boolean;
@@ -1922,24 +2050,201 @@ export const ReportedVolume: Codec<ReportedVolume> = {
   },
 };
 
+export type ForeignMount = {
+  readonly kind: string;
+  readonly key: string;
+  readonly volume: string;
+  readonly target: string;
+  readonly taskId: string;
+};
+
+const KNOWN_ForeignMount: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const ForeignMount: Codec<ForeignMount> = {
+  name: 'skein.v1.ForeignMount',
+  create(init: Init<ForeignMount> = {}): ForeignMount {
+    return {
+      kind: init.kind ?? '',
+      key: init.key ?? '',
+      volume: init.volume ?? '',
+      target: init.target ?? '',
+      taskId: init.taskId ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ForeignMount.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ForeignMount', ForeignMount.read, bytes),
+  write(w: Writer, m: ForeignMount): void {
+    if (m.taskId !== '') {
+      w.string(m.taskId);
+      w.varint(42);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(34);
+    }
+    if (m.volume !== '') {
+      w.string(m.volume);
+      w.varint(26);
+    }
+    if (m.key !== '') {
+      w.string(m.key);
+      w.varint(18);
+    }
+    if (m.kind !== '') {
+      w.string(m.kind);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ForeignMount {
+    let _kind: string = '';
+    let _key: string = '';
+    let _volume: string = '';
+    let _target: string = '';
+    let _taskId: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _kind = r.string();
+          break;
+        case 18:
+          _key = r.string();
+          break;
+        case 26:
+          _volume = r.string();
+          break;
+        case 34:
+          _target = r.string();
+          break;
+        case 42:
+          _taskId = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ForeignMount);
+      }
+    }
+    return {
+      kind: _kind,
+      key: _key,
+      volume: _volume,
+      target: _target,
+      taskId: _taskId,
+    };
+  },
+};
+
+export type ForeignContainer = {
+  readonly name: string;
+  readonly project: string;
+  readonly service: string;
+  readonly isRunning: boolean;
+  readonly mounts: readonly ForeignMount[];
+};
+
+const KNOWN_ForeignContainer: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const ForeignContainer: Codec<ForeignContainer> = {
+  name: 'skein.v1.ForeignContainer',
+  create(init: Init<ForeignContainer> = {}): ForeignContainer {
+    return {
+      name: init.name ?? '',
+      project: init.project ?? '',
+      service: init.service ?? '',
+      isRunning: init.isRunning ?? false,
+      mounts: (init.mounts ?? []).map((v) => ForeignMount.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ForeignContainer.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ForeignContainer', ForeignContainer.read, bytes),
+  write(w: Writer, m: ForeignContainer): void {
+    let mark = 0;
+    for (let i = m.mounts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ForeignMount.write(w, m.mounts[i]!);
+      w.close(mark);
+      w.varint(42);
+    }
+    if (m.isRunning !== false) {
+      w.bool(m.isRunning);
+      w.varint(32);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(26);
+    }
+    if (m.project !== '') {
+      w.string(m.project);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ForeignContainer {
+    let inner = 0;
+    let _name: string = '';
+    let _project: string = '';
+    let _service: string = '';
+    let _isRunning: boolean = false;
+    const _mounts: ForeignMount[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _project = r.string();
+          break;
+        case 26:
+          _service = r.string();
+          break;
+        case 32:
+          _isRunning = r.bool();
+          break;
+        case 42:
+          _mounts.push(ForeignMount.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ForeignContainer);
+      }
+    }
+    return {
+      name: _name,
+      project: _project,
+      service: _service,
+      isRunning: _isRunning,
+      mounts: _mounts,
+    };
+  },
+};
+
 export type ReportVolumesRequest = {
   readonly volumes: readonly ReportedVolume[];
   readonly truncated: boolean;
+  readonly containers: readonly ForeignContainer[];
 };
 
-const KNOWN_ReportVolumesRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ReportVolumesRequest: ReadonlySet<number> = new Set([1, 2, 3]);
 export const ReportVolumesRequest: Codec<ReportVolumesRequest> = {
   name: 'skein.v1.ReportVolumesRequest',
   create(init: Init<ReportVolumesRequest> = {}): ReportVolumesRequest {
     return {
       volumes: (init.volumes ?? []).map((v) => ReportedVolume.create(v)),
       truncated: init.truncated ?? false,
+      containers: (init.containers ?? []).map((v) => ForeignContainer.create(v)),
     };
   },
   encode: (message) => encodeWith(ReportVolumesRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportVolumesRequest', ReportVolumesRequest.read, bytes),
   write(w: Writer, m: ReportVolumesRequest): void {
     let mark = 0;
+    for (let i = m.containers.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ForeignContainer.write(w, m.containers[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
     if (m.truncated !== false) {
       w.bool(m.truncated);
       w.varint(16);
@@ -1955,6 +2260,7 @@ export const ReportVolumesRequest: Codec<ReportVolumesRequest> = {
     let inner = 0;
     const _volumes: ReportedVolume[] = [];
     let _truncated: boolean = false;
+    const _containers: ForeignContainer[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1965,6 +2271,10 @@ export const ReportVolumesRequest: Codec<ReportVolumesRequest> = {
         case 16:
           _truncated = r.bool();
           break;
+        case 26:
+          _containers.push(ForeignContainer.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ReportVolumesRequest);
       }
@@ -1972,6 +2282,7 @@ export const ReportVolumesRequest: Codec<ReportVolumesRequest> = {
     return {
       volumes: _volumes,
       truncated: _truncated,
+      containers: _containers,
     };
   },
 };

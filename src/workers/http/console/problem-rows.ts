@@ -13,6 +13,8 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
   ['volume-diverged', 'critical'],
   ['volume-unconfirmed', 'critical'],
   ['data-left-behind', 'critical'],
+  ['data-lost', 'critical'],
+  ['foreign-writer', 'critical'],
   ['data-split', 'critical'],
   ['job-failed', 'warning'],
   ['image-copies', 'minor'],

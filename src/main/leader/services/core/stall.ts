@@ -54,7 +54,7 @@ export function combined(a: Blockage, b: Blockage): Blockage {
 export function stallReason({ cause, lacks }: Blockage, isRollback: boolean): string {
   const code = taskCause({ err: cause });
   // The cause names its own remedy, and no other node would help.
-  if (code === 'volume-wait' || code === 'directory-wait')
+  if (code === 'volume-wait' || code === 'directory-wait' || code === 'compose-wait')
     return `cannot schedule a new task: ${cause}`;
   const orRollBack = isRollback ? '' : ', or roll back';
   if (lacks === 'allocation') {

@@ -4,7 +4,7 @@
  */
 import type Docker from 'dockerode';
 import { cleanPath } from '../../../../shared/model/docker-socket.ts';
-import { VOLUMES_FROM_LABEL } from '../../../../shared/model/node-data.ts';
+import { VOLUMES_FROM_LABEL, VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
@@ -19,7 +19,7 @@ import { NODE_ID_LABEL } from './settings.ts';
 const INHERITED_LABEL = 'com.skein.anonymous-volumes';
 
 /** Engines name anonymous volumes like this. */
-const ANONYMOUS = /^[0-9a-f]{64}$/;
+export const ANONYMOUS = /^[0-9a-f]{64}$/;
 
 export type ContainerMount = {
   readonly Type: string;
@@ -57,12 +57,14 @@ export async function withInheritedVolumes(
     () => docker.listContainers({ all: true, filters: { label } }),
     cancellation,
   );
-  const inherited = (old?.Mounts ?? [])
-    .filter((mount) => isAnonymous(mount, spec))
-    .map(({ Name: source = '', Destination: target }) => {
+  if (old === undefined)
+    return { ...spec, labels: { ...spec.labels, [VOLUMES_LOST_LABEL]: 'true' } };
+  const inherited = old.Mounts.filter((mount) => isAnonymous(mount, spec)).map(
+    ({ Name: source = '', Destination: target }) => {
       const asked = spec.mounts.find((mount) => cleanPath(mount.target) === target);
       return { ...(asked ?? Mount.create({ type: MountType.VOLUME, target })), source };
-    });
+    },
+  );
   if (inherited.length === 0) return spec;
   const others = spec.mounts.filter((mount) => inherited.every((m) => m.target !== mount.target));
   const names = inherited.map(({ source }) => source).join(',');

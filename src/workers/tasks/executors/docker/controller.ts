@@ -46,6 +46,7 @@ import type { DockerParts } from './parts.ts';
 import { volumesOf } from './volumes.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts } from '../../../../shared/model/readiness.ts';
+import { VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
 
 const PAUSED = `${CAUSE_WORDS.paused}; unless its volume is being copied, run "docker unpause" on its node`;
 
@@ -409,13 +410,14 @@ export class DockerController implements Controller {
   }
 
   /** The task does not wait for this, because a file system may hang. */
-  async #reportMounts({ Mounts }: Inspected): Promise<void> {
+  async #reportMounts({ Mounts, Config }: Inspected): Promise<void> {
     const { onMounts, log } = this.#parts;
     this.#hasReportedMounts = true;
     if (onMounts === undefined) return;
     try {
       const facts = await mountFactsOf(this.#spec, Mounts);
-      if (facts !== undefined) onMounts(this.#task.id, facts);
+      if (facts !== undefined)
+        onMounts(this.#task.id, { ...facts, lostVolumes: VOLUMES_LOST_LABEL in Config.Labels });
     } catch (error) {
       log.warn({ taskId: this.#task.id, error: String(error) }, "cannot examine a task's mounts");
     }

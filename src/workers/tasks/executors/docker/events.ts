@@ -129,6 +129,7 @@ export class EngineEvents {
 }
 
 type EngineEvent = {
+  readonly Type?: string;
   readonly Action?: string;
   readonly Actor?: {
     readonly Attributes?: {
@@ -139,7 +140,7 @@ type EngineEvent = {
   };
 };
 
-function eventOf(line: string): EngineEvent {
+export function eventOf(line: string): EngineEvent {
   if (line.trim() === '') return {};
   // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the engine's own format
   return JSON.parse(line) as EngineEvent;

@@ -43,6 +43,7 @@ import { VolumeChecks, volumesOf } from './volumes.ts';
 import type { DockerParts } from './parts.ts';
 import { isRun, RUN_LABEL } from '../../../../shared/model/runs.ts';
 import { RunController } from './run-controller.ts';
+import { usesOfMounts } from './foreign-containers.ts';
 
 export type DockerOptions = {
   readonly socketPath: string | undefined;
@@ -192,14 +193,15 @@ class DockerExecutor implements Executor {
     const spec = expandContainerSpec(runtime.value, context);
     const sources = { ...dependencies, context, spec };
     const volumes = {
-      taskId: task.id,
+      task,
+      uses: usesOfMounts(spec.mounts),
       hostname: this.#templateNode.hostname,
       volumes: volumesOf(spec.mounts),
     };
     const checked = { checks: this.#volumeChecks, volumes };
     if (isRun(task.serviceAnnotations))
       return new RunController(this.#parts, task, sources, checked);
-    return volumes.volumes.length === 0
+    return volumes.uses.length === 0
       ? new DockerController(this.#parts, task, sources)
       : new VolumeController(this.#parts, task, sources, checked);
   }

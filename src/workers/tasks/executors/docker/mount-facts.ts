@@ -40,6 +40,20 @@ export async function kindOfSource(
   }
 }
 
+/** The paths by which a bind source's data is known. A socket, a device or a file in /etc has none. */
+export async function dataPathsOf(source: string): Promise<readonly string[]> {
+  if (isOnNetwork(source, await readFile('/proc/self/mounts', 'utf8'))) return [source];
+  try {
+    const found = await stat(source);
+    const isData = found.isDirectory() || (found.isFile() && !isWithin(source, '/etc'));
+    return isData ? [...new Set([source, await realpath(source)])] : [];
+  } catch (error) {
+    // The engine may see a path that this process does not.
+    if (error instanceof Error && 'code' in error) return [source];
+    throw error;
+  }
+}
+
 const targetsOf = (mounts: readonly ContainerMount[]): string[] =>
   mounts
     .map(({ Destination }) => Destination)
@@ -50,7 +64,7 @@ const targetsOf = (mounts: readonly ContainerMount[]): string[] =>
 export async function mountFactsOf(
   spec: ContainerSpec,
   mounts: readonly ContainerMount[],
-): Promise<MountFacts | undefined> {
+): Promise<Omit<MountFacts, 'lostVolumes'> | undefined> {
   const anonymous = mounts.filter((mount) => mount.RW && isAnonymous(mount, spec));
   const binds = mounts.flatMap((mount) => {
     const asked = spec.mounts.find(({ target }) => cleanPath(target) === mount.Destination);

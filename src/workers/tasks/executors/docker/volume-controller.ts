@@ -1,10 +1,11 @@
-/** The controller of a task that mounts local named volumes. */
+/** The controller of a task that mounts data. */
 import type { PayloadSources } from '../../../../shared/model/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { DockerController } from './controller.ts';
 import { type TaskVolumes, type VolumeChecks, withoutRecordLabels } from './volumes.ts';
 import type { DockerParts } from './parts.ts';
+import { NEVER } from './interruption.ts';
 
 export class VolumeController extends DockerController {
   readonly #checks: VolumeChecks;
@@ -24,11 +25,27 @@ export class VolumeController extends DockerController {
 
   override async prepare(cancellation: Cancellation): Promise<void> {
     await this.#checks.requireData(this.#volumes, cancellation);
+    await this.#requireNoComposeWriter(cancellation);
+    await this.#checks.repair(this.#volumes, cancellation);
     await super.prepare(cancellation);
+  }
+
+  override async resume(cancellation: Cancellation): Promise<void> {
+    await this.#checks.requireDirectories(this.#volumes);
+    await super.resume(cancellation);
+  }
+
+  async #requireNoComposeWriter(cancellation: Cancellation): Promise<void> {
+    const obstacle = await this.#checks.composeObstacle(this.#volumes, cancellation);
+    if (obstacle === undefined) return;
+    // A start is repeated while the task waits for its port, and after a restart of the worker.
+    const own = await this.container.inspect(cancellation);
+    if (own === undefined || own.State.StartedAt === NEVER) throw obstacle;
   }
 
   override async start(cancellation: Cancellation): Promise<void> {
     await this.#checks.requireNoOldWriter(this.#volumes, cancellation);
+    await this.#requireNoComposeWriter(cancellation);
     // The volume may have been replaced while the image was pulled.
     await this.#checks.requireData(this.#volumes, cancellation);
     await this.#checks.mark(this.#volumes, cancellation);

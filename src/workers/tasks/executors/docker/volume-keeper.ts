@@ -1,6 +1,9 @@
-/** Lists, watches and deletes the engine's named volumes for the node's reports and orders (VAPI9, VAPI11). */
+/** Lists, watches and deletes the engine's named volumes for the node's reports and orders (VAPI9, VAPI11, FOR3). */
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  NO_STORAGE,
+  type NodeStorage,
   type NodeVolume,
   REPORTED_VOLUMES_MAX,
   type VolumeRequest,
@@ -15,6 +18,10 @@ import {
   readMarker,
   rememberedMarker,
 } from '../../../../shared/host/docker/volume-files.ts';
+import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { ANONYMOUS } from './anonymous-volumes.ts';
+import { eventOf } from './events.ts';
+import { listForeignContainers } from './foreign-containers.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const MEASURE_EVERY_MS = 60_000;
@@ -22,9 +29,6 @@ const MEASURE_EVERY_MS = 60_000;
 const REWATCH_MS = 2000;
 /** The tasks of a service that was just removed may still be stopping. */
 const IN_USE = { attempts: 60, pauseMs: 500 } as const;
-
-/** Engines name anonymous volumes like this. */
-const ANONYMOUS = /^[0-9a-f]{64}$/;
 
 type Volume = {
   readonly name: string;
@@ -44,6 +48,10 @@ export class VolumeKeeper {
   readonly #closing = new AbortController();
   readonly #timer: NodeJS.Timeout;
   #isWatching = false;
+  #containers: NodeStorage['containers'] = [];
+  /** Counts the events of containers that are not tasks. Without one, they are not listed again. */
+  #events = 1;
+  #listedEvents = 0;
 
   /** @param markersDir where the executor remembers the markers that it has written */
   constructor(docker: EngineClient, markersDir: string | undefined, onChange: () => void) {
@@ -52,6 +60,9 @@ export class VolumeKeeper {
     this.#onChange = onChange;
     this.#timer = setInterval(() => {
       this.#sizes.clear();
+      // A restarted task takes over its anonymous volumes.
+      if (this.#containers.some(({ mounts }) => mounts.some(({ taskId }) => taskId !== '')))
+        this.#events += 1;
       this.#changed();
     }, MEASURE_EVERY_MS);
   }
@@ -61,10 +72,20 @@ export class VolumeKeeper {
     this.#closing.abort();
   }
 
-  async answer(request: VolumeRequest): Promise<readonly NodeVolume[]> {
-    if (request.op === 'list') return await this.#list(request.withSizes);
+  async answer(request: VolumeRequest): Promise<NodeStorage> {
+    if (request.op === 'list')
+      return { volumes: await this.#list(request.withSizes), containers: await this.#foreign() };
     await this.#delete(request.name, request.recordId);
-    return [];
+    return NO_STORAGE;
+  }
+
+  async #foreign(): Promise<NodeStorage['containers']> {
+    const events = this.#events;
+    if (events !== this.#listedEvents) {
+      this.#containers = await listForeignContainers(this.#docker, this.#deadline());
+      this.#listedEvents = events;
+    }
+    return this.#containers;
   }
 
   #changed(): void {
@@ -96,11 +117,20 @@ export class VolumeKeeper {
     this.#isWatching = true;
     const { signal } = this.#closing;
     // A marker is written just before the mount.
-    const filters = JSON.stringify({ type: ['volume'], event: ['create', 'destroy', 'mount'] });
+    const filters = JSON.stringify({
+      type: ['volume', 'container'],
+      event: ['create', 'destroy', 'mount', 'start', 'die', 'stop', 'rename'],
+    });
     const follow = async (): Promise<void> => {
       const events = await this.#docker.getEvents({ filters, abortSignal: signal });
+      this.#events += 1;
       this.#changed();
-      for await (const _ of events) this.#changed();
+      for await (const line of createInterface({ input: events })) {
+        const { Type, Actor } = eventOf(line);
+        if (TASK_ID_LABEL in (Actor?.Attributes ?? {})) continue;
+        if (Type === 'container') this.#events += 1;
+        this.#changed();
+      }
     };
     await Promise.allSettled([follow()]);
     await sleep(REWATCH_MS, undefined, { ref: false });

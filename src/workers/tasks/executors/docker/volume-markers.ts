@@ -30,6 +30,17 @@ async function read(path: string): Promise<VolumeMarker | undefined> {
   return text === undefined ? undefined : parseMarker(text);
 }
 
+/** Undefined if this user may not look. */
+export async function exists(path: string): Promise<boolean | undefined> {
+  try {
+    await stat(path);
+    return true;
+  } catch (error) {
+    if (!OUT_OF_REACH.has(codeOf(error))) throw error;
+    return codeOf(error) === 'ENOENT' ? false : undefined;
+  }
+}
+
 /** Several threads and workers may write the same file at once. */
 const write = (path: string, marker: VolumeMarker): Promise<void> =>
   writeFileAtomic(path, markerText(marker), { mode: 0o644, uniqueSuffix: `.${randomUUID()}` });
@@ -53,6 +64,18 @@ export class VolumeMarkers {
   constructor(directory: string, log: ExecutorLog) {
     this.#directory = directory;
     this.#log = log;
+  }
+
+  /** Whether a task has started on this record's data here, or a move has brought it. */
+  async hasMarked(name: string, { record }: VolumeMarker): Promise<boolean> {
+    return (await read(this.#memoryOf(name)))?.record === record;
+  }
+
+  /** Whether the volume's directory was deleted behind the engine's back, rather than being out of reach. */
+  async isDeleted(name: string, path: string): Promise<boolean> {
+    if ((await exists(path)) !== false) return false;
+    const wasReached = (await read(this.#memoryOf(name))) !== undefined;
+    return (await exists(join(path, wasReached ? '../..' : '..'))) === true;
   }
 
   /** Whether this worker marked the volume before, and that marker is gone. */

@@ -1,8 +1,11 @@
-/** Checks on a task's local named volumes: the right data (VAPI15), and no other writer (VAPI16). */
+/** Checks on a task's data: it is the right data (VAPI15, GONE1), and has no other writer (VAPI16, FOR1). */
+import { mkdir } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import {
   EPOCH_LABEL,
+  FIRST_USE_LABEL,
   GUARD_OPTION,
+  missingDirectoryText,
   missingVolumeText,
   RECORD_LABEL,
 } from '../../../../shared/model/volume-guard.ts';
@@ -16,19 +19,28 @@ import { callOptional } from '../../../../shared/host/docker/calls.ts';
 import { listRunning } from '../../../../shared/host/docker/list-running.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { NODE_ID_LABEL } from './settings.ts';
-import type { VolumeMarkers } from './volume-markers.ts';
+import { exists, type VolumeMarkers } from './volume-markers.ts';
+import { hasBridgesHere } from '../../../../shared/host/docker/reach.ts';
+import type { DataUse } from '../../../../shared/model/data.ts';
+import { BIND_LABEL } from '../../../../shared/model/node-data.ts';
+import { isRun } from '../../../../shared/model/runs.ts';
+import { composeWaitText, foreignWriterText } from '../../../../shared/stack/foreign-data.ts';
+import type { Task } from '../../../../shared/wire/gen/objects.ts';
+import { findComposeWriter } from './foreign-containers.ts';
 
 type TaskVolume = {
   readonly name: string;
   readonly writes: boolean;
   /** The task must not start unless the volume exists with its data. */
   readonly isGuarded: boolean;
+  readonly isRecorded: boolean;
   readonly marker: VolumeMarker | undefined;
 };
 
-/** One task's local named volumes, and what messages call its node. */
+/** One task's data, its local named volumes, and what messages call its node. */
 export type TaskVolumes = {
-  readonly taskId: string;
+  readonly task: Task;
+  readonly uses: readonly DataUse[];
   readonly hostname: string;
   readonly volumes: readonly TaskVolume[];
 };
@@ -68,6 +80,7 @@ export function volumesOf(mounts: readonly Mount[]): readonly TaskVolume[] {
         name: source,
         writes: !readonly,
         isGuarded: Object.hasOwn(volumeOptions?.driverConfig?.options ?? {}, GUARD_OPTION),
+        isRecorded: RECORD_LABEL in labels,
         marker: parseMarker(
           JSON.stringify({ record: labels[RECORD_LABEL], epoch: Number(labels[EPOCH_LABEL]) }),
         ),
@@ -96,10 +109,54 @@ export class VolumeChecks {
       const path = await this.#pathOf(name, cancellation);
       const isMissing =
         path === undefined ||
+        (await this.#options.markers?.isDeleted(name, path)) === true ||
         (marker !== undefined &&
           (await this.#options.markers?.isReplaced({ name, path, marker })) === true);
       if (isMissing) throw new FatalError(missingVolumeText(name, hostname));
     }
+  }
+
+  /** After `volume reset`, the engine may still list a volume whose directory is gone, and cannot mount it. */
+  async repair({ volumes }: TaskVolumes, cancellation: Cancellation): Promise<void> {
+    for (const { name } of volumes.filter(
+      ({ isGuarded, isRecorded }) => isRecorded && !isGuarded,
+    )) {
+      const path = await this.#pathOf(name, cancellation);
+      if (path !== undefined && (await this.#options.markers?.isDeleted(name, path)) === true)
+        await mkdir(path, { recursive: true });
+    }
+  }
+
+  /** @throws FatalError if starting the task's container again would create a directory that it has written to */
+  async requireDirectories({ task, uses, hostname }: TaskVolumes): Promise<void> {
+    if (task.serviceAnnotations.labels[BIND_LABEL] === 'unpinned') return;
+    for (const { key, writes, mount } of uses) {
+      if (!writes || mount?.bindOptions?.createmountpoint !== true) continue;
+      if ((await exists(key)) === false && (await hasBridgesHere(this.#options.docker)))
+        throw new FatalError(missingDirectoryText(key, hostname));
+    }
+  }
+
+  /** Why the task may not be the first to start on its data; undefined if it may. */
+  async composeObstacle(
+    { task, uses, volumes, hostname }: TaskVolumes,
+    cancellation: Cancellation,
+  ): Promise<Error | undefined> {
+    const { docker, markers } = this.#options;
+    const targets = task.annotations.labels[FIRST_USE_LABEL]?.split('\n') ?? [];
+    const first: DataUse[] = [];
+    for (const use of uses.filter(({ target }) => targets.includes(target))) {
+      const marker = volumes.find(({ name }) => name === use.key)?.marker;
+      if (marker === undefined || (await markers?.hasMarked(use.key, marker)) !== true)
+        first.push(use);
+    }
+    if (first.length === 0) return undefined;
+    const writer = await findComposeWriter(docker, first, task.serviceAnnotations, cancellation);
+    if (writer === undefined) return undefined;
+    // A rejected task would be replaced on another node, without the data. A run is not replaced.
+    return isRun(task.serviceAnnotations)
+      ? new FatalError(foreignWriterText(writer.container, writer.use, hostname))
+      : new TemporaryError(composeWaitText(writer.container, writer.use, hostname));
   }
 
   /** Call after the container, and so each of its volumes, has been created. */
@@ -114,7 +171,7 @@ export class VolumeChecks {
 
   /** @throws TemporaryError while a task that this node is ending still writes to one of the volumes */
   async requireNoOldWriter(
-    { taskId, volumes }: TaskVolumes,
+    { task: { id: taskId }, volumes }: TaskVolumes,
     cancellation: Cancellation,
   ): Promise<void> {
     const { docker, nodeId, endingAmong } = this.#options;

@@ -1,0 +1,66 @@
+/** Sends a task that is new to its data to the node on which Docker Compose has that data (FOR2). */
+import { concurrencyOf, replicasShare } from '../../../shared/model/data-sharing.ts';
+import { dataText } from '../../../shared/model/data.ts';
+import { composeWaitText, isOfSameProject } from '../../../shared/stack/foreign-data.ts';
+import { isAvailable } from '../../../shared/model/node-status.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+import { claimantOf } from '../../volumes/bindings.ts';
+import { firstUsesOf } from './first-use.ts';
+import { composeUsersOf, isClusterWide, placedContainers } from '../../volumes/foreign/writers.ts';
+import type { VolumeInventory } from '../../volumes/inventory.ts';
+import { locate, policyOf } from '../../volumes/locate.ts';
+import { nodesOfMachine } from '../../volumes/machines.ts';
+import type { Pin } from './pin.ts';
+import { groupNameOf } from '../../../shared/model/data-groups.ts';
+
+const nowhere = (problem: string): Pin => ({
+  homes: [],
+  preferred: undefined,
+  lead: problem,
+  problem,
+});
+
+/** @param pin what the records of the task's data allow */
+export function withComposeData(
+  view: View,
+  inventory: VolumeInventory,
+  row: TaskRow,
+  pin: Pin,
+): Pin {
+  const containers = placedContainers(view, inventory);
+  const spec = view.services.get(row.serviceId)?.spec;
+  if (containers.length === 0 || spec === undefined || pin.problem !== '') return pin;
+  const task = claimantOf(row);
+  let narrowed = pin;
+  for (const use of firstUsesOf(view, row)) {
+    const users = composeUsersOf(containers, task, use);
+    const own = users.find((each) => isOfSameProject(each, spec.annotations));
+    if (isClusterWide(use)) {
+      const writer = users.find(({ isRunning }) => isRunning);
+      if (writer !== undefined) return nowhere(composeWaitText(writer, use, writer.hostname));
+      continue;
+    }
+    const user = own ?? users[0];
+    const isOnOneNode = concurrencyOf(spec) <= 1 || replicasShare(spec, use, policyOf(view, use));
+    if (user === undefined || !isOnOneNode || locate(view, task, use).home !== undefined) continue;
+    const lead = `${CAUSE_WORDS.compose}container ${user.name} has ${dataText(use)} on node ${user.hostname}`;
+    const allowed = narrowed.homes;
+    const homes = nodesOfMachine(view, user.node.id)
+      .filter((node) => isAvailable(node) && allowed?.includes(node.id) !== false)
+      .map(({ id }) => id);
+    if (homes.length > 0) narrowed = { homes, preferred: undefined, lead, problem: '' };
+    else if (user === own || user.isRunning) {
+      const why = isAvailable(user.node)
+        ? "but the task's other data is elsewhere"
+        : 'which takes no tasks';
+      return nowhere(`${lead}, ${why}. Choose the task's node with a placement constraint`);
+    }
+  }
+  if (groupNameOf(spec) === undefined) return narrowed;
+  // The first service of a group chooses the node for the others, whose data Compose may have.
+  const near = narrowed.homes?.filter((id) =>
+    containers.some((each) => each.node.id === id && isOfSameProject(each, spec.annotations)),
+  );
+  return near === undefined || near.length === 0 ? narrowed : { ...narrowed, homes: near };
+}

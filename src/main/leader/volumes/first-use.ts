@@ -1,0 +1,31 @@
+/** The data on which a task would be the first to start (FOR1). */
+import { type DataUse, dataUses, writesSharableData } from '../../../shared/model/data.ts';
+import { hasStarted } from './evidence.ts';
+import { rowsOf } from '../rows.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+import { claimantOf } from '../../volumes/bindings.ts';
+import { knownDataUses } from '../../volumes/locate.ts';
+import { isSameMachine } from '../../volumes/machines.ts';
+import { bindRecords } from '../../volumes/node-data/stored.ts';
+
+/** The node adds what only it knows: a volume's marker also proves an earlier start. */
+export function firstUsesOf(view: View, row: TaskRow): readonly DataUse[] {
+  if (!writesSharableData(row.shared().spec)) return [];
+  const { serviceId, slot, nodeId } = row;
+  const started = [...new Set([slot === 0 && nodeId !== '' ? nodeId : slot, 1])]
+    .flatMap((each) => rowsOf(view, serviceId, each))
+    .filter(hasStarted);
+  return knownDataUses(view, claimantOf(row)).filter(({ kind, key, writes }) => {
+    if (!writes || kind === 'anonymous') return false;
+    const isHere = (id = ''): boolean =>
+      nodeId === '' || kind === 'remote' || isSameMachine(view, nodeId, id);
+    const hasWritten = (other: TaskRow): boolean =>
+      isHere(other.nodeId) &&
+      dataUses(claimantOf(other)).some((use) => use.writes && use.key === key);
+    const records = key.startsWith('/') ? bindRecords.all(view) : [];
+    return (
+      !started.some(hasWritten) &&
+      !records.some(({ value }) => value.isUsed && value.path === key && isHere(value.home?.nodeId))
+    );
+  });
+}

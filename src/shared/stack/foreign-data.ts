@@ -1,0 +1,59 @@
+/** The data of containers that are not tasks, such as those of Docker Compose (FOR1 to FOR4). */
+import { shellQuote } from '../kit/shell-quote.ts';
+import { stackOf } from './labels.ts';
+import type { Annotations } from '../wire/gen/types.ts';
+import type { ForeignContainer } from '../wire/gen/volumes.ts';
+import { type DataUse, dataText, isWithin } from '../model/data.ts';
+import { BIND_LABEL } from '../model/node-data.ts';
+import { CAUSE_WORDS } from '../model/task-cause.ts';
+
+/** Containers that one node reports. Those that run come first. */
+export const REPORTED_CONTAINERS_MAX = 200;
+
+/** The host's own directories, which many containers mount without keeping their data there. */
+const OF_HOST =
+  /^\/(?:etc|tmp|usr|var(?:\/(?:lib|log|tmp))?|var\/lib\/docker(?:\/\w+)?|(?:usr\/)?(?:s?bin|lib)(?:\/.*)?)?$/;
+
+/** A file manager or backup tool mounts these as a whole. */
+const OF_MANY = /^\/(?:home(?:\/[^/]+)?|media|mnt|opt|root|srv)$/;
+
+const contains = (outer: string, inner: string): boolean =>
+  isWithin(inner, outer) && !OF_HOST.test(outer) && (inner === outer || !OF_MANY.test(outer));
+
+/** Whether the container belongs to the Compose project that has the name of the service's stack. */
+export const isOfSameProject = ({ project }: ForeignContainer, annotations: Annotations): boolean =>
+  project !== '' && project === stackOf({ spec: { annotations } })?.toLowerCase();
+
+/** Whether the container and a task of this service, on one host, could write to the same files. */
+export function sharesWrites(
+  container: ForeignContainer,
+  use: DataUse,
+  service: Annotations,
+): boolean {
+  const isMeant =
+    use.key.startsWith('/') &&
+    service.labels[BIND_LABEL] === 'unpinned' &&
+    !isOfSameProject(container, service);
+  if (!use.writes || use.scope === 'task' || isMeant) return false;
+  return container.mounts.some(
+    ({ key, volume }) =>
+      contains(key, use.key) ||
+      contains(use.key, key) ||
+      (volume !== '' && volume === use.mount?.source),
+  );
+}
+
+export const stopCommand = ({ name }: ForeignContainer): string =>
+  `docker stop ${shellQuote(name)}`;
+
+export const foreignWriterText = (
+  container: ForeignContainer,
+  use: DataUse,
+  hostname: string,
+): string =>
+  `container ${container.name} on node ${hostname} is writing to ${dataText(use)}, and two writers can ` +
+  `corrupt the data. Stop it on that node: ${stopCommand(container)}`;
+
+/** The error of a task that waits for the container to stop. */
+export const composeWaitText = (...about: Parameters<typeof foreignWriterText>): string =>
+  CAUSE_WORDS.compose + foreignWriterText(...about);
