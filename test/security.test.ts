@@ -153,6 +153,7 @@ const PATH_NEEDS: Readonly<Record<string, 'nothing' | `${Access}${'' | ', no sta
   'POST /console/live': 'viewer',
   'POST /console/logs': 'logs',
   'POST /console/action': 'operator',
+  'POST /console/check': 'operator',
   'POST /console/ticket': 'exec',
   'POST /console/plan': 'admin, no stack',
   'POST /console/rollback': 'deployer',

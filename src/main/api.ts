@@ -42,6 +42,9 @@ export { listRoutes, type ServiceRoute, setRouteWeights } from '../shared/client
 export { Changes } from '../shared/client/changes.ts';
 export type { Clock, Cluster } from '../shared/client/cluster.ts';
 export { listCompanions } from '../shared/client/companions.ts';
+export { checkChange, type Warning } from '../shared/client/consequences/check.ts';
+export type { CheckOptions } from '../shared/client/service-writes.ts';
+export type { Consequence, PlannedChange } from '../shared/wire/gen/consequences.ts';
 export { type Applied, apply, removeKeptNetworks } from '../shared/client/deploy/apply.ts';
 export { plan, planDeploy, type PlanOptions } from '../shared/client/deploy/plan.ts';
 export { type LockOptions, type StackLock, withStackLock } from '../shared/client/deploy/lock.ts';

@@ -1,12 +1,15 @@
 /** Buttons and dialogs for the actions that change the cluster. */
 import type { ComponentChildren, VNode } from 'preact';
-import type { Action } from '../../shared/console/protocol.ts';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Action, ActionCheck } from '../../shared/console/protocol.ts';
 import { call, hasCode } from '../api/client.ts';
 import { Store, useStore } from '../api/store.ts';
 import { actionCommand } from '../lib/commands.ts';
 import { visible } from '../lib/text.ts';
 import { Confirm } from './dialog.tsx';
 import { Icon, type IconName } from './icon.tsx';
+import { capitalize, messageOf } from '../lib/format.ts';
+import { Notice } from './states.tsx';
 
 const toast = new Store({ text: '' });
 let toastTimer: ReturnType<typeof setTimeout> | undefined;
@@ -60,11 +63,38 @@ type DialogProps = {
   readonly onClose: () => void;
 };
 
-export function ActionDialog({ action, id, ...props }: DialogProps): VNode {
+/** `shown` is undefined until the answer for this very action has arrived. */
+function useCheck(
+  action: Action,
+  isAllowed: boolean,
+): { answer: Promise<ActionCheck>; shown: ActionCheck | undefined } {
+  const answer = useMemo(async (): Promise<ActionCheck> => {
+    if (!isAllowed) return { warnings: [], refusals: [] };
+    return await call('check', action).catch((error: unknown) => ({
+      warnings: [`cannot check what this does to data: ${messageOf(error)}`],
+      refusals: [],
+    }));
+  }, [JSON.stringify(action), isAllowed]);
+  const [last, setLast] = useState<{ answer: typeof answer; check: ActionCheck }>();
+  useEffect(() => {
+    let isCurrent = true;
+    void answer.then((check) => isCurrent && setLast({ answer, check }));
+    return () => void (isCurrent = false);
+  }, [answer]);
+  return { answer, shown: last?.answer === answer ? last.check : undefined };
+}
+
+export function ActionDialog({ action, id, children, ...props }: DialogProps): VNode {
   const name = 'node' in action ? action.node : action.service;
+  const request = 'node' in action ? { ...action, node: id } : { ...action, service: id };
+  const { answer, shown } = useCheck(request, props.refusal === undefined);
+  const { warnings = [], refusals = [] } = shown ?? {};
+  const refusal = refusals.length > 0 ? capitalize(visible(refusals.join('; '))) : props.refusal;
   const run = async (): Promise<void> => {
+    if (shown === undefined && (await answer).warnings.length > 0)
+      throw new Error('Nothing was changed. Read the messages above first.');
     try {
-      await call('action', 'node' in action ? { ...action, node: id } : { ...action, service: id });
+      await call('action', request);
     } catch (cause) {
       if (!hasCode(cause, 'DISCONNECTED')) throw cause;
       throw new Error('The manager did not answer. The change may or may not have been stored.', {
@@ -74,6 +104,23 @@ export function ActionDialog({ action, id, ...props }: DialogProps): VNode {
     announce(`${props.verb} ${name}: the change is stored. This page shows its progress.`);
   };
   return (
-    <Confirm {...props} title={`${props.verb} ${name}`} command={actionCommand(action)} run={run} />
+    <Confirm
+      {...props}
+      title={`${props.verb} ${name}`}
+      command={actionCommand(action)}
+      refusal={refusal}
+      run={run}
+    >
+      {children}
+      {warnings.length > 0 && (
+        <Notice tone="warn">
+          {warnings.map((text) => (
+            <p key={text} class="reason">
+              {capitalize(visible(text))}
+            </p>
+          ))}
+        </Notice>
+      )}
+    </Confirm>
   );
 }

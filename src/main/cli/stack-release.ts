@@ -33,6 +33,7 @@ import type { Terminal } from './terminal.ts';
 import { singleLine } from './terminal-text.ts';
 import { NotConverged, timeoutMsOf, waitForServices } from './wait.ts';
 import { requireApproved } from '../../shared/client/deploy/approval.ts';
+import { knownRisks } from '../../shared/client/data-notes.ts';
 
 export const releaseFlags = {
   message: Flags.string({
@@ -151,6 +152,7 @@ export class LockedStack {
       });
     };
     const checkProtection = await protectionCheck(cluster, desired.services);
+    const known = await this.#resuming(() => knownRisks(cluster, desired.services));
     terminal.err(planOf(planned.plan.changes));
     const { applied, release } = await applyRelease(cluster, this.#lock, {
       message,
@@ -158,7 +160,7 @@ export class LockedStack {
       isDetached: detach,
       verify,
     });
-    terminal.err(warningsOf(await warnings.afterRollout()));
+    terminal.err(warningsOf(await warnings.afterRollout(known)));
     if (release !== undefined && !quiet && !detach)
       terminal.err(`Recorded as release ${release.number}\n`);
     return { ...applied, checkProtection };

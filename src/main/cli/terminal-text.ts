@@ -34,6 +34,4 @@ export function harmless(text: string): string {
   return shown + endStyle();
 }
 
-/** The text on one line: each run of characters that `harmless` treats specially becomes a space. */
-export const singleLine = (text: string): string =>
-  text.replaceAll(/[\p{Cc}\u2028\u2029\p{Bidi_Control}]+/gu, ' ');
+export { singleLine } from '../../shared/kit/message-lines.ts';

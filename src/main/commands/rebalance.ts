@@ -15,7 +15,8 @@ import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
 import { timeoutMsOf, untilInterrupted } from '../cli/wait.ts';
-import { movedDataNotes } from '../cli/volume/node-data.ts';
+import { warnOf } from '../../shared/client/service-writes.ts';
+import { warnOn } from '../cli/present/plan.ts';
 
 const REASONS: Readonly<Record<string, string>> = {
   preference: 'placement preference',
@@ -78,12 +79,9 @@ export class RebalanceCommand extends ClientCommand {
       const plan = await planRebalance(cluster, { serviceIds, maxMoves: flags['max-moves'] });
       if (this.#isJson) this.print(JSON.stringify({ type: 'plan', ...plan }));
       else this.#printPlan(plan);
-      this.terminal.err(
-        await movedDataNotes(
-          cluster,
-          plan.moves.map(({ service }) => service),
-        ),
-      );
+      const moved = new Set(plan.moves.map(({ service }) => service));
+      const actions = Array.from(moved, (service) => ({ service, verb: 'move' }));
+      await warnOf(cluster, { actions }, warnOn(this.terminal));
       if (flags['dry-run']) return;
       await untilInterrupted((signal) => this.#move(cluster, plan.moves, { timeoutMs, signal }));
     });

@@ -7,7 +7,7 @@ import { planDeploy } from '../../shared/client/deploy/plan.ts';
 import { protectionCheck, rollbackWarnings } from '../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
 import { routeWarnings } from '../../shared/client/deploy/route-warnings.ts';
-import { warningText } from '../../shared/client/deploy/volume-warnings.ts';
+import { warningText } from '../../shared/client/consequences/check.ts';
 import { serviceNeeds } from '../../shared/model/features.ts';
 import { one, readCompose, withFiles } from '../../shared/stack/testing/compose.ts';
 import { EntryNode } from '../../shared/wire/gen/edge.ts';

@@ -7,6 +7,7 @@ import type { Cluster } from './cluster.ts';
 import { ClientError } from './errors.ts';
 import { findService } from './lookup.ts';
 import { retryingConflicts } from '../rpc/errors.ts';
+import { unchecked } from './service-writes.ts';
 
 export type ServiceRoute = {
   readonly service: Service;
@@ -60,14 +61,15 @@ async function setWeight(
   weight: number,
 ): Promise<void> {
   await retryingConflicts(async () => {
-    const { spec: stored, meta } = await findService(control, serviceId);
+    const service = await findService(control, serviceId);
+    const stored = service.spec;
     const routes = labelledRoutes(stored.annotations.labels);
     if (routes.some((route) => routeName(route) === name && route.weight === weight)) return;
     const spec = withRoutes(
       stored,
       routes.map((route) => (routeName(route) === name ? { ...route, weight } : route)),
     );
-    await control.UpdateService({ serviceId, serviceVersion: meta.version, spec });
+    await unchecked.update({ control }, service, { spec });
   });
 }
 

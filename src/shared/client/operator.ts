@@ -8,14 +8,13 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import { Code, hasCode, unless } from '../rpc/errors.ts';
 import { specAfterRestart, specAfterScale, specAfterStart } from '../rpc/operator-changes.ts';
 import { found } from '../rpc/refusals.ts';
-import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
 import type { NodeActionResponse, ServiceActionResponse } from '../wire/gen/operator.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import type { Cluster } from './cluster.ts';
 import { ClientError } from './errors.ts';
 import { requireFeature } from './features.ts';
+import { type CheckOptions, unchecked, warnOf } from './service-writes.ts';
 
-const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
 const UINT32_MAX = 2 ** 32 - 1;
 
 /** More than 0 replicas also start a stopped service. For a job, sets its number of completions. */
@@ -23,6 +22,7 @@ export async function scaleService(
   cluster: Cluster,
   serviceId: string,
   replicas: number,
+  { onWarnings }: CheckOptions = {},
 ): Promise<ServiceActionResponse> {
   if (!Number.isInteger(replicas) || replicas < 0 || replicas > UINT32_MAX) {
     throw new ClientError(
@@ -30,50 +30,63 @@ export async function scaleService(
       `cannot scale the service: ${replicas} is not a replica count`,
     );
   }
+  await warnOf(cluster, { actions: [{ service: serviceId, verb: 'scale', replicas }] }, onWarnings);
   return await orElse(cluster.operator.ScaleService({ serviceId, replicas }), () =>
     updateService(cluster, serviceId, (spec) => specAfterScale(spec, replicas)),
   );
 }
 
+const checked =
+  (verb: string, act: (cluster: Cluster, serviceId: string) => Promise<ServiceActionResponse>) =>
+  async (
+    cluster: Cluster,
+    serviceId: string,
+    { onWarnings }: CheckOptions = {},
+  ): Promise<ServiceActionResponse> => {
+    await warnOf(cluster, { actions: [{ service: serviceId, verb }] }, onWarnings);
+    return await act(cluster, serviceId);
+  };
+
 /** Replaces every task in a rolling update. Starts a stopped service, and runs a job again. */
-export const restartService = (
-  cluster: Cluster,
-  serviceId: string,
-): Promise<ServiceActionResponse> =>
+export const restartService = checked('restart', (cluster, serviceId) =>
   orElse(cluster.operator.RestartService({ serviceId }), () =>
     updateService(cluster, serviceId, specAfterRestart),
-  );
+  ),
+);
 
 /** Refused under an older leader, which would make the stop the service's rollback target. */
-export async function stopService(
-  cluster: Cluster,
-  serviceId: string,
-): Promise<ServiceActionResponse> {
+export const stopService = checked('stop', async (cluster, serviceId) => {
   try {
     return await cluster.operator.StopService({ serviceId });
   } catch (error) {
     if (hasCode(error, Code.UNIMPLEMENTED)) await requireFeature(cluster, 'service-stop');
     throw error;
   }
-}
+});
 
-export const startService = (cluster: Cluster, serviceId: string): Promise<ServiceActionResponse> =>
+export const startService = checked('start', (cluster, serviceId) =>
   orElse(cluster.operator.StartService({ serviceId }), () =>
     updateService(cluster, serviceId, specAfterStart),
-  );
+  ),
+);
 
-export const rollbackService = (
-  cluster: Cluster,
-  serviceId: string,
-): Promise<ServiceActionResponse> =>
+export const rollbackService = checked('rollback', (cluster, serviceId) =>
   orElse(cluster.operator.RollbackService({ serviceId }), () =>
-    updateService(cluster, serviceId, (spec) => spec, PREVIOUS),
-  );
+    updateService(cluster, serviceId, (spec) => spec, true),
+  ),
+);
 
-export const drainNode = (cluster: Cluster, nodeId: string): Promise<NodeActionResponse> =>
-  orElse(cluster.operator.DrainNode({ nodeId }), () =>
+/** Like `skein node update --availability drain`, it warns and does not refuse. */
+export async function drainNode(
+  cluster: Cluster,
+  nodeId: string,
+  { onWarnings }: CheckOptions = {},
+): Promise<NodeActionResponse> {
+  await warnOf(cluster, { drain: { nodeId } }, onWarnings);
+  return await orElse(cluster.operator.DrainNode({ nodeId }), () =>
     updateNode(cluster, nodeId, NodeSpecAvailability.DRAIN),
   );
+}
 
 export const pauseNode = (cluster: Cluster, nodeId: string): Promise<NodeActionResponse> =>
   orElse(cluster.operator.PauseNode({ nodeId }), () =>
@@ -89,17 +102,19 @@ const orElse = async <T>(call: Promise<T>, fallback: () => Promise<T>): Promise<
   (await unless(Code.UNIMPLEMENTED, call)) ?? (await fallback());
 
 async function updateService(
-  { control }: Cluster,
+  cluster: Cluster,
   serviceId: string,
   change: (spec: ServiceSpec) => ServiceSpec,
-  rollback: UpdateServiceRequestRollback = NONE,
+  rollback = false,
 ): Promise<ServiceActionResponse> {
-  const stored = found((await control.GetService({ serviceId })).service, 'service', serviceId);
+  const stored = found(
+    (await cluster.control.GetService({ serviceId })).service,
+    'service',
+    serviceId,
+  );
   const spec = change(stored.spec);
-  if (rollback === NONE && deepEqual(spec, stored.spec)) return { service: stored, changed: false };
-  const serviceVersion = stored.meta.version;
-  const { service } = await control.UpdateService({ serviceId, serviceVersion, spec, rollback });
-  return { service: found(service, 'service', serviceId), changed: true };
+  if (!rollback && deepEqual(spec, stored.spec)) return { service: stored, changed: false };
+  return { service: await unchecked.update(cluster, stored, { spec, rollback }), changed: true };
 }
 
 async function updateNode(

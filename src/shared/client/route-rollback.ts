@@ -3,11 +3,11 @@ import { replacesRunningTasks } from '../model/dirty.ts';
 import { routedPorts } from '../model/routed-ports.ts';
 import { updateConfigOf } from '../model/routed-updates.ts';
 import { RpcError } from '../rpc/errors.ts';
-import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import { UpdateConfigFailureAction } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import type { Judgement } from './convergence.ts';
+import { unchecked } from './service-writes.ts';
 
 function wantsRollback({ spec, previousSpec }: Service): boolean {
   if (previousSpec === undefined || replacesRunningTasks(previousSpec, spec)) return false;
@@ -21,15 +21,13 @@ function wantsRollback({ spec, previousSpec }: Service): boolean {
 
 /** @param service as it was checked. Its version protects a later change from the rollback. */
 export async function rollBackRoutes(
-  { control }: Pick<Cluster, 'control'>,
+  cluster: Pick<Cluster, 'control'>,
   service: Service,
   failed: Judgement,
 ): Promise<Judgement> {
   if (!wantsRollback(service)) return failed;
-  const { id, meta, spec } = service;
-  const rollback = UpdateServiceRequestRollback.PREVIOUS;
   try {
-    await control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec, rollback });
+    await unchecked.update(cluster, service, { spec: service.spec, rollback: true });
     return { ...failed, outcome: 'rolled-back' };
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;

@@ -61,6 +61,12 @@ export type Action =
   | { readonly verb: 'restart' | 'stop' | 'start' | 'rollback'; readonly service: string }
   | { readonly verb: 'drain' | 'activate'; readonly node: string };
 
+/** What an action does to data. With a refusal, it is not carried out. */
+export type ActionCheck = {
+  readonly warnings: readonly string[];
+  readonly refusals: readonly string[];
+};
+
 export type LogsQuery = {
   /** Services, replicas (`web.2`) or task IDs. */
   readonly references?: readonly string[];
@@ -210,7 +216,9 @@ export type Calls = {
   /** Ends a session of `skein console`. An API token stays valid. */
   logout: { request: Nothing; response: Nothing };
   /** Responds when the change is stored. The views show its progress. */
-  action: { request: Action; response: Nothing };
+  action: { request: Action; response: ActionCheck };
+  /** Changes nothing. */
+  check: { request: Action; response: ActionCheck };
   /** One page of past lines, oldest first. With `head`, it has the first so many instead of the `tail`. */
   logs: {
     request: LogsQuery & { readonly head?: number };

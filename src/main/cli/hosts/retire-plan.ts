@@ -1,7 +1,7 @@
 /** What `node retire` checks before it changes anything (RET1). */
 import { clusterStatus } from '../../../shared/client/cluster-status.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { listServiceData } from '../../../shared/client/deploy/data-warnings.ts';
+import { listServiceData } from '../../../shared/client/data-notes.ts';
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { completeCopiesOf } from '../../../shared/model/volume-moves.ts';
@@ -13,7 +13,7 @@ import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
-import { drainRefusals } from '../volume/drain-refusals.ts';
+import { checkDrain } from '../volume/drain.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { isUp } from './readiness.ts';
 
@@ -74,10 +74,7 @@ export async function strandedData(
   node: Node,
   willDrain: boolean,
 ): Promise<readonly string[]> {
-  const listed = await unless(
-    Code.UNIMPLEMENTED,
-    cluster.volumes.ListNamedVolumes({ withAbilities: true }),
-  );
+  const listed = await unless(Code.UNIMPLEMENTED, cluster.volumes.ListNamedVolumes({}));
   if (listed === undefined)
     return [
       'the leader cannot list volumes, so their data would stay on it; upgrade the managers, or demote those that are Docker Engines',
@@ -103,14 +100,14 @@ export async function strandedData(
       ({ name, hostname }) =>
         `it has a standby copy of volume ${name}, whose data on ${hostname} is unavailable; first recover that node, or run "${skeinCommand('volume', 'failover', name)}"`,
     );
-  const directories = ((await listServiceData(cluster)) ?? [])
+  const directories = (await listServiceData(cluster))
     .flatMap((data) => (data.stays ? data.directories : []))
     .filter(({ nodeIds }) => nodeIds.length === 1 && nodeIds[0] === node.id)
     .map(
       ({ path }) =>
         `the bind mount ${path} would stay on it; copy it to another node and run "${skeinCommand('volume', 'adopt', path)} NODE"`,
     );
-  const ofDrain = moves ? drainRefusals(listed, node.id, { leaveVolumes: false }) : [];
+  const ofDrain = moves ? (await checkDrain(cluster, node.id)).refusals : [];
   return [...volumes, ...copies, ...new Set(directories), ...ofDrain];
 }
 

@@ -1,7 +1,8 @@
 /** Formats the changes of a deploy. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
-import type { Warning } from '../../../shared/client/deploy/volume-warnings.ts';
+import type { Warning } from '../../../shared/client/consequences/check.ts';
+import type { Terminal } from '../terminal.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
@@ -19,6 +20,11 @@ export const warningsOf = (warnings: readonly Warning[] = []): string =>
   printedLines(
     warnings.map((each) => (typeof each === 'string' ? `Warning: ${each}` : `Note: ${each.note}`)),
   );
+
+export const warnOn =
+  (terminal: Terminal) =>
+  (warnings: readonly Warning[]): void =>
+    terminal.err(warningsOf(warnings));
 
 function textOf(changes: readonly Change[], title: (change: Change) => string): string {
   const shown = changes.filter(({ action }) => action !== 'unchanged');

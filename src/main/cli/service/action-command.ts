@@ -11,8 +11,8 @@ import { withCluster } from '../connection.ts';
 import { progressOn } from '../progress.ts';
 import { timeoutMsOf, waitForServices, type WaitOptions } from '../wait.ts';
 import { waitFlags } from './flags.ts';
-import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
-import { warningsOf } from '../present/plan.ts';
+import { warnOn } from '../present/plan.ts';
+import { warnOf } from '../../../shared/client/service-writes.ts';
 
 export abstract class ServiceActionCommand extends ClientCommand {
   static override strict = false;
@@ -25,7 +25,7 @@ export abstract class ServiceActionCommand extends ClientCommand {
     }),
   };
 
-  protected abstract readonly verb: string;
+  protected abstract readonly verb: 'restart' | 'stop' | 'start';
   /** What the command does to a spec. It throws for a service that the manager would refuse. */
   protected abstract readonly preview: (spec: ServiceSpec) => ServiceSpec;
   protected abstract readonly act: (cluster: Cluster, id: string) => Promise<ServiceActionResponse>;
@@ -59,10 +59,11 @@ export abstract class ServiceActionCommand extends ClientCommand {
     const ids = new Set<string>();
     for (const reference of references) {
       const { id, spec } = await findService(cluster.control, reference);
-      if (discardsVolumes(spec, this.preview(spec)))
-        this.terminal.err(warningsOf(await dataWarnings(cluster, [spec], 'discard')));
+      this.preview(spec);
       ids.add(id);
     }
+    const actions = Array.from(ids, (service) => ({ service, verb: this.verb }));
+    await warnOf(cluster, { actions }, warnOn(this.terminal));
     return ids;
   }
 

@@ -23,6 +23,7 @@ import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { knownRisks } from '../../../shared/client/data-notes.ts';
 
 type Options = {
   readonly desired: DesiredCluster;
@@ -62,6 +63,7 @@ export async function bringUp(
   if (sources.length > 0 && (await hasDockerNode(control))) {
     for (const line of createBindSources(sources)) warn(`${line}\n`);
   }
+  const known = await knownRisks(clients, desired.services);
   const applied = await apply(clients, plan);
   terminal.err(summaryOf(applied.changes));
   const missing = [...needs];
@@ -81,7 +83,7 @@ export async function bringUp(
   }
   const ids = applied.services.map(({ id }) => id);
   warn(warningsOf(await warnings.afterApply(ids, { skipPorts: true })));
-  warn(warningsOf(await warnings.afterRollout()));
+  warn(warningsOf(await warnings.afterRollout(known)));
   const closed = await closedPorts(clients, ids, signal);
   if (isWhole && closed.length > 0) throw new CommandError(closed);
   const changes = await removeKeptNetworks(clients, desired, applied);

@@ -1,19 +1,19 @@
 /** Drains a node, and waits until its tasks and volumes have left. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { drainNode } from '../../../shared/client/operator.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { combined, CommandError } from '../command-error.ts';
-import { drainRefusals } from './drain-refusals.ts';
 import { VolumeWatch, type WaitFlags } from './follow.ts';
-import { leftByDrain } from './node-data.ts';
-import { drainNotes } from './notes.ts';
 import { warningsOf } from '../present/plan.ts';
 import type { Terminal } from '../terminal.ts';
 import { drainRecords } from '../dns/wait.ts';
+import { drainNode } from '../../../shared/client/operator.ts';
+import { checkChange, textsOf, warningsAmong } from '../../../shared/client/consequences/check.ts';
+import { allVolumes } from '../../../shared/client/data-notes.ts';
+import { unreplacedNotes } from '../unreplaced-tasks.ts';
 
 export type DrainOptions = WaitFlags & {
   readonly nodeId: string;
@@ -24,28 +24,43 @@ export type DrainOptions = WaitFlags & {
   readonly force?: boolean;
 };
 
+type DrainCheck = {
+  readonly refusals: readonly string[];
+  /** What stays behind or is not replaced, ready to print. */
+  readonly notes: string;
+  /** An error for each service that cannot run until the node is active again. */
+  readonly stranded: readonly string[];
+};
+
+export async function checkDrain(
+  cluster: Cluster,
+  nodeId: string,
+  leaveVolumes = false,
+): Promise<DrainCheck> {
+  const found = await checkChange(cluster, { drain: { nodeId, leaveVolumes } });
+  const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
+  const notes = warningsOf([...warningsAmong(found), ...unreplacedNotes(tasks)]);
+  return { refusals: textsOf(found, 'refusal'), notes, stranded: textsOf(found, 'failure') };
+}
+
 export async function drain(
   cluster: Cluster,
   terminal: Terminal,
   options: DrainOptions,
 ): Promise<void> {
   const { nodeId, name, leaveVolumes, detach, force = false } = options;
-  const listed = await unless(
-    Code.UNIMPLEMENTED,
-    cluster.volumes.ListNamedVolumes({ withAbilities: true }),
-  );
-  const refusals = listed === undefined ? [] : drainRefusals(listed, nodeId, { leaveVolumes });
+  const { refusals, notes, stranded } = await checkDrain(cluster, nodeId, leaveVolumes);
   if (refusals.length > 0 && !force)
     throw combined(
       refusals.map((cause) => new CommandError(`cannot drain node ${name}: ${cause}`)),
     );
-  const left = await leftByDrain(cluster, nodeId);
+  terminal.err(notes);
+  const listed = await allVolumes(cluster);
   const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
   // An older leader moves no volumes.
   if (drained === undefined) await drainNode(cluster, nodeId);
-  terminal.err((await drainNotes(cluster, nodeId)) + left.notes);
   if (detach) return;
-  const own = (listed?.volumes ?? []).filter((volume) => isLeaving(volume, nodeId));
+  const own = listed.filter((volume) => isLeaving(volume, nodeId));
   const ids = drained === undefined || leaveVolumes ? [] : own.map(({ id }) => id);
   const watch = new VolumeWatch(cluster, terminal, options);
   const volumes =
@@ -53,7 +68,7 @@ export async function drain(
   await watch.until(() => isEmpty(cluster, nodeId, name));
   if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
   const failures = volumes.filter((volume) => hasStayed(volume, nodeId)).map(failureOf);
-  if (!leaveVolumes) failures.push(...left.failures);
+  failures.push(...stranded.map((text) => new CommandError(text)));
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
   );

@@ -13,7 +13,7 @@ import { wrap } from '../present/table.ts';
 import { progressOn } from '../progress.ts';
 import type { Terminal } from '../terminal.ts';
 import { untilInterrupted, waitForServices } from '../wait.ts';
-import { boundServices } from '../../../shared/client/deploy/volume-warnings.ts';
+import { boundServices } from '../../../shared/client/consequences/facts.ts';
 
 /** Between two lines about the same step, where lines are not redrawn. */
 const LINE_MS = 10_000;

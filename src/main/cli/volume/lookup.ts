@@ -14,15 +14,6 @@ export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolum
   );
 }
 
-/** The services that mount volumes with these names. */
-export async function usersOf(
-  cluster: Cluster,
-  names: readonly string[],
-): Promise<readonly string[]> {
-  const { volumes } = await cluster.volumes.ListNamedVolumes({});
-  return volumes.flatMap(({ name, usedBy }) => (names.includes(name) ? usedBy : []));
-}
-
 /** The shortest reference that `findVolume` resolves to this volume. */
 export function referenceOf(volume: NamedVolume, all: readonly NamedVolume[]): string {
   const namesakes = all.filter(({ name }) => name === volume.name);

@@ -1,19 +1,14 @@
-/** Warnings and hints about volumes, for the commands that list and drain (VAPI14). */
+/** Warnings and hints about volumes, for the commands that list volumes and remove nodes (VAPI14). */
 import { operationText } from '../../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
-import { directoryVolumeName, isSticky, modeName } from '../../../shared/model/volumes.ts';
-import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import { directoryVolumeName } from '../../../shared/model/volumes.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { managerFeatures } from '../../../shared/client/features.ts';
-import {
-  allVolumes,
-  boundServices,
-  type Warning,
-} from '../../../shared/client/deploy/volume-warnings.ts';
 import { unlessGone } from '../../../shared/client/deploy/warnings.ts';
 import { warningsOf } from '../present/plan.ts';
 import { failedOverText, recentFailoverOf } from '../../../shared/model/volume-failover.ts';
+import { allVolumes } from '../../../shared/client/data-notes.ts';
+import type { Warning } from '../../../shared/client/consequences/check.ts';
 
 const { MISSING, NODE_DOWN, NODE_REMOVED } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
@@ -94,39 +89,4 @@ export async function forgottenNotes(
     ];
   };
   return warningsOf(await unlessGone('volumes', lookUp()));
-}
-
-/** What draining this node does to the services whose data only it has. */
-export async function drainNotes(clients: Cluster, nodeId: string): Promise<string> {
-  const volumes = (await allVolumes(clients)).filter(({ record }) => record !== undefined);
-  const canMove =
-    volumes.length > 0 &&
-    (await managerFeatures(clients)).every(
-      ({ engine, features }) =>
-        engine || features.length === 0 || features.includes('volume-moves'),
-    );
-  return warningsOf(
-    volumes
-      .filter(
-        (volume) =>
-          volume.nodeIds.includes(nodeId) &&
-          (volume.nodeIds.length === 1 || volume.status === NamedVolumeStatus.NODE_DRAINED),
-      )
-      .flatMap((volume) =>
-        boundServices(volume).map((service): Warning => {
-          const { name, hostname, mode, record } = volume;
-          if (canMove && mode === VolumeMode.FOLLOW && record?.staysDuringDrain !== true) {
-            return {
-              note:
-                `service ${service} moves to another node with volume ${name}. If the volume cannot move, ` +
-                `the service stops and waits until node ${hostname} is active again`,
-            };
-          }
-          const effect = isSticky(mode)
-            ? `stops and waits until node ${hostname} is active again`
-            : 'moves to another node without its data';
-          return `service ${service} ${effect}: volume ${name} is on this node (mode ${modeName(mode)})`;
-        }),
-      ),
-  );
 }

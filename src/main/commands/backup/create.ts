@@ -8,7 +8,8 @@ import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
-import { backupDataNotes } from '../../cli/volume/node-data.ts';
+import { backupNotes } from '../../../shared/client/data-notes.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 export class BackupCreateCommand extends ClientCommand {
   static override summary = "Back up volumes and the cluster's state now";
@@ -42,12 +43,8 @@ export class BackupCreateCommand extends ClientCommand {
       const volumes = [];
       for (const word of argv)
         volumes.push(await findTrackedVolume(cluster, String(word), 'back up'));
-      this.terminal.err(
-        await backupDataNotes(
-          cluster,
-          volumes.flatMap(({ usedBy }) => usedBy),
-        ),
-      );
+      const users = volumes.flatMap(({ usedBy }) => usedBy);
+      this.terminal.err(warningsOf(await backupNotes(cluster, users)));
       for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
         this.terminal.err(`Warning: ${warning}\n`);
       const recordIds = volumes.map(({ id }) => id);

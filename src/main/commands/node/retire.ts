@@ -23,7 +23,7 @@ import { twoManagersWarning } from '../../cli/present/cluster-status.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { inspectHost } from '../../cli/setup/facts.ts';
-import { leftByDrain } from '../../cli/volume/node-data.ts';
+import { checkDrain } from '../../cli/volume/drain.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 
@@ -107,9 +107,7 @@ export class NodeRetireCommand extends ClientCommand {
     if (causes.length > 0 && !force)
       throw retireRefusal(node, ...causes.map((cause) => `${cause}. To accept that, add --force`));
     // The drain prints these notes too, but only after the confirmation.
-    this.terminal.err(
-      warningsOf(causes) + (yes ? '' : (await leftByDrain(cluster, node.id)).notes),
-    );
+    this.terminal.err(warningsOf(causes) + (yes ? '' : (await checkDrain(cluster, node.id)).notes));
   }
 }
 

@@ -8,7 +8,7 @@ import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { withdrawBeforeRemoval } from '../../cli/dns/wait.ts';
 import { forgottenNotes } from '../../cli/volume/notes.ts';
-import { allVolumes } from '../../../shared/client/deploy/volume-warnings.ts';
+import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 
 export class NodeRmCommand extends RemovalCommand {

@@ -11,8 +11,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { availabilityOf } from '../../cli/availability.ts';
 import { publicAddrChange, publicAddrFlag } from '../../cli/address-flags.ts';
-import { leftByDrain } from '../../cli/volume/node-data.ts';
-import { drainNotes } from '../../cli/volume/notes.ts';
+import { checkDrain } from '../../cli/volume/drain.ts';
 
 const many = (description: string) =>
   Flags.string({ description, multiple: true, multipleNonGreedy: true });
@@ -50,7 +49,7 @@ export class NodeUpdateCommand extends ClientCommand {
     const added = flagMap('label-add', flags['label-add'] ?? []);
     const withPublicAddr = publicAddrChange(flags['public-addr']);
     await withCluster(socket, (cluster) =>
-      retryingConflicts(async () => {
+      retryingConflicts(async (attempt) => {
         const { control } = cluster;
         const { id, spec, meta } = await findNode(control, args.node);
         const { labels } = spec.annotations;
@@ -72,10 +71,14 @@ export class NodeUpdateCommand extends ClientCommand {
               : availabilityOf(flags.availability),
           desiredRole: roleOf(flags.role) ?? spec.desiredRole,
         };
-        const left = flags.availability === 'drain' ? await leftByDrain(cluster, id) : undefined;
+        if (
+          flags.availability === 'drain' &&
+          spec.availability !== wanted.availability &&
+          attempt === 1
+        )
+          this.terminal.err((await checkDrain(cluster, id)).notes);
         if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
         else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
-        if (left !== undefined) this.terminal.err((await drainNotes(cluster, id)) + left.notes);
         this.print(id);
       }),
     );

@@ -16,6 +16,8 @@ import { realEnv } from '../../env.ts';
 import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
+import { createService } from '../../../shared/client/service-writes.ts';
+import type { Warning } from '../../../shared/client/consequences/check.ts';
 
 const SUFFIX_LETTERS = 5;
 
@@ -67,10 +69,15 @@ export class ServiceCreateCommand extends ClientCommand {
       const options = { which: flags['resolve-image'], registries: cluster.registries, warn };
       const pinned = await withDigest(control, { spec, stored: undefined }, options);
       const checkProtection = await protectionCheck(cluster, [spec]);
-      const { service } = await control.CreateService({
-        spec: await withReferences(control, pinned),
-      });
-      const id = service?.id ?? '';
+      let known: readonly Warning[] = [];
+      const { id } = await createService(
+        cluster,
+        await withReferences(control, pinned),
+        (found) => {
+          known = found;
+          warn(warningsOf(found));
+        },
+      );
       this.print(id);
       const warnings = deployWarnings(cluster, { services: [spec] });
       this.terminal.err(warningsOf(await warnings.ofRoutes()));
@@ -81,7 +88,7 @@ export class ServiceCreateCommand extends ClientCommand {
         timeoutMs,
         progress,
       });
-      this.terminal.err(warningsOf(await warnings.afterRollout()));
+      this.terminal.err(warningsOf(await warnings.afterRollout(known)));
       await checkProtection();
     });
   }

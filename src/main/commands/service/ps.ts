@@ -15,7 +15,7 @@ import { realEnv } from '../../env.ts';
 import { noteLines, updateNote } from '../../cli/present/diagnoses.ts';
 import { diagnoseReach } from '../../../shared/client/diagnose.ts';
 import { diagnoseVirtualIps } from '../../../shared/client/diagnose-virtual-ips.ts';
-import { volumeWarnings } from '../../../shared/client/deploy/volume-warnings.ts';
+import { leftBehindNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
 export class ServicePsCommand extends TasksCommand {
@@ -47,7 +47,7 @@ export class ServicePsCommand extends TasksCommand {
       const serviceIds = services.map(({ id }) => id);
       const rows = await this.showTasks(control, flags, { filters, serviceIds, all: flags.all });
       const specs = services.map(({ spec }) => spec);
-      this.terminal.err(warningsOf(await volumeWarnings(cluster, specs, 'tasks')));
+      this.terminal.err(warningsOf(await leftBehindNotes(cluster, specs)));
       for (const mixed of rows.length < 2 ? [] : await listMixedImages(cluster, serviceIds)) {
         const name = services.find(({ id }) => id === mixed.serviceId)?.spec.annotations.name;
         this.terminal.err(printedLines([`${name}: ${mixedImageText(mixed)}`]));

@@ -2,8 +2,8 @@
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { dataWarnings } from '../../../shared/client/deploy/data-warnings.ts';
-import { warningsOf } from '../../cli/present/plan.ts';
+import { warnOn } from '../../cli/present/plan.ts';
+import { warnOf } from '../../../shared/client/service-writes.ts';
 
 export class ServiceRmCommand extends RemovalCommand {
   static override summary = 'Remove services and stop their tasks';
@@ -12,8 +12,8 @@ export class ServiceRmCommand extends RemovalCommand {
   protected override readonly kind = 'service';
 
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
-    const { id, spec } = await findService(cluster.control, reference);
-    this.terminal.err(warningsOf(await dataWarnings(cluster, [spec], 'remove')));
+    const { id } = await findService(cluster.control, reference);
+    await warnOf(cluster, { actions: [{ service: id, verb: 'remove' }] }, warnOn(this.terminal));
     await cluster.control.RemoveService({ serviceId: id });
   }
 }

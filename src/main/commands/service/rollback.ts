@@ -1,15 +1,14 @@
 /** `skein service rollback`: back to how a service was before its last update. */
-import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { protectionCheck, rollbackWarnings } from '../../../shared/client/deploy/protection.ts';
-import { replacedVolumes } from '../../../shared/client/deploy/volumes.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { warningsOf } from '../../cli/present/plan.ts';
+import { warningsOf, warnOn } from '../../cli/present/plan.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
+import { updateService } from '../../../shared/client/service-writes.ts';
 
 export class ServiceRollbackCommand extends ClientCommand {
   static override summary = 'Roll a service back to its previous spec';
@@ -23,14 +22,12 @@ export class ServiceRollbackCommand extends ClientCommand {
     const { args, flags } = await this.parse(ServiceRollbackCommand);
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
-      const { control } = cluster;
-      const { id, spec, previousSpec, meta } = await findService(control, args.service);
-      const rollback = UpdateServiceRequestRollback.PREVIOUS;
+      const stored = await findService(cluster.control, args.service);
+      const { id, spec, previousSpec } = stored;
       const checkProtection = await protectionCheck(cluster, [previousSpec ?? spec]);
-      await control.UpdateService({ serviceId: id, serviceVersion: meta.version, spec, rollback });
+      await updateService(cluster, stored, { spec, rollback: true }, warnOn(this.terminal));
       this.print(id);
       this.terminal.err(warningsOf(rollbackWarnings([spec], [previousSpec ?? spec])));
-      this.terminal.err(warningsOf(replacedVolumes(spec, previousSpec ?? spec)));
       if (flags.detach) return;
       const waited = { id, name: spec.annotations.name, acceptsRollback: true };
       const progress = progressOn(this.terminal, flags.quiet);

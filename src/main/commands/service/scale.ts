@@ -10,9 +10,8 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VALUES } from '../../../shared/spec/values.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
-import { volumeWarnings } from '../../../shared/client/deploy/volume-warnings.ts';
-import { unlessGone } from '../../../shared/client/deploy/warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
+import { updateService } from '../../../shared/client/service-writes.ts';
 
 type ScaleRequest = { readonly reference: string; readonly replicas: string };
 
@@ -45,16 +44,15 @@ export class ServiceScaleCommand extends ClientCommand {
       const { control } = cluster;
       const waited: Waited[] = [];
       for (const { reference, replicas } of requests) {
-        const { id, wanted } = await retryingConflicts(async () => {
-          const { id: serviceId, spec: stored, meta } = await findService(control, reference);
-          const spec = scaled(stored, replicas, stored.annotations.name);
-          await control.UpdateService({ serviceId, serviceVersion: meta.version, spec });
-          return { id: serviceId, wanted: spec };
+        const { id, spec: wanted } = await retryingConflicts(async (attempt) => {
+          const stored = await findService(control, reference);
+          const spec = scaled(stored.spec, replicas, stored.spec.annotations.name);
+          return await updateService(cluster, stored, { spec }, (warnings) => {
+            if (attempt === 1) this.terminal.err(warningsOf(warnings));
+          });
         });
         const { name } = wanted.annotations;
         this.print(`${name} scaled to ${replicas}`);
-        const warnings = volumeWarnings(cluster, [wanted], 'scale');
-        this.terminal.err(warningsOf(await unlessGone('volumes', warnings)));
         waited.push({ id, name });
       }
       if (flags.detach) return;

@@ -2,7 +2,6 @@
 import { argument } from '../../cli/arguments.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -18,18 +17,17 @@ import { withNetworkNames, withReferences } from '../../../shared/client/referen
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
-import { driverChangeNotes } from '../../../shared/client/deploy/driver-changes.ts';
 import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/wait.ts';
-import { warningsOf } from '../../cli/present/plan.ts';
+import { warningsOf, warnOn } from '../../cli/present/plan.ts';
 import {
   protectionCheck,
   rollbackWarnings,
   undoneWarnings,
 } from '../../../shared/client/deploy/protection.ts';
-import { replacedVolumes } from '../../../shared/client/deploy/volumes.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
-import { dataWarnings, discardsVolumes } from '../../../shared/client/deploy/data-warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
+import { updateService } from '../../../shared/client/service-writes.ts';
+import { knownRisks } from '../../../shared/client/data-notes.ts';
 
 export class ServiceUpdateCommand extends ClientCommand {
   static override summary = 'Update a service';
@@ -79,29 +77,27 @@ export class ServiceUpdateCommand extends ClientCommand {
       spec = await withReferences(control, spec);
       if (!flags.rollback && deepEqual(spec, service.spec))
         throw new CommandError('no changes detected');
-      const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
       const { id } = service;
       const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
-      if (discardsVolumes(service.spec, next))
-        warn(warningsOf(await dataWarnings(cluster, [next], 'discard')));
+      const known = await knownRisks(cluster, [next]);
       const checkProtection = await protectionCheck(cluster, [next]);
-      await control.UpdateService({
-        serviceId: id,
-        serviceVersion: service.meta.version,
-        spec,
-        rollback: flags.rollback ? PREVIOUS : NONE,
-      });
+      await updateService(
+        cluster,
+        service,
+        { spec, rollback: flags.rollback },
+        warnOn(this.terminal),
+      );
       this.print(id);
       if (flags.rollback) warn(warningsOf(rollbackWarnings([service.spec], [next])));
-      warn(warningsOf(replacedVolumes(service.spec, next)));
       const warnings = deployWarnings(cluster, { services: [spec] });
       this.terminal.err(warningsOf(await warnings.ofRoutes()));
       if (!deepEqual(spec.endpoint, service.spec.endpoint)) {
         this.terminal.err(warningsOf(await warnings.afterApply([id])));
       }
-      this.terminal.err(warningsOf(driverChangeNotes([[service.spec, spec]])));
-      if (!flags.rollback) this.terminal.err(warningsOf(await warnings.afterRollout()));
-      if (flags.detach) return;
+      const noteData = async (): Promise<void> => {
+        if (!flags.rollback) warn(warningsOf(await warnings.afterRollout(known)));
+      };
+      if (flags.detach) return await noteData();
       const progress = progressOn(this.terminal, flags.quiet);
       const { name } = service.spec.annotations;
       const waited = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
@@ -113,6 +109,7 @@ export class ServiceUpdateCommand extends ClientCommand {
         if (error instanceof NotConverged) warn(warningsOf(await undoneWarnings(cluster, [next])));
         throw error;
       });
+      await noteData();
       await checkProtection();
     });
   }

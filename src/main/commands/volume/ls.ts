@@ -17,7 +17,7 @@ import {
   VOLUME_COLUMNS,
   volumeJson,
 } from '../../cli/volume/present.ts';
-import { looseHint, protectionNotes } from '../../../shared/client/deploy/volume-warnings.ts';
+import { looseHint, protectionNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {

@@ -6,10 +6,11 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
-import { findTrackedVolume, usersOf } from '../../cli/volume/lookup.ts';
-import { movedDataNotes } from '../../cli/volume/node-data.ts';
+import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
+import { warnOf } from '../../../shared/client/service-writes.ts';
+import { warnOn } from '../../cli/present/plan.ts';
 
 export class VolumeMoveCommand extends ClientCommand {
   static override summary = 'Move a volume and its tasks to another node';
@@ -34,17 +35,17 @@ export class VolumeMoveCommand extends ClientCommand {
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'volume-moves');
-      const { id, name } = await findTrackedVolume(cluster, args.volume, 'move');
+      const { id, name, nodeIds } = await findTrackedVolume(cluster, args.volume, 'move');
       const nodeId =
         args.node === undefined ? '' : (await findLiveNode(cluster.control, args.node)).id;
+      if (!nodeIds.includes(nodeId))
+        await warnOf(cluster, { movedVolumeId: id }, warnOn(this.terminal));
       const { operationId, names } = await cluster.volumes.Move({ id, nodeId });
       const others = names.filter((each) => each !== name);
       if (operationId === '')
         this.terminal.err(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
       else if (others.length > 0)
         this.terminal.err(`Also moving ${others.join(', ')}, which the same tasks use\n`);
-      if (operationId !== '')
-        this.terminal.err(await movedDataNotes(cluster, await usersOf(cluster, names)));
       if (operationId !== '' && !flags.detach)
         await followOperation(cluster, this.terminal, {
           volumeId: id,

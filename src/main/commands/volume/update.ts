@@ -17,7 +17,7 @@ import {
   settingsFlags,
   withFlags,
 } from '../../cli/volume/settings-flags.ts';
-import { protectionNotes } from '../../../shared/client/deploy/volume-warnings.ts';
+import { protectionNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
 /** Returns whether anything has changed. */

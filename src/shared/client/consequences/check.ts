@@ -1,7 +1,7 @@
 /** Asks the leader what a change would do to data, or compares in the client if the leader cannot (CHG1). */
 import { specDataUses } from '../../model/data.ts';
 import { BRIEF } from '../../rpc/brief.ts';
-import { Code, hasCode, unless } from '../../rpc/errors.ts';
+import { Code, unless } from '../../rpc/errors.ts';
 import { type Consequence, PlannedChange } from '../../wire/gen/consequences.ts';
 import { TaskState } from '../../wire/gen/types.ts';
 import type { Init } from '../../wire/runtime.ts';
@@ -9,6 +9,7 @@ import type { Cluster } from '../cluster.ts';
 import { managerFeatures } from '../features.ts';
 import { consequences } from './compare.ts';
 import type { Facts } from './facts.ts';
+import { featureRefusal } from '../../model/features.ts';
 
 /** A note is a hint, about something that may be intended. Texts can contain names from users, so escape them. */
 export type Warning = string | { readonly note: string };
@@ -30,18 +31,14 @@ export const textsOf = (
 const ifOffered = <T>(call: Promise<T>): Promise<T | undefined> =>
   unless(Code.PERMISSION_DENIED, unless(Code.UNIMPLEMENTED, call));
 
-async function readFacts(
-  cluster: Cluster,
-  { drain }: PlannedChange,
-  groupsData: boolean,
-): Promise<Facts> {
+async function readFacts(cluster: Cluster): Promise<Facts> {
   const { control } = cluster;
   const [{ services }, members, listed, data, managers = []] = await Promise.all([
     control.ListServices({}),
     ifOffered(control.ListNodes({})),
     ifOffered(cluster.volumes.ListNamedVolumes({ withAbilities: true })),
     ifOffered(cluster.mounts.ListServiceData({})),
-    drain && ifOffered(managerFeatures(cluster)),
+    ifOffered(managerFeatures(cluster)),
   ]);
   const anonymous = new Map(data?.services.map((each) => [each.service, each.anonymousVolumes]));
   const serviceIds = services.flatMap(({ id, spec }) =>
@@ -70,7 +67,7 @@ async function readFacts(
       ({ engine, features }) =>
         engine || features.length === 0 || features.includes('volume-moves'),
     ),
-    groupsData,
+    groupsData: featureRefusal([{ feature: 'shared-data', of: 'leader' }], managers) === undefined,
   };
 }
 
@@ -80,13 +77,7 @@ export async function checkChange(
   planned: Init<PlannedChange>,
 ): Promise<readonly Consequence[]> {
   const change = PlannedChange.create(planned);
-  let isCurrent = false;
-  try {
-    const answer = await ifOffered(cluster.consequences.ListConsequences(change));
-    if (answer !== undefined) return answer.consequences;
-  } catch (error) {
-    if (!hasCode(error, Code.RESOURCE_EXHAUSTED)) throw error;
-    isCurrent = true;
-  }
-  return consequences(await readFacts(cluster, change, isCurrent), change);
+  const asked = ifOffered(cluster.consequences.ListConsequences(change));
+  const answer = await unless(Code.RESOURCE_EXHAUSTED, asked);
+  return answer?.consequences ?? consequences(await readFacts(cluster), change);
 }

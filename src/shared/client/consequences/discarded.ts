@@ -5,9 +5,9 @@ import { replacesRunningTasks } from '../../model/dirty.ts';
 import { isSameContainer, namedVolumeText, protectionText } from '../../model/node-data.ts';
 import type { AnonymousVolume } from '../../wire/gen/mounts.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
 import { displacesTask, introduced, type Update } from './update.ts';
+import { asksForOverlap } from '../../model/data-sharing.ts';
 
 export const NOT_MOVED = 'A task that moves to another node starts without that data';
 export const AT_RISK =
@@ -45,8 +45,7 @@ export function lostVolumes(facts: Facts, service: Service, effect: string): Fin
 
 function effectOf(update: Update, from: Version['spec']): string | undefined {
   const to = update.after.spec;
-  const overlaps =
-    (update.isRollback ? to.rollback : to.update)?.order === UpdateConfigUpdateOrder.START_FIRST;
+  const overlaps = asksForOverlap(update.isRollback ? to.rollback : to.update);
   if (
     taskCount(to) === 0 ||
     !isSameContainer(from.task, to.task) ||

@@ -1,5 +1,5 @@
 /** What a drain does to the data on its node (VAPI18, BIND7). */
-import { dataText } from '../../model/data.ts';
+import { isOnNode, dataText } from '../../model/data.ts';
 import { isSticky, modeName } from '../../model/volumes.ts';
 import type { PlannedDrain } from '../../wire/gen/consequences.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
@@ -13,7 +13,6 @@ import {
   type Finding,
   homeOf,
   isLooseByDefault,
-  isOnNode,
   taskCount,
   versionOf,
   warning,

@@ -5,6 +5,7 @@ import {
   claimantOfSlot,
   type DataUse,
   dataUses,
+  isOnNode,
   isWithin,
   type ReportedData,
 } from '../../model/data.ts';
@@ -73,8 +74,6 @@ export function versionOf(spec: ServiceSpec, stored?: Service, facts?: Facts): V
 }
 
 export const taskCount = (spec: ServiceSpec): number => (isStopped(spec) ? 0 : concurrencyOf(spec));
-
-export const isOnNode = ({ kind }: DataUse): boolean => kind === 'volume' || kind === 'directory';
 
 export const newAmong = (uses: readonly DataUse[], old: readonly DataUse[] = []): DataUse[] =>
   uses.filter((use) => !old.some(({ key }) => key === use.key));

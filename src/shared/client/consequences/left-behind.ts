@@ -6,7 +6,7 @@ import {
   SHARED,
   sharesData,
 } from '../../model/data-sharing.ts';
-import { dataText, type DataUse, isSameData } from '../../model/data.ts';
+import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data.ts';
 import { bindModeOf } from '../../model/node-data.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
@@ -16,7 +16,6 @@ import {
   type Home,
   homeOf,
   isLooseByDefault,
-  isOnNode,
   newAmong,
   taskCount,
   warning,
@@ -137,19 +136,25 @@ function* unprotected(update: Update): Iterable<Finding> {
 
 const follows = ({ volume }: Home): boolean => volume?.mode === VolumeMode.FOLLOW;
 
-function moveFix({ name }: DataUse, from: Home, { hostname }: Home): string {
+const mobility = (home: Home): number => Number(home.volume !== undefined) + Number(follows(home));
+
+/** @param pinned the task's pinned volumes, each of which would block the move */
+function moveFix(
+  { name }: DataUse,
+  from: Home,
+  { hostname }: Home,
+  pinned: readonly string[],
+): string {
   if (from.volume === undefined)
     return `copy the directory to node ${hostname} and run "${skeinCommand('volume', 'adopt', `${name}@${from.hostname}`, hostname)}"`;
   const move = skeinCommand('volume', 'move', `${name}@${from.hostname}`, hostname);
-  return `run ${follows(from) ? inOrder(move) : inOrder(followCommand(name), move)}`;
+  return `run ${inOrder(...pinned.map(followCommand), move)}`;
 }
 
 function* onTwoNodes(update: Update): Iterable<Finding> {
   const { facts, deploy, before, after } = update;
   const { name, spec, uses } = after;
   if (uses.length < 2 || newAmong(uses, before?.uses).length === 0) return;
-  const mobility = (home: Home): number =>
-    Number(home.volume !== undefined) + Number(follows(home));
   const [anchor, ...rest] = uses
     .filter(
       (use) => taskCount(spec) === 1 || replicasShare(spec, use, chosenMode(facts, use, deploy)),
@@ -164,11 +169,14 @@ function* onTwoNodes(update: Update): Iterable<Finding> {
   const apart = rest.filter(
     ({ home }) => !home.nodeIds.some((id) => anchor.home.nodeIds.includes(id)),
   );
+  const pinned = [anchor, ...rest].flatMap(({ home }) =>
+    follows(home) ? [] : (home.volume?.name ?? []),
+  );
   const isMoved = facts.groupsData && sharesData(spec) && apart.every(({ home }) => follows(home));
   for (const { use, home } of apart) {
     const effect = isMoved
       ? 'Skein moves the data to one node, which briefly stops the tasks that use it'
-      : `Its task waits until both are on one node: ${moveFix(use, home, anchor.home)}`;
+      : `Its task waits until both are on one node: ${moveFix(use, home, anchor.home, pinned)}`;
     const text = `service ${name} needs ${dataText(anchor.use)} on node ${anchor.home.hostname} and ${dataText(use)} on node ${home.hostname}. ${effect}`;
     yield left(update, use, text);
   }

@@ -1,12 +1,11 @@
 /** Data that gets a second writer: the service's own next task, or another service (OWN4). */
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { isJob } from '../../model/checks/service-checks.ts';
-import { hasSeveralWriters } from '../../model/data-sharing.ts';
-import { dataText, type DataUse, isSameData } from '../../model/data.ts';
+import { asksForOverlap, hasSeveralWriters } from '../../model/data-sharing.ts';
+import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { stackOf } from '../../stack/labels.ts';
-import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
-import { type Finding, isOnNode, newAmong, taskCount, type Version, warning } from './facts.ts';
+import { type Finding, newAmong, taskCount, type Version, warning } from './facts.ts';
 import { introduced, type Update } from './update.ts';
 
 /** Many services may write to one log directory. */
@@ -20,9 +19,7 @@ export const overlappingTasks = (update: Update): Finding[] =>
     (spec, use, mode) =>
       use.kind !== 'anonymous' &&
       runs(spec) &&
-      [spec.update, spec.rollback].some(
-        (config) => config?.order === UpdateConfigUpdateOrder.START_FIRST,
-      ) &&
+      [spec.update, spec.rollback].some(asksForOverlap) &&
       !hasSeveralWriters(spec, use, mode),
   ).map((use) => {
     const { name } = update.after;

@@ -18,6 +18,7 @@ import {
   type Step,
 } from './steps.ts';
 import { DIGEST_LABEL, digestOf } from './versions.ts';
+import { unchecked } from '../service-writes.ts';
 
 export type Applied = {
   readonly changes: readonly Change[];
@@ -198,8 +199,8 @@ class Execution {
     if (kind === 'config') {
       return (await control.CreateConfig({ spec: decodeSpec(ConfigSpec, spec) })).config;
     }
-    const { service } = await control.CreateService({ spec: this.#serviceSpec(spec) });
-    if (service !== undefined) this.#services.set(service.id, service);
+    const service = await unchecked.create(this.#cluster, this.#serviceSpec(spec));
+    this.#services.set(service.id, service);
     return service;
   }
 
@@ -220,10 +221,9 @@ class Execution {
     const known = this.#services.get(serviceId);
     await retryingConflicts(async (attempt) => {
       const latest = attempt === 1 ? known : (await control.GetService({ serviceId })).service;
-      if (specVersionOf(latest) !== specVersionOf(known)) throw outdated(name);
-      const serviceVersion = latest?.meta.version;
-      const { service } = await control.UpdateService({ serviceId, serviceVersion, spec });
-      if (service !== undefined) this.#services.set(serviceId, service);
+      if (latest === undefined || specVersionOf(latest) !== specVersionOf(known))
+        throw outdated(name);
+      this.#services.set(serviceId, await unchecked.update(this.#cluster, latest, { spec }));
     });
   }
 

@@ -3,6 +3,7 @@ import type { Problem } from '../../model/checks/problem.ts';
 import { stackOf } from '../../stack/labels.ts';
 import type { ClusterState } from './state.ts';
 import type { Change, DesiredStack, ObjectKind, Refusal, RefusalCode, Step } from './steps.ts';
+import { PlannedChange } from '../../wire/gen/consequences.ts';
 
 type Labels = Readonly<Record<string, string>>;
 type Spec = { readonly annotations: { readonly name: string; readonly labels: Labels } };
@@ -29,6 +30,8 @@ export class Draft {
   readonly changes: Change[] = [];
   readonly refusals: Refusal[] = [];
   readonly warnings: string[] = [];
+  /** What the plan does to services, for the check of their data. */
+  change = PlannedChange.create();
   #created = 0;
 
   constructor(

@@ -13,6 +13,10 @@ import { planServices } from './services.ts';
 import { type ClusterState, readState } from './state.ts';
 import type { DesiredStack, Plan } from './steps.ts';
 import { planVolumes } from './volumes.ts';
+import { checkChange, warningsAmong, warningText } from '../consequences/check.ts';
+import { consequences } from '../consequences/compare.ts';
+import { specFacts } from '../consequences/facts.ts';
+import type { Consequence } from '../../wire/gen/consequences.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
@@ -21,12 +25,13 @@ export type PlanOptions = {
   readonly keep?: ReadonlySet<string>;
 };
 
-/** Pure: the same arguments give the same plan. */
-export function plan(
+type Drafted = { readonly draft: Draft; readonly planned: Plan['services'] };
+
+function draftOf(
   desired: DesiredStack,
   current: ClusterState,
   { prune = false, keep }: PlanOptions = {},
-): Plan {
+): Drafted {
   const draft = new Draft(desired, current, prune !== false, keep);
   // A service's first task must find the mode of its volume in place.
   planVolumes(draft);
@@ -39,15 +44,33 @@ export function plan(
   const { planned, remaining } = planServices(draft, objects);
   draft.warnings.push(...networkWarnings(draft, objects.networks, remaining));
   if (prune !== 'services') planPruning(draft, objects, remaining);
+  return { draft, planned };
+}
+
+function finished({ draft, planned }: Drafted, found: readonly Consequence[]): Plan {
   const { refusals, changes, steps, warnings } = draft;
+  for (const { severity, service: name, text } of found)
+    if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });
+  warnings.push(...warningsAmong(found).map(warningText));
   return refusals.length > 0
     ? { refusals, changes: [], steps: [], services: [] }
     : { refusals, changes, steps, services: planned, ...(warnings.length > 0 && { warnings }) };
 }
 
-/** Reads the cluster and plans. */
-export const planDeploy = async (
+/** Pure: the same arguments give the same plan. About data, it knows only what the specs show. */
+export function plan(desired: DesiredStack, current: ClusterState, options?: PlanOptions): Plan {
+  const drafted = draftOf(desired, current, options);
+  return finished(drafted, consequences(specFacts(current.services), drafted.draft.change));
+}
+
+/** Reads the cluster, plans, and asks the leader what the plan does to data. */
+export async function planDeploy(
   cluster: Cluster,
   desired: DesiredStack,
   options?: PlanOptions,
-): Promise<Plan> => plan(desired, await readState(cluster, desired), options);
+): Promise<Plan> {
+  const drafted = draftOf(desired, await readState(cluster, desired), options);
+  const { change } = drafted.draft;
+  const isEmpty = change.specs.length + change.actions.length === 0;
+  return finished(drafted, isEmpty ? [] : await checkChange(cluster, change));
+}

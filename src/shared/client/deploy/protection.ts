@@ -11,7 +11,7 @@ import { nodeName } from '../diagnosis.ts';
 import { ClientError } from '../errors.ts';
 import { reopenedWarnings, restrictedRoutes, routesIn } from './route-matching.ts';
 import { resuming } from './resume.ts';
-import type { Warning } from './volume-warnings.ts';
+import type { Warning } from '../consequences/check.ts';
 import { unlessGone } from './warnings.ts';
 
 /** For nodes that restart, or have not yet found a new leader. */

@@ -7,6 +7,7 @@ import { resuming } from './resume.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import { type LockOptions, type StackLock, withStackLock } from './lock.ts';
 import { listReleases } from './releases.ts';
+import { type CheckOptions, type Warn, warnOf } from '../service-writes.ts';
 
 /**
  * Removes a stack and its releases, whether it came from `skein stack deploy`, `skein up` or Docker.
@@ -16,13 +17,13 @@ import { listReleases } from './releases.ts';
 export const removeStack = (
   cluster: Cluster,
   name: string,
-  options: LockOptions = {},
+  { onWarnings, ...options }: LockOptions & CheckOptions = {},
 ): Promise<void> =>
   withStackLock(cluster, { ...options, stack: name, action: 'removal' }, (lock) =>
-    removeLocked(cluster, lock),
+    removeLocked(cluster, lock, onWarnings),
   );
 
-async function removeLocked(cluster: Cluster, lock: StackLock): Promise<void> {
+async function removeLocked(cluster: Cluster, lock: StackLock, warn?: Warn): Promise<void> {
   const { control, releases } = cluster;
   const { stack: name, lockId } = lock;
   const list = async () => ({
@@ -40,6 +41,8 @@ async function removeLocked(cluster: Cluster, lock: StackLock): Promise<void> {
     );
   }
   const serviceIds = first.services.map(({ id }) => id);
+  const actions = serviceIds.map((service) => ({ service, verb: 'remove' }));
+  await resuming(cluster, () => warnOf(cluster, { actions }, warn), lock);
   const remove = async (isRetry: boolean): Promise<void> => {
     if (isRetry) await lock.confirm();
     const { services, secrets, configs, networks } = isRetry ? await list() : first;

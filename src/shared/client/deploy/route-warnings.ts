@@ -10,7 +10,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { absentEntryWarnings } from '../absent-entry-nodes.ts';
 import type { Cluster } from '../cluster.ts';
 import { hostsInMaintenance } from '../maintenance.ts';
-import type { Warning } from './volume-warnings.ts';
+import type { Warning } from '../consequences/check.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 
 const quotedAfter = (matcher: RegExp, rule: string): string[] =>

@@ -20,12 +20,11 @@ import { type PlannedObjects, resolverOf } from './resolving.ts';
 import { checkServices } from './service-refusals.ts';
 import { encodeSpec, type PlannedService } from './steps.ts';
 import { keepStoredForm } from './stored-form.ts';
-import { replacedVolumes } from './volumes.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
-import { checkKeptWriters, earlierWriters, renameWarnings } from './renames.ts';
 import { checkMovedRoutes, releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
 import { olderDefaultsWarnings, withRoutedDefaults } from '../../model/routed-updates.ts';
+import { changeOf, earlierWriters } from './data-change.ts';
 
 const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
@@ -39,17 +38,16 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
   const data = new DataDefaults(draft);
   const transitions = transitionsOf(draft, objects, data);
   checkServices(draft, transitions, objects.networks);
-  checkKeptWriters(draft, transitions);
+  draft.change = changeOf(draft, transitions);
   checkMovedRoutes(draft, transitions);
   if (draft.refusals.length > 0) return { planned: [], remaining: [] };
   for (const { before, after } of transitions) {
-    if (before === undefined) continue;
-    draft.warnings.push(...replacedVolumes(before.spec, after.spec));
-    if (before !== after) draft.warnings.push(...olderDefaultsWarnings(after.spec));
+    if (before !== undefined && before !== after)
+      draft.warnings.push(...olderDefaultsWarnings(after.spec));
   }
-  draft.warnings.push(...renameWarnings(transitions));
   const writer = new ServiceSteps(draft, objects, data);
-  for (const old of earlierWriters(transitions)) writer.remove(old, { awaitsTasks: true });
+  for (const { old, awaitsTasks } of earlierWriters(transitions))
+    writer.remove(old, awaitsTasks ? { awaitsTasks } : undefined);
   for (const move of orderOf(transitions)) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);
     writer.add(move);

@@ -13,7 +13,6 @@ import {
   HealthConfig,
   type Mount,
   MountTmpfsOptions,
-  MountType,
   MountVolumeOptions,
   Privileges,
   Resources,
@@ -28,13 +27,10 @@ const ZERO = durationOf(0);
 const NO_OPTIONS: ReadonlySet<string> = new Set(['null', '[]']);
 
 function canonicalMount(mount: Mount): Mount {
-  if (mount.type === MountType.VOLUME) {
-    return { ...mount, volumeOptions: mount.volumeOptions ?? MountVolumeOptions.create() };
-  }
-  if (mount.type !== MountType.TMPFS) return mount;
   const tmpfs = mount.tmpfsOptions ?? MountTmpfsOptions.create();
   const options = NO_OPTIONS.has(tmpfs.options) ? '' : tmpfs.options;
-  return { ...mount, tmpfsOptions: { ...tmpfs, options } };
+  const volumeOptions = mount.volumeOptions ?? MountVolumeOptions.create();
+  return { ...mount, volumeOptions, tmpfsOptions: { ...tmpfs, options } };
 }
 
 /** A zero duration inherits the image's value, as an absent one does. */

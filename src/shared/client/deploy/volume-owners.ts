@@ -5,11 +5,11 @@ import { Code, hasCode } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { declaringStackOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { MountType } from '../../wire/gen/types.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { ListNamedVolumesResponse } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import type { DesiredStack } from './steps.ts';
+import { isNamedVolume } from '../../model/data.ts';
 
 /** A mount of a volume that its stack declares, which excludes external volumes. */
 export type Declared = {
@@ -25,8 +25,8 @@ export function declaredIn(spec: ServiceSpec, serviceId = ''): readonly Declared
   const owner = { serviceId, serviceAnnotations: spec.annotations, slot: 1 };
   return containerOf(spec).mounts.flatMap((mount) => {
     const stack = declaringStackOf(mount);
-    const { type, source, volumeOptions } = mount;
-    if (type !== MountType.VOLUME || source === '' || stack === undefined) return [];
+    const { source, volumeOptions } = mount;
+    if (!isNamedVolume(mount) || stack === undefined) return [];
     const { name, scope } = volumeNameOf(source, owner);
     const driverOptions = volumeOptions?.driverConfig?.options ?? {};
     return scope === 'task' ? [] : { stack, name, source, driverOptions };

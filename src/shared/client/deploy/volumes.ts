@@ -2,10 +2,7 @@
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { hasHooks, hookCandidates, severalWritersText } from '../../model/backup-hooks.ts';
 import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../model/volumes.ts';
-import { containerOf } from '../../spec/edit.ts';
 import { settingsTexts } from '../../spec/volume-settings.ts';
-import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { type Mount, MountType } from '../../wire/gen/types.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
@@ -116,24 +113,3 @@ export function planVolumes(draft: Draft): void {
     else draft.record('updated', { kind: 'volume', name }, details);
   }
 }
-
-/** Warnings for a path that gets other data: another volume, a bind mount in place of a volume, or the reverse. */
-export function replacedVolumes(before: ServiceSpec, after: ServiceSpec): readonly string[] {
-  const written = containerOf(before).mounts.filter((mount) => hasSource(mount) && !mount.readonly);
-  return containerOf(after)
-    .mounts.filter(hasSource)
-    .flatMap((mount) => {
-      const old = written.find(
-        ({ target, source }) => target === mount.target && source !== mount.source,
-      );
-      if (old === undefined || (old.type === MountType.BIND && mount.type === MountType.BIND))
-        return [];
-      return `service ${after.annotations.name} gets ${sourceText(mount)} at ${mount.target}. Its data stays in ${sourceText(old)}, and is not copied`;
-    });
-}
-
-const hasSource = ({ type, source }: Mount): boolean =>
-  source !== '' && (type === MountType.VOLUME || type === MountType.BIND);
-
-const sourceText = ({ type, source }: Mount): string =>
-  type === MountType.BIND ? `${source} of its node` : `volume ${source}`;

@@ -5,12 +5,11 @@ import { virtualIpWarning } from '../diagnose-virtual-ips.ts';
 import { isGone } from '../outage.ts';
 import { portTexts, unservedPorts } from '../published-ports.ts';
 import { openPorts, socketNotes } from './cautions.ts';
-import { dataWarnings, discardsVolumes } from './data-warnings.ts';
-import { driverChangeNotes } from './driver-changes.ts';
 import { decodeSpec, type DesiredStack, type Plan } from './steps.ts';
-import { volumeWarnings, type Warning } from './volume-warnings.ts';
 import { NetworkSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import { routeWarnings, staleAccessWarnings } from './route-warnings.ts';
+import type { Warning } from '../consequences/check.ts';
+import { rolloutNotes } from '../data-notes.ts';
 
 /** For a check after a change is stored: a manager that restarts just then must not fail the command. */
 export const unlessGone = (subject: string, lookUp: Promise<readonly Warning[]>) =>
@@ -22,7 +21,7 @@ export const unlessGone = (subject: string, lookUp: Promise<readonly Warning[]>)
 /** One function for each step of a deploy, because the cluster knows more after each. */
 export const deployWarnings = (
   cluster: Cluster,
-  { services, volumeProtections }: Pick<DesiredStack, 'services'> & Partial<DesiredStack>,
+  { services, volumeProtections = [] }: Pick<DesiredStack, 'services'> & Partial<DesiredStack>,
 ) => ({
   /** @throws ClientError `refused` if a port with an address would be open on all addresses */
   beforeApply: async (plan: Plan): Promise<readonly Warning[]> => [
@@ -31,7 +30,6 @@ export const deployWarnings = (
     ...(await routeWarnings(cluster, services)),
     ...socketNotes(services).map((note) => ({ note })),
     ...(await attachableWarnings(cluster.control, newNetworks(plan))),
-    ...(await changeWarnings(cluster, plan)),
   ],
   /** For a change without a plan. */
   ofRoutes: () => unlessGone('routes', routeWarnings(cluster, services)),
@@ -40,9 +38,17 @@ export const deployWarnings = (
   /** Waits for the published ports to open, unless the caller reports them itself. */
   afterApply: (serviceIds: readonly string[], { skipPorts = false } = {}) =>
     unlessGone('ports and virtual IPs', meshWarnings(cluster, serviceIds, skipPorts)),
-  /** A new volume has no record until its first task is placed. */
-  afterRollout: () =>
-    unlessGone('volumes', volumeWarnings(cluster, services, 'deploy', volumeProtections)),
+  /** A new volume has no record until its first task is placed. @param known from `knownRisks` */
+  afterRollout: (known: readonly Warning[] = []) =>
+    unlessGone(
+      'volumes',
+      rolloutNotes(
+        cluster,
+        services,
+        known,
+        volumeProtections.map(({ name }) => name),
+      ),
+    ),
 });
 
 /** As they are stored, with the versioned names of their secrets. */
@@ -53,24 +59,6 @@ const newNetworks = ({ steps }: Plan): readonly NetworkSpec[] =>
   steps.flatMap((step) =>
     step.op === 'create' && step.kind === 'network' ? decodeSpec(NetworkSpec, step.spec) : [],
   );
-
-/** What the plan's updates and removals do to existing data. */
-async function changeWarnings(cluster: Cluster, { steps }: Plan): Promise<readonly string[]> {
-  if (!steps.some(({ op }) => op === 'update' || op === 'remove')) return [];
-  const { services } = await cluster.control.ListServices({});
-  const stored = new Map(services.map(({ id, spec }) => [id, spec]));
-  const updates = steps.flatMap((step) => {
-    const old = step.op === 'update' && stored.get(step.id);
-    return old ? [[old, decodeSpec(ServiceSpec, step.spec)] as const] : [];
-  });
-  const replaced = updates.flatMap(([old, spec]) => (discardsVolumes(old, spec) ? spec : []));
-  const removed = steps.flatMap((step) => (step.op === 'remove' && stored.get(step.id)) || []);
-  return [
-    ...driverChangeNotes(updates),
-    ...(await dataWarnings(cluster, replaced, 'discard')),
-    ...(await dataWarnings(cluster, removed, 'remove')),
-  ];
-}
 
 async function meshWarnings(cluster: Cluster, serviceIds: readonly string[], skipPorts: boolean) {
   const unserved = skipPorts ? [] : await unservedPorts(cluster, serviceIds);

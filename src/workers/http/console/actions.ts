@@ -9,8 +9,17 @@ import {
   startService,
   stopService,
 } from '../../../shared/client/operator.ts';
-import type { Action } from '../../../shared/console/protocol.ts';
+import type { Action, ActionCheck } from '../../../shared/console/protocol.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
+import {
+  checkChange,
+  textsOf,
+  warningsAmong,
+  warningText,
+} from '../../../shared/client/consequences/check.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
+
+type Request = Pick<ConsoleRequest, 'cluster'>;
 
 const VERBS = {
   restart: restartService,
@@ -21,10 +30,34 @@ const VERBS = {
   activate: activateNode,
 } as const;
 
-export async function act({ cluster }: ConsoleRequest, action: Action): Promise<void> {
-  const { id } = await ('node' in action
-    ? findNode(cluster.control, action.node)
-    : findService(cluster.control, action.service));
-  if (action.verb === 'scale') await scaleService(cluster, id, action.replicas);
-  else await VERBS[action.verb](cluster, id);
+const targetOf = (
+  { cluster: { control } }: Request,
+  action: Action,
+): Promise<{ readonly id: string }> =>
+  'node' in action ? findNode(control, action.node) : findService(control, action.service);
+
+async function checkOn({ cluster }: Request, action: Action, id: string): Promise<ActionCheck> {
+  if (action.verb === 'activate') return { warnings: [], refusals: [] };
+  const found = await checkChange(
+    cluster,
+    'node' in action ? { drain: { nodeId: id } } : { actions: [{ ...action, service: id }] },
+  );
+  return {
+    warnings: warningsAmong(found).map(warningText),
+    refusals: textsOf(found, 'refusal'),
+  };
+}
+
+/** What the action would do to data, for its dialog. */
+export const checkAction = async (request: Request, action: Action): Promise<ActionCheck> =>
+  checkOn(request, action, (await targetOf(request, action)).id);
+
+/** @throws ClientError `refused` where the CLI refuses */
+export async function act(request: Request, action: Action): Promise<ActionCheck> {
+  const { id } = await targetOf(request, action);
+  const check = await checkOn(request, action, id);
+  if (check.refusals.length > 0) throw new ClientError('refused', check.refusals);
+  if (action.verb === 'scale') await scaleService(request.cluster, id, action.replicas);
+  else await VERBS[action.verb](request.cluster, id);
+  return check;
 }

@@ -17,7 +17,7 @@ import { requireAccess, requireWholeCluster } from './session.ts';
 import { SingleUse } from './single-use.ts';
 import { readInThread } from './upload-thread.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
-import { warningText } from '../../../shared/client/deploy/volume-warnings.ts';
+import { warningText } from '../../../shared/client/consequences/check.ts';
 
 const plans = new SingleUse<Planned>(600_000, 4);
 

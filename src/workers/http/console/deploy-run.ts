@@ -21,13 +21,14 @@ import { checkedControl } from '../../../shared/client/features.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { protectionCheck, undoneWarnings } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings, updatedSpecs } from '../../../shared/client/deploy/warnings.ts';
-import { type Warning, warningText } from '../../../shared/client/deploy/volume-warnings.ts';
+import { type Warning, warningText } from '../../../shared/client/consequences/check.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withStackLock } from '../../../shared/client/deploy/lock.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan.ts';
 import { applyRelease } from '../../../shared/client/deploy/record.ts';
 import { resuming } from '../../../shared/client/deploy/resume.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback.ts';
+import { knownRisks } from '../../../shared/client/data-notes.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
@@ -140,8 +141,9 @@ export class DeployRun implements FrameSource {
       async (lock) => {
         // The plan is older than the lock. Refusing it is no release.
         await resuming(cluster, () => requireCurrent(cluster, plan));
+        const known = await resuming(cluster, () => knownRisks(cluster, desired.services));
         const verify = (applied: Applied) =>
-          this.#follow(cluster, { desired, plan }, applied, lock.signal);
+          this.#follow(cluster, { desired, plan, known }, applied, lock.signal);
         const checkProtection = await protectionCheck(cluster, desired.services);
         const { applied } = await applyRelease(cluster, lock, { plan, replan, restores, verify });
         if (prune) await resuming(cluster, () => removeKeptNetworks(cluster, desired, applied));
@@ -156,7 +158,11 @@ export class DeployRun implements FrameSource {
   /** @throws ClientError if a service does not converge */
   async #follow(
     cluster: Cluster,
-    { desired, plan }: { readonly desired: DesiredStack; readonly plan: Plan },
+    {
+      desired,
+      plan,
+      known,
+    }: Pick<Planned, 'desired' | 'plan'> & { readonly known: readonly Warning[] },
     applied: Applied,
     signal: AbortSignal,
   ): Promise<void> {
@@ -195,6 +201,6 @@ export class DeployRun implements FrameSource {
       const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
       throw new ClientError(error.code, clipped(error.message) + more);
     }
-    this.#warn('volumes', await warnings.afterRollout());
+    this.#warn('volumes', await warnings.afterRollout(known));
   }
 }

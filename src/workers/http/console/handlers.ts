@@ -7,7 +7,7 @@ import {
 } from '../../../shared/console/protocol.ts';
 import { json, type Response } from '../docker/responses.ts';
 import type { ConsoleRequest, PublicRequest, Upgrade } from '../api/handler.ts';
-import { act } from './actions.ts';
+import { act, checkAction } from './actions.ts';
 import { applyPlan, planRestore, planUpload, requireDeployer } from './deploy-plan.ts';
 import { liveStream } from './live.ts';
 import { pastLines } from './logs.ts';
@@ -24,8 +24,11 @@ export const HANDLERS: Readonly<
   logout: (request) => logOut(request).then(() => json({})),
   action: async (request) => {
     requireAccess(request.token, 'operator', 'change services or nodes');
-    await act(request, parse('action', request.body));
-    return json({});
+    return json(await act(request, parse('action', request.body)));
+  },
+  check: async (request) => {
+    requireAccess(request.token, 'operator', 'change services or nodes');
+    return json(await checkAction(request, parse('action', request.body)));
   },
   logs: async (request) => {
     requireAccess(request.token, 'logs', 'read logs');

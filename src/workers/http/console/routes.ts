@@ -21,6 +21,7 @@ const CALLS: readonly TokenCall[] = [
   'live',
   'logs',
   'action',
+  'check',
   'ticket',
   'plan',
   'rollback',

@@ -7,7 +7,6 @@ import { serviceJson } from '../../../shared/docker-api/to-docker.ts';
 import { serviceUpdate } from '../../../shared/docker-api/updates.ts';
 import { withDefaults } from '../../../shared/model/service-defaults.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
-import { UpdateServiceRequestRollback } from '../../../shared/wire/gen/control.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { ApiError } from './errors.ts';
@@ -16,6 +15,9 @@ import { serviceOf } from './lookup.ts';
 import { commonFilters, translated, versionOf } from './objects.ts';
 import { empty, json } from './responses.ts';
 import { withNetworkIds } from './service-networks.ts';
+import { createService, updateService, type Warn } from '../../../shared/client/service-writes.ts';
+import { warningText } from '../../../shared/client/consequences/check.ts';
+import { singleLine } from '../../../shared/kit/message-lines.ts';
 
 const STATUS_SINCE = 41;
 
@@ -67,14 +69,21 @@ function withSentAuth(spec: ServiceSpec, { headers }: Request): ServiceSpec | un
   return withContainer(spec, { pullOptions: { registryAuth } });
 }
 
+/** Docker's CLI prints these as they are. */
+const addTo =
+  (texts: string[]): Warn =>
+  (found) =>
+    void texts.push(...found.map((each) => singleLine(warningText(each))));
+
 const create: Handler = async (request, context) => {
   const sent = translated(request, (body) => serviceSpecOf(body, { version: request.version }));
   const name = sent.annotations.name || `service_${randomBytes(4).toString('hex')}`;
   const labels = withOwnLabels(sent.annotations.labels, {});
   const named = { ...sent, annotations: { ...sent.annotations, name, labels } };
   const spec = await withNetworkIds(withSentAuth(named, request) ?? named, request, context);
-  const { service } = await context.cluster.control.CreateService({ spec });
-  return json({ ID: service?.id, Warnings: null }, 201);
+  const warnings: string[] = [];
+  const { id } = await createService(context.cluster, spec, addTo(warnings));
+  return json({ ID: id, Warnings: warnings.length === 0 ? null : warnings }, 201);
 };
 
 /** The spec already has the credentials of the stored one. */
@@ -85,9 +94,9 @@ function withStoredAuth(spec: ServiceSpec, { previousSpec }: Service, from: stri
   return withContainer(spec, { pullOptions: containerOf(previousSpec).pullOptions });
 }
 
-function rollbackOf(word: string): UpdateServiceRequestRollback {
-  if (word === '' || word === 'none') return UpdateServiceRequestRollback.NONE;
-  if (word === 'previous') return UpdateServiceRequestRollback.PREVIOUS;
+function isRollback(word: string): boolean {
+  if (word === '' || word === 'none') return false;
+  if (word === 'previous') return true;
   throw new ApiError(500, `unrecognized rollback option ${word}`);
 }
 
@@ -101,9 +110,19 @@ const update: Handler = async (request, context) => {
   const authorized =
     withSentAuth(sent, request) ?? withStoredAuth(sent, service, query.get('registryAuthFrom'));
   const resolved = await withNetworkIds(authorized, request, context, stored);
-  const { spec, warnings } = serviceUpdate(resolved, stored, runtimeOf(request.json()) !== '');
-  const rollback = rollbackOf(query.get('rollback'));
-  await control.UpdateService({ serviceId: service.id, serviceVersion, spec, rollback });
+  const { spec, warnings: ofSpec } = serviceUpdate(
+    resolved,
+    stored,
+    runtimeOf(request.json()) !== '',
+  );
+  const rollback = isRollback(query.get('rollback'));
+  const warnings = [...ofSpec];
+  await updateService(
+    context.cluster,
+    service,
+    { spec, rollback, version: serviceVersion },
+    addTo(warnings),
+  );
   return json({ Warnings: warnings.length === 0 ? null : warnings });
 };
 

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
-import { ListNamedVolumesResponse } from '../../../shared/wire/gen/volumes.ts';
-import { drainRefusals } from './drain-refusals.ts';
+import { VolumeMode } from '../../wire/gen/volume_records.ts';
+import { ListNamedVolumesResponse } from '../../wire/gen/volumes.ts';
+import { textsOf } from './check.ts';
+import { drained } from './drain.ts';
+import { specFacts } from './facts.ts';
 
 function refusal(upgraded: Readonly<Record<string, boolean>>, leaveVolumes = false): string {
   const listed = ListNamedVolumesResponse.create({
@@ -13,7 +15,8 @@ function refusal(upgraded: Readonly<Record<string, boolean>>, leaveVolumes = fal
       abilities: { verifiesCopies },
     })),
   });
-  return drainRefusals(listed, 'a', { leaveVolumes }).join();
+  const facts = { ...specFacts([]), volumes: () => listed.volumes, abilities: () => listed.nodes };
+  return textsOf([...drained(facts, { nodeId: 'a', leaveVolumes })], 'refusal').join();
 }
 
 test('[VAPI18] a drain does not begin if an older version keeps a volume from moving', () => {

@@ -1,0 +1,136 @@
+/** Notes about the present state of services' data (VAPI14). `consequences/` has those about a change. */
+import { specDataUses } from '../model/data.ts';
+import { BIND_LABEL } from '../model/node-data.ts';
+import { Code, unless } from '../rpc/errors.ts';
+import type { ServiceData } from '../wire/gen/mounts.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import type { NamedVolume } from '../wire/gen/volumes.ts';
+import type { Cluster } from './cluster.ts';
+import { type Warning, warningText } from './consequences/check.ts';
+import { anonymousText, AT_RISK } from './consequences/discarded.ts';
+import { boundServices, isLooseByDefault, taskCount } from './consequences/facts.ts';
+import { looseText } from './consequences/left-behind.ts';
+import { skeinCommand } from './diagnosis.ts';
+
+type Clients = Pick<Cluster, 'volumes' | 'mounts'>;
+type Specs = readonly ServiceSpec[];
+
+/** None under a leader that keeps no records. */
+export const allVolumes = async ({ volumes }: Clients): Promise<readonly NamedVolume[]> =>
+  (await unless(Code.UNIMPLEMENTED, volumes.ListNamedVolumes({})))?.volumes ?? [];
+
+export const listServiceData = async ({ mounts }: Clients): Promise<readonly ServiceData[]> =>
+  (await unless(Code.UNIMPLEMENTED, mounts.ListServiceData({})))?.services ?? [];
+
+export const looseHint = (volume: NamedVolume): Warning | undefined =>
+  isLooseByDefault(volume) ? { note: looseText(volume.name) } : undefined;
+
+/** Where a volume's backups or copies fall short of its settings. */
+export const protectionNotes = ({ name, protectionWarnings }: NamedVolume): readonly string[] =>
+  protectionWarnings.map((text) => `volume ${name}: ${text}`);
+
+/** For a backup of volumes that these services use. */
+export const backupNotes = async (
+  clients: Clients,
+  services: readonly string[],
+): Promise<readonly string[]> =>
+  (services.length === 0 ? [] : await listServiceData(clients))
+    .filter(({ service }) => services.includes(service))
+    .flatMap(({ service, anonymousVolumes }) =>
+      anonymousVolumes.map((volume) =>
+        anonymousText(service, volume, 'That data is not in the backup'),
+      ),
+    );
+
+const pinCommand = (service: string): string =>
+  skeinCommand('service', 'update', '--label-add', `${BIND_LABEL}=pinned`, service);
+
+type State = {
+  readonly specs: ReadonlyMap<string, ServiceSpec>;
+  readonly volumes: readonly NamedVolume[];
+  readonly data: readonly ServiceData[];
+};
+
+async function stateOf(
+  clients: Clients,
+  list: Specs,
+  configured: readonly string[] = [],
+): Promise<State> {
+  const specs = new Map(list.map((spec) => [spec.annotations.name, spec]));
+  const sources = list.flatMap((spec) => specDataUses(spec)).map(({ mount }) => mount?.source);
+  const names = new Set([...configured, ...sources]);
+  const volumes = (names.size === 0 ? [] : await allVolumes(clients)).filter(
+    ({ name, usedBy }) => names.has(name) || usedBy.some((service) => specs.has(service)),
+  );
+  return {
+    specs,
+    volumes,
+    data: (await listServiceData(clients)).filter(({ service }) => specs.has(service)),
+  };
+}
+
+function* leftBehind({ specs, volumes, data }: State): Iterable<string> {
+  for (const volume of volumes) {
+    const { name, hostname, record } = volume;
+    const former = record?.formerHomes[0]?.hostname;
+    if (record?.leftBehind !== true || former === undefined) continue;
+    for (const service of boundServices(volume).filter((each) => specs.has(each))) {
+      yield (
+        `service ${service} started on node ${hostname} without the data of volume ${name}, ` +
+        `which is on node ${former} (mode loose). To return to that data: ${skeinCommand('volume', 'adopt', name, former)}`
+      );
+    }
+  }
+  for (const { service, directories, isChosen, stays } of data) {
+    for (const { path, hostname, leftOn } of directories) {
+      if (leftOn === '' || (isChosen && !stays)) continue;
+      yield (
+        `service ${service} started on node ${hostname} without the data of the bind mount ${path}, ` +
+        `which is on node ${leftOn}. To return to that data: ${stays ? '' : `${pinCommand(service)}, then `}` +
+        skeinCommand('volume', 'adopt', `${path}@${hostname}`, leftOn)
+      );
+    }
+  }
+}
+
+/** The risks that show only once a task has started. */
+function* risks({ specs, volumes, data }: State): Iterable<Warning> {
+  yield* volumes.flatMap((volume) => looseHint(volume) ?? []);
+  for (const { service, stays, isChosen, directories, anonymousVolumes } of data) {
+    const spec = specs.get(service);
+    if (spec === undefined) continue;
+    for (const { path, hostname } of stays || isChosen || taskCount(spec) > 1 ? [] : directories) {
+      yield (
+        `service ${service} writes to the bind mount ${path} on node ${hostname}, and may start on ` +
+        `another node without that data. To keep it there, set "x-skein: { bind_mounts: pinned }" or run: ${pinCommand(service)}`
+      );
+    }
+    const mounted = new Set(specDataUses(spec).map(({ target }) => target));
+    for (const volume of anonymousVolumes)
+      if (!mounted.has(volume.target)) yield anonymousText(service, volume, AT_RISK);
+  }
+}
+
+/** Beside a list of tasks. */
+export const leftBehindNotes = async (clients: Clients, specs: Specs): Promise<readonly string[]> =>
+  specs.some((spec) => specDataUses(spec).length > 0)
+    ? [...leftBehind(await stateOf(clients, specs))]
+    : [];
+
+/** Call before a change, so that `rolloutNotes` does not repeat these (CHG2). */
+export const knownRisks = async (clients: Clients, specs: Specs): Promise<readonly Warning[]> => [
+  ...risks(await stateOf(clients, specs)),
+];
+
+/** @param configured the volumes whose settings a deploy has set */
+export async function rolloutNotes(
+  clients: Clients,
+  specs: Specs,
+  known: readonly Warning[],
+  configured: readonly string[],
+): Promise<readonly Warning[]> {
+  const state = await stateOf(clients, specs, configured);
+  const old = new Set(known.map(warningText));
+  const added = [...risks(state)].filter((risk) => !old.has(warningText(risk)));
+  return [...leftBehind(state), ...added, ...new Set(state.volumes.flatMap(protectionNotes))];
+}

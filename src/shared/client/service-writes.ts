@@ -1,0 +1,82 @@
+/** Where clients write services. Each write first reports what it does to data (CHG1). */
+import { specDataUses } from '../model/data.ts';
+import { deepEqual } from '../kit/deep-equal.ts';
+import { found } from '../rpc/refusals.ts';
+import type { PlannedChange } from '../wire/gen/consequences.ts';
+import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
+import type { Service } from '../wire/gen/objects.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import type { Init } from '../wire/runtime.ts';
+import type { Cluster } from './cluster.ts';
+import { checkChange, type Warning, warningsAmong } from './consequences/check.ts';
+import { taskCount } from './consequences/facts.ts';
+
+/** Called before the write. If it throws, nothing is written. */
+export type Warn = (warnings: readonly Warning[]) => void;
+
+export type CheckOptions = { readonly onWarnings?: Warn };
+
+export type ServiceUpdate = {
+  readonly spec: ServiceSpec;
+  /** Restores the previous spec. The manager still validates `spec`. */
+  readonly rollback?: boolean;
+  /** By default that of the stored service. */
+  readonly version?: Service['meta']['version'];
+};
+
+export async function warnOf(
+  cluster: Cluster,
+  change: Init<PlannedChange>,
+  warn: Warn | undefined,
+): Promise<void> {
+  if (warn !== undefined) warn(warningsAmong(await checkChange(cluster, change)));
+}
+
+/** For a change that was checked as part of a plan or an action, or that concerns only routes. */
+export const unchecked = {
+  async create({ control }: Pick<Cluster, 'control'>, spec: ServiceSpec): Promise<Service> {
+    return found((await control.CreateService({ spec })).service, 'service', spec.annotations.name);
+  },
+  async update(
+    { control }: Pick<Cluster, 'control'>,
+    { id, meta }: Service,
+    { spec, rollback = false, version = meta.version }: ServiceUpdate,
+  ): Promise<Service> {
+    const { service } = await control.UpdateService({
+      serviceId: id,
+      serviceVersion: version,
+      spec,
+      rollback: UpdateServiceRequestRollback[rollback ? 'PREVIOUS' : 'NONE'],
+    });
+    return found(service, 'service', id);
+  },
+};
+
+const mountsData = (spec: ServiceSpec): boolean => specDataUses(spec).length > 0;
+
+/** A container can have volumes that only its image declares. */
+const keepsContainers = (from: ServiceSpec, to: ServiceSpec): boolean =>
+  taskCount(to) >= taskCount(from) && deepEqual([from.task, from.endpoint], [to.task, to.endpoint]);
+
+export async function createService(
+  cluster: Cluster,
+  spec: ServiceSpec,
+  warn: Warn,
+): Promise<Service> {
+  if (mountsData(spec)) await warnOf(cluster, { specs: [spec] }, warn);
+  return await unchecked.create(cluster, spec);
+}
+
+export async function updateService(
+  cluster: Cluster,
+  stored: Service,
+  update: ServiceUpdate,
+  warn: Warn,
+): Promise<Service> {
+  const { spec, rollback = false } = update;
+  if (rollback)
+    await warnOf(cluster, { actions: [{ service: stored.id, verb: 'rollback' }] }, warn);
+  else if (mountsData(spec) || !keepsContainers(stored.spec, spec))
+    await warnOf(cluster, { specs: [spec] }, warn);
+  return await unchecked.update(cluster, stored, update);
+}

@@ -1,0 +1,260 @@
+/** When the check of a change warns, what it suggests, and who may ask. */
+import assert from 'node:assert/strict';
+import { beforeEach, describe, test } from 'node:test';
+import { checkChange, connect, findService, planDeploy } from '../src/main/api.ts';
+import { openControlSocket } from '../src/main/cli/testing/control-socket.ts';
+import { run, socket, specOf, useCluster } from '../src/main/commands/testing/typed.ts';
+import { realEnv } from '../src/main/env.ts';
+import { TokenGate } from '../src/main/tokens/gate.ts';
+import { newBearer, secretFor } from '../src/main/tokens/stored.ts';
+import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
+import { knownRisks, rolloutNotes } from '../src/shared/client/data-notes.ts';
+import { createService, updateService } from '../src/shared/client/service-writes.ts';
+import { Code } from '../src/shared/rpc/errors.ts';
+import { specAfterScale } from '../src/shared/rpc/operator-changes.ts';
+import { containerOf } from '../src/shared/spec/edit.ts';
+import { shellWords } from '../src/shared/spec/syntax/words.ts';
+import { PlannedChange } from '../src/shared/wire/gen/consequences.ts';
+import { SERVICES } from '../src/shared/wire/gen/services.ts';
+import { ServiceSpec } from '../src/shared/wire/gen/specs.ts';
+import { ApiToken } from '../src/shared/wire/gen/tokens.ts';
+import { VolumeMode } from '../src/shared/wire/gen/volume_records.ts';
+import type { Init } from '../src/shared/wire/runtime.ts';
+import { deployFile, emptyCluster, runOn, stackOfFile } from './support/data-lab.ts';
+
+const create = async (name: string, ...mounts: string[]): Promise<string> =>
+  (
+    await run('service:create', [
+      '-d',
+      '--name',
+      name,
+      ...mounts.flatMap((each) => ['--mount', each]),
+      name,
+    ])
+  ).stderr;
+
+const mountOf = (source: string, target: string): string =>
+  `type=${source.startsWith('/') ? 'bind' : 'volume'},src=${source},dst=${target}`;
+
+/** With the flags that keep each from waiting for a leader or an answer. */
+const SUGGESTED = [
+  ['service:scale', '-d'],
+  ['service:update', '-d'],
+  ['volume:update'],
+  ['volume:move', '-d'],
+  ['volume:adopt', '--yes'],
+] as const;
+
+/** Runs the commands of a warning, and returns the messages of the last. */
+async function follow(warning: string, afterEach?: () => Promise<void>): Promise<string> {
+  let last = '';
+  for (const command of warning.match(/(?<=\bskein )[^"\n]+/g) ?? assert.fail(warning)) {
+    const [topic, verb, ...words] = shellWords(command);
+    const [name, ...flags] =
+      SUGGESTED.find(([each]) => each === `${topic}:${verb}`) ?? assert.fail(command);
+    last = (await run(name, [...flags, ...words])).stderr;
+    await afterEach?.();
+  }
+  return last;
+}
+
+async function askAs(token: Init<ApiToken>, change: Init<PlannedChange>): Promise<string> {
+  using cluster = connect(socket.path);
+  const bearer = newBearer();
+  const { secret } = secretFor(bearer, ApiToken.create({ ...token, name: realEnv.newId() }));
+  await socket.store.update((tx) => tx.secrets.create(secret));
+  let texts = '';
+  const gate = new TokenGate({
+    store: socket.store,
+    nowMs: Date.now,
+    confirmRead: () => Promise.resolve(),
+    next: async ({ request }) => {
+      const { consequences } = await cluster.consequences.ListConsequences(
+        PlannedChange.decode(request),
+      );
+      texts = consequences.map(({ text }) => text).join('\n');
+    },
+  });
+  await gate.call(bearer, {
+    path: SERVICES.Consequences.ListConsequences.path,
+    request: PlannedChange.encode(PlannedChange.create(change)),
+    metadata: [],
+    signal: new AbortController().signal,
+    write: () => Promise.resolve(),
+  });
+  return texts;
+}
+
+const db = (volumes: string[], more = {}) => ({ image: 'db', volumes, ...more });
+
+describe('the check of a change', () => {
+  useCluster();
+  beforeEach(emptyCluster);
+
+  for (const source of ['data', '/srv/my data']) {
+    test(`[CHG3] the commands that join the replicas of ${source} work once they run apart`, async () => {
+      await create('web', mountOf(source, '/data'));
+      await runOn('web', ['node1']);
+      const { stderr } = await run('service:scale', ['-d', 'web=2']);
+      await runOn('web', ['node1', 'node2']);
+      const last = await follow(stderr, async () => {
+        const { mode } = specOf('web');
+        if (mode?.case === 'replicated' && mode.value.replicas === 1n)
+          await runOn('web', ['node1']);
+      });
+      assert.equal(last, '');
+      assert.deepEqual(specOf('web').mode?.value, { replicas: 2n });
+    });
+  }
+
+  for (const [a, b, mode] of [
+    ['a', 'b', 'FOLLOW'],
+    ['a', 'b', 'PINNED'],
+    ['a', '/srv/b', 'FOLLOW'],
+    ['/srv/a', '/srv/my b', 'FOLLOW'],
+  ] as const) {
+    test(`[CHG3] a service that needs ${a} and ${b} (${mode}) from two nodes gets the commands`, async () => {
+      await create('one', mountOf(a, '/a'));
+      await create('two', mountOf(b, '/b'));
+      await runOn('one', ['node1'], VolumeMode[mode]);
+      await runOn('two', ['node2'], VolumeMode[mode]);
+      const { stderr } = await run('service:update', [
+        '-d',
+        '--mount-add',
+        mountOf(b, '/b'),
+        'one',
+      ]);
+      assert.match(stderr, /service one needs .* on node .* Its task waits/);
+      await follow(stderr);
+    });
+  }
+
+  test('[CHG2] a Compose service that connects volumes on two nodes announces their move, once', async () => {
+    const volumes = { a: {}, b: {} };
+    const services = { one: db(['a:/a']), two: db(['b:/b']) };
+    await deployFile({ services, volumes });
+    await runOn('s_one', ['node1']);
+    await runOn('s_two', ['node2']);
+    const connected = (user: string) =>
+      deployFile({ services: { ...services, both: db(['a:/a', 'b:/b'], { user }) }, volumes });
+    assert.match(await connected('a'), /s_both needs .* Skein moves the data to one node/);
+    assert.doesNotMatch(await connected('b'), /Warning/);
+  });
+
+  test('[CHG2] [CHG3] a loose volume is pointed out to the service that begins to use it', async () => {
+    await create('one', mountOf('data', '/data'));
+    await runOn('one', ['node1'], VolumeMode.LOOSE);
+    const note = await create('two', mountOf('data', '/data'));
+    assert.equal((await run('service:update', ['-d', '--user', 'a', 'two'])).stderr, '');
+    await follow(note);
+    assert.equal(await create('three', mountOf('data', '/data')), '');
+  });
+
+  test('[CHG2] start-first is no new risk for replicas that share their data', async () => {
+    const deploy = { replicas: 2, update_config: { order: 'start-first' } };
+    assert.doesNotMatch(
+      await deployFile({ services: { db: db(['/srv/d:/d'], { deploy }) } }),
+      /Warning/,
+    );
+  });
+
+  test("[CHG2] an image's volume is reported by the rollout in which a node finds it", async () => {
+    using cluster = connect(socket.path);
+    await create('redis');
+    const { id, spec } = await findService(cluster.control, 'redis');
+    const known = await knownRisks(cluster, [spec]);
+    const found = { image: containerOf(spec).image, imageVolumes: ['/data'] };
+    await socket.store.update((tx) => updateMountsRecord(tx, id, found, realEnv.newId));
+    assert.match(JSON.stringify(await rolloutNotes(cluster, [spec], known, [])), /not backed up/);
+    assert.equal((await run('service:update', ['-d', '--label-add', 'a=1', 'redis'])).stderr, '');
+  });
+
+  test('[OWN4] a pruned service is removed before another takes over its data', async () => {
+    using cluster = connect(socket.path);
+    const volumes = {
+      named: {},
+      bound: { driver_opts: { type: 'none', o: 'bind', device: '/srv/d' } },
+      nfs: { driver_opts: { type: 'nfs', device: ':/d' } },
+    };
+    for (const source of [...Object.keys(volumes), '/srv/d']) {
+      const writer = db([`${source}:/d`]);
+      await deployFile({ services: { old: writer, updated: db([]) }, volumes });
+      for (const name of ['created', 'updated']) {
+        const desired = stackOfFile({ services: { [name]: writer }, volumes });
+        const [first] = (await planDeploy(cluster, desired, { prune: true })).steps;
+        assert.ok(first?.op === 'remove' && first.name === 's_old');
+        assert.equal(first.awaitsTasks ?? false, source !== 'named');
+      }
+    }
+  });
+
+  test('[CHG1] a leader without records gets the comparison of specs', async () => {
+    await using old = await openControlSocket({ hasVolumes: false });
+    const flags = [
+      '-d',
+      '--name',
+      'db',
+      '--update-order',
+      'start-first',
+      '--mount',
+      mountOf('/srv/d', '/d'),
+    ];
+    const { stderr } = await run('service:create', [...flags, 'db'], undefined, old);
+    assert.match(stderr, /does not track bind mounts.*\n.*at the same time/);
+    assert.equal(
+      (await run('service:update', ['-d', '--user', 'a', 'db'], undefined, old)).stderr,
+      '',
+    );
+  });
+
+  test('[CHG1] the client compares a change that is too large for the leader', async () => {
+    using cluster = connect(socket.path);
+    await create('db1000', 'dst=/data');
+    await runOn('db1000', ['node1']);
+    const actions = Array.from({ length: 1001 }, (_, at) => ({ service: `db${at}`, verb: 'stop' }));
+    await assert.rejects(cluster.consequences.ListConsequences({ actions }), {
+      code: Code.RESOURCE_EXHAUSTED,
+    });
+    assert.partialDeepStrictEqual(await checkChange(cluster, { actions }), [
+      { code: 'discarded', service: 'db1000', data: '/data' },
+    ]);
+    await assert.rejects(checkChange(cluster, { actions: [{ service: 'db1000', verb: 'halt' }] }), {
+      code: Code.INVALID_ARGUMENT,
+    });
+  });
+
+  test('[CHG4] a service without data is created and scaled up without a check', async () => {
+    using real = connect(socket.path);
+    const cluster = { ...real, consequences: { ListConsequences: () => assert.fail('checked') } };
+    const spec = ServiceSpec.create({
+      annotations: { name: 'web' },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+      task: { runtime: { case: 'container', value: { image: 'web' } } },
+    });
+    const stored = await createService(cluster, spec, () => assert.fail());
+    await updateService(cluster, stored, { spec: specAfterScale(stored.spec, 3) }, () =>
+      assert.fail(),
+    );
+    assert.deepEqual(specOf('web').mode?.value, { replicas: 3n });
+  });
+
+  test('[CHG5] a token gets the results of its own stack, and an operator checks no spec', async () => {
+    const file = {
+      services: { db: db(['/data', '/srv/d:/d', 'v:/v']) },
+      volumes: { v: { external: true } },
+    };
+    await deployFile(file, 'other');
+    await runOn('other_db', ['node1'], VolumeMode.LOOSE);
+    const stop = { actions: [{ service: 'other_db', verb: 'stop' }] };
+    assert.match(await askAs({ role: 'operator', stack: 'other' }, stop), /discards/);
+    assert.equal(await askAs({ role: 'operator', stack: 's' }, stop), '');
+    const specs = stackOfFile(file).services;
+    const deployer = { role: 'deployer', stack: 's' };
+    assert.match(await askAs({ role: 'admin' }, { specs }), /loose[^]*other_db/);
+    assert.doesNotMatch(await askAs(deployer, { specs }), /loose|other_db/);
+    const denied = { code: Code.PERMISSION_DENIED };
+    await assert.rejects(askAs(deployer, { ...stop, stack: 'other' }), denied);
+    await assert.rejects(askAs(deployer, { drain: { nodeId: 'node1' } }), denied);
+    await assert.rejects(askAs({ role: 'operator' }, { specs }), denied);
+  });
+});
