@@ -11,7 +11,7 @@ import { implement, type Implementation } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import { listVolumes } from './listing.ts';
 import { reportedDataOf } from './locate.ts';
-import { listServiceData } from './node-data/listing.ts';
+import { listFormerData, listServiceData } from './node-data/listing.ts';
 import type { VolumesContext } from './service.ts';
 import { placeOf } from './stored.ts';
 import { composeRefusals } from './foreign/refusals.ts';
@@ -53,6 +53,8 @@ function factsOf(view: View, { reports }: Context, stack: string): Facts {
       ),
     ),
     binds: lazy(() => listServiceData(view).filter(({ service }) => names().has(service))),
+    // These records do not name their stack.
+    formerBinds: lazy(() => (stack === '' ? listFormerData(view) : [])),
     abilities: () =>
       nodes().flatMap((node) => {
         const abilities = reports.abilitiesOf(node.id);

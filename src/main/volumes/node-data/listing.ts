@@ -1,9 +1,9 @@
 /** The data that services keep outside named volumes, for the warnings of commands. */
 import { claimantOfSlot, dataUses, isWithin } from '../../../shared/model/data.ts';
 import { bindModeOf, protectionText } from '../../../shared/model/node-data.ts';
-import type {
-  AnonymousVolume,
-  BoundDirectory,
+import {
+  type AnonymousVolume,
+  type BoundDirectory,
   ServiceData,
 } from '../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -34,6 +34,15 @@ export function listServiceData(view: View): ServiceData[] {
     };
   });
 }
+
+/** The directories that removed services have left. */
+export const listFormerData = (view: View): ServiceData[] =>
+  bindRecords.all(view).flatMap(({ value: { service, path, home, isUsed, isPortable } }) => {
+    if (!isUsed || isPortable || home === undefined || view.services.byName(service)) return [];
+    const nodeIds = nodesOfMachine(view, home.nodeId).map(({ id }) => id);
+    const directories = [{ path, hostname: hostnameOf(view, home), nodeIds }];
+    return ServiceData.create({ service, stays: true, directories });
+  });
 
 /** Those that it writes to, and those of other services that keep it on their node. */
 function directoriesOf(view: View, service: Service): readonly BoundDirectory[] {

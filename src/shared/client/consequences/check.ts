@@ -57,6 +57,7 @@ async function readFacts(cluster: Cluster): Promise<Facts> {
     nodes: () => members?.nodes ?? [],
     volumes: () => listed?.volumes ?? [],
     binds: () => data?.services,
+    formerBinds: () => [],
     abilities: () => listed?.nodes ?? [],
     reported: ({ spec }) => ({
       imageVolumes: anonymous.get(spec.annotations.name)?.map(({ target }) => target) ?? [],

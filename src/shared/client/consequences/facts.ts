@@ -25,6 +25,8 @@ export type Facts = {
   readonly volumes: () => readonly NamedVolume[];
   /** Undefined if the leader does not track bind mounts. */
   readonly binds: () => readonly ServiceData[] | undefined;
+  /** The directories that removed services have left, to which a new service returns. */
+  readonly formerBinds: () => readonly ServiceData[];
   readonly abilities: () => readonly NodeVolumeAbilities[];
   readonly reported: (service: Service) => ReportedData | undefined;
   /** The nodes on which the service has a task that has not ended. */
@@ -40,6 +42,7 @@ export const specFacts = (services: readonly Service[]): Facts => ({
   nodes: () => [],
   volumes: () => [],
   binds: () => [],
+  formerBinds: () => [],
   abilities: () => [],
   reported: () => undefined,
   nodeIdsOf: () => [],
@@ -116,15 +119,16 @@ export function homeOf(facts: Facts, { name, spec }: Version, use: DataUse): Hom
             isOwn: boundServices(volume).includes(name),
           };
         })
-      : (facts.binds() ?? []).flatMap(({ service, stays, directories }) =>
-          directories
-            .filter(({ path }) => isWithin(use.key, path))
-            .map(({ hostname, nodeIds }) => ({
-              hostname,
-              nodeIds,
-              stays,
-              isOwn: service === name,
-            })),
+      : [...(facts.binds() ?? []), ...facts.formerBinds()].flatMap(
+          ({ service, stays, directories }) =>
+            directories
+              .filter(({ path }) => isWithin(use.key, path))
+              .map(({ hostname, nodeIds }) => ({
+                hostname,
+                nodeIds,
+                stays,
+                isOwn: service === name,
+              })),
         );
   return (
     homes.find(({ isOwn }) => isOwn) ?? homes.find(({ nodeIds }) => !excludes(facts, spec, nodeIds))
