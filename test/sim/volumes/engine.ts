@@ -14,6 +14,7 @@ import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { type Mount, TaskState, TaskStatus } from '../../../src/shared/wire/gen/types.ts';
 import type { SimulatedLeader } from '../leader/leader.ts';
 import type { World } from '../world.ts';
+import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
 import { RUN_LABEL } from '../../../src/shared/model/runs.ts';
 
 export type Container = {
@@ -47,6 +48,8 @@ export class SimulatedEngine {
   readonly volumes = new Map<string, string>();
   readonly containers = new Map<string, Container>();
   isCutOff = false;
+  /** Whether it describes itself as Skein's worker, which gets further labels with its tasks. */
+  isSkein = false;
   /** If set, the error with which it rejects every task. */
   rejection = '';
   /** How long a container takes to stop. */
@@ -95,9 +98,10 @@ export class SimulatedEngine {
   async #session(): Promise<void> {
     const { world, leader } = this.#around;
     const { calls } = leader();
+    const plugins = this.isSkein ? [{ type: RUNTIME_PLUGIN, name: 'docker' }] : [];
     const description = {
       hostname: this.id,
-      engine: { engineVersion: '28', labels: { [RUN_LABEL]: 'true' } },
+      engine: { engineVersion: '28', labels: { [RUN_LABEL]: 'true' }, plugins },
     };
     const session = calls.open(this.id, 'Session', { description });
     const { sessionId } = await session.next();

@@ -201,6 +201,13 @@ export class JobRunner {
     if (this.#epochs.get(name) === epoch) return;
     const { data = TORN } = this.directories.get(keyOf(name, directory)) ?? {};
     assert.notEqual(data, TORN, `${this.engine.id} swaps in incomplete data`);
+    // As a real node does, it stops a further replica that has begun a volume of its own here meanwhile.
+    for (const container of this.engine.isSkein ? this.engine.running : []) {
+      const { task } = container;
+      const mayHaveOwn = !('com.skein.data' in task.serviceAnnotations.labels);
+      if (mayHaveOwn && mountsOf(task).some(({ source }) => source === name))
+        this.engine.crash(container);
+    }
     assert.ok(!this.isWriting(name), `${this.engine.id} swaps under a writer`);
     this.#setAside(name, asideDirectory);
     this.engine.volumes.set(name, data);
