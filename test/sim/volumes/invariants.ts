@@ -57,7 +57,7 @@ export class LastWrites {
         cluster.world.fail(error);
       }
     });
-    this.#write();
+    if (names.length > 0) this.#write();
   }
 
   /** A user adopts the volume on this engine, or resets it. */

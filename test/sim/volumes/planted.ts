@@ -3,6 +3,7 @@ import type { Bug } from '../planted.ts';
 
 const VOLUMES = 'src/main/leader/volumes';
 const MOVES = 'src/main/leader/volume-moves';
+const SHARING = 'src/shared/model/data-sharing.ts';
 
 export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'volume-home-ignored': {
@@ -46,5 +47,47 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
     seed: 11,
     file: 'src/main/volumes/moves/failover.ts',
     changes: [{ right: '.map(({ atMs }) => atMs)', wrong: '.map(({ atMs }) => atMs + 20_000)' }],
+  },
+  'data-directory-not-awaited': {
+    what: 'a task waits for its predecessor on a named volume only',
+    seed: 6,
+    file: `${VOLUMES}/stopping-writers.ts`,
+    changes: [{ right: "kind !== 'anonymous'", wrong: "kind === 'volume'" }],
+  },
+  'data-rename-not-awaited': {
+    what: 'a renamed service starts while the old one still writes',
+    seed: 6,
+    file: SHARING,
+    changes: [{ right: '!staysOnData && !hasRunBeside', wrong: 'false' }],
+  },
+  'data-remote-not-awaited': {
+    what: 'a task does not wait for its predecessor on NFS on another node',
+    seed: 34,
+    file: `${VOLUMES}/start-gate.ts`,
+    changes: [{ right: "use.kind === 'remote' && mayRun(other)", wrong: 'false' }],
+  },
+  'data-replicas-apart': {
+    what: 'replicas that should share their data get their own on each node',
+    seed: 13,
+    file: SHARING,
+    changes: [{ right: 'byDefault = sharesData(spec)', wrong: 'byDefault = false' }],
+  },
+  'data-anonymous-dropped': {
+    what: 'a restarted task gets a new anonymous volume',
+    seed: 6,
+    file: `${VOLUMES}/anonymous.ts`,
+    changes: [{ right: 'from?.nodeId !== row.nodeId', wrong: 'true' }],
+  },
+  'data-split-unwarned': {
+    what: 'scaling up splits the data without a warning',
+    seed: 48,
+    file: 'src/shared/client/consequences/left-behind.ts',
+    changes: [{ right: 'introduced(update, isSplit)', wrong: '[]' }],
+  },
+  'data-split-unlisted': {
+    what: 'a split volume is no problem',
+    seed: 26,
+    file: 'src/main/problems/split-data.ts',
+    changes: [{ right: '!split?.problem', wrong: 'true' }],
   },
 };

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../support/seed.ts';
+import { KINDS } from './shared-data.ts';
 import { playSeed } from './simulation.ts';
 
 const SEEDS = 60n;
@@ -18,9 +19,12 @@ const EXPECTED = [
   'reset',
   'adopt during an operation',
   'cancel during an operation',
+  'a service is renamed',
+  'a second writer that was asked for',
+  ...KINDS.map((kind) => `a start on data of the kind ${kind}`),
 ];
 
-test('[VOL1] [VOL2] [VOL3] [VOL4] [VMOV2] [VMOV3] [VMOV4] under faults and every operation a task starts on the last write, as its only writer', async (t) => {
+test('[VOL1] [VOL2] [VOL3] [VOL4] [DATA1] [DATA3] [VMOV2] [VMOV3] [VMOV4] under faults and every operation a task starts on the last write, as its only writer', async (t) => {
   t.diagnostic(`npm run sim -- --volumes --seeds ${SEEDS} --from ${FIRST}`);
   const total = new Map<string, number>();
   for (let seed = FIRST; seed < FIRST + SEEDS; seed += 1n) {

@@ -1,4 +1,4 @@
-/** One random run of services with named volumes: first with faults and every operation, then until all run on their data. */
+/** One random run of services with data: first with faults and every operation, then until all run on their data. */
 import assert from 'node:assert/strict';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/store/transaction.ts';
@@ -11,6 +11,7 @@ import { linesOf } from '../leader/print.ts';
 import type { RunResult } from '../leader/simulation.ts';
 import type { Listen } from '../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../world.ts';
+import { Application } from './application.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
 import type { SimulatedEngine } from './engine.ts';
 import { checkSingleWriter, LastWrites } from './invariants.ts';
@@ -20,6 +21,8 @@ import { Operator } from './operator.ts';
 const GROUP_EVERY = 10n;
 /** In these runs the engines have no companion, so volumes cannot move. */
 const PLAIN_EVERY = 3n;
+/** Two seeds in seven run the application, with every kind of data, instead of every operation on named volumes. */
+const hasApplication = (seed: bigint): boolean => seed % 7n >= 5n;
 const EVENTS = 60;
 const PAUSES_MS = [0, 30, 300, 1000, 4000, 10_000, 30_000] as const;
 const { ACTIVE, PAUSE, DRAIN } = NodeSpecAvailability;
@@ -33,15 +36,29 @@ const SERVICES: Readonly<Record<string, { volume: string; replicas: Options['rep
 };
 const TRACKED = ['data', 'logs', 'queue-1', 'queue-2', 'queue-3'];
 
+/** The events that give up no data. */
+const APPLICATION_FAULTS = [
+  'a node is cut off',
+  'a container crashes',
+  'containers stop slowly',
+  'a node is drained or activated',
+  'another manager leads',
+  'placement dies',
+  'commits take longer',
+  'a volume is moved',
+  'a node loses its power',
+  'a node rejects tasks for a while',
+  'a home is drained',
+  'a node is activated',
+  'a node is activated',
+  'a node is activated',
+];
+
 export async function playSeed(seed: bigint, listen?: Listen): Promise<RunResult> {
   const world = new World(seed, listen, EPOCH_MS);
   const stage = seed % GROUP_EVERY === 0n ? new GroupStage(world) : alone(world);
   const random = new Choices(~seed);
-  const run = new Run(
-    new VolumeCluster(world, stage, 2 + random.below(3)),
-    random,
-    seed % PLAIN_EVERY !== 0n,
-  );
+  const run = new Run(new VolumeCluster(world, stage, 2 + random.below(3)), random, seed);
   let failure: Error | null = null;
   try {
     await run.play();
@@ -59,17 +76,21 @@ class Run {
   readonly #random: Choices;
 
   readonly #operator: Operator;
+  readonly #application: Application | undefined;
   readonly #runners = new Map<string, JobRunner>();
 
-  constructor(cluster: VolumeCluster, random: Choices, canMove: boolean) {
+  constructor(cluster: VolumeCluster, random: Choices, seed: bigint) {
     this.#cluster = cluster;
     this.#random = random;
-    const lastWrites = new LastWrites(cluster, TRACKED);
-    this.#operator = new Operator(cluster, lastWrites, (what) => this.#count(what));
-    for (const engine of canMove ? cluster.engines : [])
+    const count = (what: string): void => this.#count(what);
+    this.#application = hasApplication(seed) ? new Application(cluster, random, count) : undefined;
+    const lastWrites = new LastWrites(cluster, this.#application ? [] : TRACKED);
+    this.#operator = new Operator(cluster, lastWrites, count);
+    for (const engine of seed % PLAIN_EVERY === 0n ? [] : cluster.engines)
       this.#runners.set(engine.id, new JobRunner(cluster, engine, this.#runners));
     cluster.onStart = (engine, container) => {
       this.#count('a container starts');
+      if (this.#application) return this.#application.onStart(engine, container);
       checkSingleWriter(engine, container);
       lastWrites.check(engine, container);
     };
@@ -108,7 +129,9 @@ class Run {
     const random = this.#random;
     const engine = random.pick(cluster.engines);
     const service = random.pick(Object.keys(SERVICES));
-    const volume = random.pick(['data', 'data', 'data', ...TRACKED]);
+    const volume = random.pick(
+      this.#application ? ['files', 'index'] : ['data', 'data', 'data', ...TRACKED],
+    );
     const operator = this.#operator;
     const home = cluster.records(volume)[0]?.home?.nodeId ?? engine.id;
     const nodeId = random.pick(['', engine.id]);
@@ -151,20 +174,29 @@ class Run {
       'a home is drained': () => cluster.setNode(home, { availability: DRAIN }),
       'a node is activated': () => cluster.setNode(engine.id, { availability: ACTIVE }),
     };
-    const all = { ...events, ...operations };
-    const choices = Object.keys(this.#runners.size > 0 && random.chance(50) ? operations : events);
-    const isBusy = cluster.records(volume)[0]?.operation !== undefined;
+    const changes = this.#application?.events();
+    const event = changes
+      ? random.pick(random.chance(50) ? Object.keys(changes) : APPLICATION_FAULTS)
+      : this.#pick(
+          Object.keys(this.#runners.size > 0 && random.chance(50) ? operations : events),
+          volume,
+        );
+    this.#count(event);
+    world.note(`${event} (${engine.id}, ${volume})`);
+    await { ...events, ...operations, ...changes }[event]?.();
+  }
+
+  #pick(choices: readonly string[], volume: string): string {
+    const random = this.#random;
+    const isBusy = this.#cluster.records(volume)[0]?.operation !== undefined;
     const interruptions = [
       'a volume is reset',
       'a volume is copied and adopted',
       'an operation is canceled',
     ];
-    const event = random.chance(15)
+    return random.chance(15)
       ? 'a service is deployed'
       : random.pick(isBusy && random.chance(45) ? interruptions : choices);
-    this.#count(event);
-    world.note(`${event} (${engine.id}, ${volume})`);
-    await all[event]?.();
   }
 
   /** A second volume, which has to stay with the first. Only a move can reunite them. */
@@ -208,11 +240,21 @@ class Run {
     const cluster = this.#cluster;
     const { stage, world } = cluster;
     world.note('no more faults');
+    if (this.#application) this.#application.losesReports = false;
     stage.delayCommits(0);
     for (const engine of cluster.engines) this.#reconnect(Object.assign(engine, { stopMs: 100 }));
     await world.pass(120_000);
     await cluster.untilLed();
     for (const { id } of cluster.engines) await cluster.setNode(id, { availability: ACTIVE });
+    await (this.#application?.checkRest(this.#runners.size > 0) ?? this.#checkServices());
+    const index = stage.store.appliedIndex;
+    await world.pass(120_000);
+    assert.equal(stage.store.appliedIndex, index, 'something is written at rest');
+  }
+
+  async #checkServices(): Promise<void> {
+    const cluster = this.#cluster;
+    const { world } = cluster;
     for (const name of TRACKED) await this.#operator.setCopies(name, 0);
     await world.pass(10_000);
     const sizes = { db: 1, backup: 1, queue: 3, agent: 'global' } as const;
@@ -234,8 +276,5 @@ class Run {
     }
     for (const name of TRACKED.filter((each) => each !== 'logs' || this.#runners.size > 0))
       assert.equal(cluster.records(name).length, 1, `records of ${name}`);
-    const index = stage.store.appliedIndex;
-    await world.pass(120_000);
-    assert.equal(stage.store.appliedIndex, index, 'something is written at rest');
   }
 }

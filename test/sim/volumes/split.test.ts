@@ -1,26 +1,22 @@
 /** Data that replicas have split over several hosts, under a real leader. The tests follow the advice as it is printed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { splitData } from '../../../src/main/problems/split-data.ts';
-import { listVolumes } from '../../../src/main/volumes/listing.ts';
-import { serviceMounts } from '../../../src/main/volumes/mounts.ts';
 import { adopt, setMode } from '../../../src/main/volumes/operations.ts';
-import { splitOf } from '../../../src/main/volumes/split.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
 import { parseMode } from '../../../src/shared/model/volumes.ts';
 import { shellWords } from '../../../src/shared/spec/syntax/words.ts';
 import { MountType, NodeDescription } from '../../../src/shared/wire/gen/types.ts';
-import { ListNamedVolumesResponse, ReportedVolume } from '../../../src/shared/wire/gen/volumes.ts';
 import { alone } from '../leader/alone.ts';
 import { EPOCH_MS, World } from '../world.ts';
 import { type Options, VolumeCluster } from './cluster.ts';
+import { listedVolumes, splitProblems } from './status.ts';
 
 const STACK = { 'com.docker.stack.namespace': 'shop' };
 
 async function open() {
   const world = new World(1n, undefined, EPOCH_MS);
   const cluster = new VolumeCluster(world, alone(world), 3);
-  const { store, nowMs } = cluster.stage;
+  const { nowMs } = cluster.stage;
   await cluster.open();
   const deployed = new Map<string, Options>();
   const deploy = async (name: string, change: Options): Promise<void> => {
@@ -29,24 +25,6 @@ async function open() {
     await cluster.deploy(name, options);
     await world.pass(20_000);
   };
-  const volumes = () =>
-    store.view((view) =>
-      listVolumes(view, () => undefined).map((volume) => {
-        const { name } = volume;
-        const report = ReportedVolume.create({ name, isLocal: true, stack: 'shop' });
-        const holders = cluster.engines.filter((engine) => engine.volumes.has(name));
-        const reports = new Map(holders.map(({ id }) => [id, report]));
-        const mounts = serviceMounts(view).get(name) ?? [];
-        return { ...volume, split: splitOf(view, volume, mounts, reports) };
-      }),
-    );
-  const source = splitData({
-    store,
-    call: ({ write }) =>
-      write(
-        ListNamedVolumesResponse.encode(ListNamedVolumesResponse.create({ volumes: volumes() })),
-      ),
-  });
   const type = async (line: string): Promise<void> => {
     const [, , verb, ...words] = shellWords(line);
     const [flag, value = '', name = ''] = words;
@@ -61,12 +39,11 @@ async function open() {
       await cluster.write((tx) => void setMode(tx, name, mode, world.env(nowMs).newId));
     }
   };
-  const problems = async () => (await source.read()).found;
+  const problems = () => splitProblems(cluster);
   const problem = async () => (await problems())[0] ?? assert.fail('no problem');
   return {
     cluster,
     deploy,
-    volumes,
     problems,
     problem,
     hosts: () => new Set([...deployed.keys()].flatMap((name) => cluster.runsOn(name))).size,
@@ -102,7 +79,7 @@ for (const [history, steps] of Object.entries(HISTORIES)) {
 }
 
 test('[SPLIT1] [SPLIT2] what a user has asked for is no problem', async () => {
-  const { cluster, deploy, problems, volumes, accept } = await open();
+  const { cluster, deploy, problems, accept } = await open();
   await deploy('cache', { volume: 'cache', replicas: 3 });
   await accept();
   await deploy('agent', { volume: 'spool', replicas: 'global' });
@@ -116,7 +93,7 @@ test('[SPLIT1] [SPLIT2] what a user has asked for is no problem', async () => {
   );
   assert.deepEqual(await problems(), []);
   assert.deepEqual(
-    volumes().flatMap(({ name, split }) => (split ? name : [])),
+    listedVolumes(cluster).flatMap(({ name, split }) => (split ? name : [])),
     ['plain'],
   );
 });
