@@ -82,6 +82,20 @@ test('[VOL1] a first task that is rejected binds nothing, and a removed service 
   assert.deepEqual(where(), before);
 });
 
+test('[GONE2] the task of a pruned loose volume starts on no node until the volume is reset', async () => {
+  const { cluster, deploy, pass, home, where, errorOf } = await withDb();
+  await cluster.write((tx) => void setMode(tx, 'data', VolumeMode.LOOSE, () => 'policy'));
+  await deploy('db', { replicas: 0 });
+  assert.ok(home.prune('data'));
+  await deploy('db');
+  await pass(300);
+  assert.deepEqual(where(), []);
+  assert.match(errorOf(), /^volume data is missing on node/);
+  await cluster.write((tx) => reset(tx, cluster.records()[0]!.id, cluster.stage.nowMs()));
+  await pass(30);
+  assert.equal(where().length, 1);
+});
+
 test('[VOL2] a deleted volume is not created again until it is reset or restored', async () => {
   const { cluster, deploy, pass, home, where, errorOf } = await withDb();
   await deploy('db', { replicas: 0 });

@@ -24,6 +24,7 @@ import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
 
 type Options = {
   readonly desired: DesiredCluster;
@@ -61,7 +62,8 @@ export async function bringUp(
   warn(warningsOf(await warnings.beforeApply(plan)));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {
-    for (const line of createBindSources(sources)) warn(`${line}\n`);
+    const data = await unless(Code.UNIMPLEMENTED, clients.mounts.ListServiceData({}));
+    for (const line of createBindSources(sources, data?.guardedPaths)) warn(`${line}\n`);
   }
   const known = await knownRisks(clients, desired.services);
   const applied = await apply(clients, plan);

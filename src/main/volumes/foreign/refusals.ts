@@ -17,8 +17,7 @@ import {
   isOfSameProject,
   stopCommand,
 } from '../../../shared/stack/foreign-data.ts';
-import { STACK_LABEL } from '../../../shared/stack/compose/objects.ts';
-import { stackOf } from '../../../shared/stack/labels.ts';
+import { DOCKER_LABEL, stackOf } from '../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import type { View } from '../../store/view.ts';
 import type { VolumeInventory } from '../inventory.ts';
@@ -73,7 +72,7 @@ function waysOut(
     );
   }
   // With this label, a deploy from any machine takes the volume for the stack's own.
-  const label = `${STACK_LABEL}=${stack}`;
+  const label = `${DOCKER_LABEL}=${stack}`;
   const mounts = [
     '--volumes-from',
     `${container.name}:ro`,

@@ -27,9 +27,9 @@ const isTask = ({ Labels }: Docker.ContainerInfo): boolean => TASK_ID_LABEL in L
 const runs = ({ State }: Docker.ContainerInfo): boolean =>
   ['running', 'paused', 'restarting'].includes(State);
 
-/** Legacy links add names such as `/web/db`. */
+/** Legacy links add names such as `/web/db`. A container that is being removed may have none. */
 const nameOf = ({ Names, Id }: Docker.ContainerInfo): string =>
-  Names.find((name) => name.lastIndexOf('/') === 0)?.slice(1) ?? Id;
+  Names?.find((name) => name.lastIndexOf('/') === 0)?.slice(1) ?? Id;
 
 const keysOf = async ({ kind, key }: DataUse): Promise<readonly string[]> =>
   kind === 'directory' ? await dataPathsOf(key) : [key];
@@ -71,7 +71,9 @@ async function describe(
   const { pathLength, targets } = MOUNT_REPORT_LIMITS;
   const containers: ForeignContainer[] = [];
   for (const each of foreign) {
-    const found = await Promise.all(each.Mounts.map((m) => describeMount(m, volumes, tasks)));
+    const found = await Promise.all(
+      (each.Mounts ?? []).map((m) => describeMount(m, volumes, tasks)),
+    );
     // The engine lists mounts in random order, and an unchanged report is not sent.
     const mounts = found
       .flat()

@@ -1,11 +1,12 @@
 /** The Docker executor's checks on named volumes, on a real engine. */
 import assert from 'node:assert/strict';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import {
   EPOCH_LABEL,
   GUARD_OPTION,
+  missingDirectoryText,
   missingVolumeText,
   RECORD_LABEL,
 } from '../../../../shared/model/volume-guard.ts';
@@ -140,6 +141,18 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
       start(controllerOf('absent', { type, source: '/absent' })),
       /does not exist: \/absent on node a\. For data, use a named volume/,
     );
+  });
+
+  test('[GONE1] a container that starts again after a reboot does not create its directory again', async () => {
+    const source = join(engine.directory, 'created');
+    const mount = { type: MountType.BIND, source, bindOptions: { createmountpoint: true } };
+    const controller = await start(controllerOf('resumed', mount));
+    await controller.shutdown(new Cancellation());
+    await rmdir(source);
+    await assert.rejects(controller.resume!(new Cancellation()), {
+      message: missingDirectoryText(source, 'a'),
+    });
+    await controller.remove();
   });
 
   test('[VAPI16] a writer waits for a writer that is ending, and for no other task', async () => {

@@ -1,0 +1,335 @@
+/** Data that Docker Compose has on a node, and data that has vanished, with real engines and real Compose. */
+import assert from 'node:assert/strict';
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
+import { TaskState } from '../../src/shared/wire/gen/types.ts';
+import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
+import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
+import { Lab } from '../support/lab.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
+import { tryRun } from '../support/run.ts';
+import { until } from '../support/until.ts';
+
+const LIMIT_MS = 120_000;
+
+let lab: Lab;
+/** Of node a, which has all data. Node b is where a task would start without it. */
+let engine: DockerEngine;
+let nodeId: string;
+
+async function startNode(name: string): Promise<{ engine: DockerEngine; nodeId: string }> {
+  const { engine: own, namespace } = await lab.startEngine(`engine-${name}`);
+  const socket = `--listen-control-api=${join(lab.folder('sockets'), `${name}.sock`)}`;
+  await lab.startWorkerIn(
+    namespace.prefix,
+    name,
+    '--executor=docker',
+    `--engine-addr=unix://${own.socketPath}`,
+    socket,
+  );
+  return { engine: own, nodeId: (await lab.swarm.readyNode(name, LIMIT_MS)).id };
+}
+
+async function skein(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await lab.skein(...args);
+  assert.equal(code, 0, `skein ${args.join(' ')}: ${stderr}`);
+  return stdout;
+}
+
+/** Runs a command line on node a. */
+async function onNode(line: string): Promise<string> {
+  const { code, stdout, stderr } = await tryRun(
+    'env',
+    `DOCKER_HOST=unix://${engine.socketPath}`,
+    'sh',
+    '-c',
+    line,
+  );
+  assert.equal(code, 0, `${line}: ${stderr}`);
+  return stdout;
+}
+
+const part = (text: string, pattern: RegExp): string =>
+  pattern.exec(text)?.[1] ?? assert.fail(`${pattern} is not in: ${text}`);
+
+const dataOf = (volume: string): string =>
+  join(lab.folder('engine-a'), 'data/volumes', volume, '_data');
+
+type Project = {
+  readonly mounts: readonly unknown[];
+  readonly volumes?: object;
+  readonly keys?: object;
+};
+
+function fileOf(name: string, { mounts, volumes = {}, keys }: Project): string {
+  const db = {
+    image: 'busybox:latest',
+    command: ['sleep', '999'],
+    stop_signal: 'KILL',
+    volumes: mounts,
+    ...keys,
+  };
+  const path = join(lab.folder(name), 'compose.yaml');
+  writeFileSync(path, JSON.stringify({ services: { db }, volumes }));
+  return path;
+}
+
+function composeUp(name: string, project: Project): Promise<unknown> {
+  const file = fileOf(name, { ...project, keys: { network_mode: 'none' } });
+  const words = [
+    join(COMPOSE_DIRECTORY, 'bin/docker-compose'),
+    '-p',
+    name,
+    '-f',
+    file,
+    'up',
+    '-d',
+    '--pull',
+    'never',
+  ];
+  return onNode(words.map(shellQuote).join(' '));
+}
+
+const deploy = (name: string, project: Project): Promise<string> =>
+  skein('stack', 'deploy', '-c', fileOf(name, project), name);
+
+async function refusal(name: string, project: Project): Promise<string> {
+  const { code, stderr } = await lab.skein('stack', 'deploy', '-c', fileOf(name, project), name);
+  assert.equal(code, 1, stderr);
+  return stderr;
+}
+
+async function tasksOf(name: string) {
+  const { services } = await lab.swarm.control.ListServices({ filters: { names: [`${name}_db`] } });
+  return services[0] === undefined ? [] : await lab.swarm.tasks(services[0]);
+}
+
+/** The ID of the container of a task that runs on node a. No task has been on another node. */
+async function runs(name: string, except = ''): Promise<string> {
+  const id = await until(`${name} runs`, LIMIT_MS, async () =>
+    (await tasksOf(name))
+      .map(({ status }) =>
+        status.state === TaskState.RUNNING ? status.runtimeStatus?.value.containerId : undefined,
+      )
+      .find((each) => each !== undefined && each !== except),
+  );
+  assert.deepEqual(
+    (await tasksOf(name)).filter((task) => ![nodeId, ''].includes(task.nodeId)),
+    [],
+  );
+  return id;
+}
+
+const problem = (pattern: RegExp, isListed = true): Promise<unknown> =>
+  until(
+    `${pattern} is listed: ${isListed}`,
+    LIMIT_MS,
+    async () => pattern.test((await lab.skein('problems')).stdout) === isListed,
+  );
+
+const ON_A = {
+  deploy: { placement: { constraints: ['node.hostname==a'] }, restart_policy: { delay: '100ms' } },
+};
+const NAMED: Project = { mounts: ['data:/data'], volumes: { data: {} } };
+const boundTo = (device: string): Project => ({
+  ...NAMED,
+  volumes: { data: { driver_opts: { type: 'none', o: 'bind', device } } },
+});
+
+/** Deletes the data of a stopped service, and follows the advice of its next task. */
+async function vanishes(
+  name: string,
+  project: Project,
+  path: string,
+  remove: () => unknown = () => rmSync(path, { recursive: true }),
+): Promise<void> {
+  await deploy(name, project);
+  await skein('service', 'stop', `${name}_db`);
+  await remove();
+  await skein('service', 'start', '-d', `${name}_db`);
+  const error = await until('a task is rejected', LIMIT_MS, async () =>
+    (await tasksOf(name))
+      .map(({ status }) => status.err)
+      .find((err) => err.includes('is missing on node a')),
+  );
+  assert.equal(existsSync(path), false);
+  if (error.startsWith('directory')) await onNode(part(error, /: (mkdir .*)$/));
+  else
+    await until('the reset', LIMIT_MS, () =>
+      skein(...part(error, /: skein (volume reset .*)$/).split(' '), '--yes'),
+    );
+  await runs(name);
+}
+
+describe(
+  'data that Skein did not write, or no longer finds',
+  { skip: whyNoEngine() ?? (!hasCompose() && NO_COMPOSE) },
+  () => {
+    before(async () => {
+      lab = new Lab();
+      await lab.startManager();
+      [{ engine, nodeId }] = await Promise.all([startNode('a'), RUNS_LONG && startNode('b')]);
+    });
+    after(() => lab[Symbol.dispose]());
+
+    test('[FOR1] [FOR3] [FOR4] a project that still runs is refused; started again later, it is a problem and blocks no restart', async () => {
+      await composeUp('shop', NAMED);
+      const text = await refusal('shop', NAMED);
+      assert.match(text, /container shop-db-1 on node a is writing to volume shop_data/);
+      await onNode(part(text, /(docker stop \S+)/));
+      await deploy('shop', NAMED);
+      const first = await runs('shop');
+      await engine.docker('start', 'shop-db-1');
+      await engine.docker('kill', first);
+      await runs('shop', first);
+      await problem(/container shop-db-1 on node a/);
+      await engine.docker('stop', 'shop-db-1');
+      if (RUNS_LONG) await problem(/shop-db-1/, false);
+    });
+
+    test('[GONE1] a deleted directory is not created again', () => {
+      const source = join(lab.folder('made'), 'my data');
+      const mounts = [{ type: 'bind', source, target: '/data', bind: { create_host_path: true } }];
+      return vanishes('made', { mounts, keys: ON_A }, source);
+    });
+
+    longTest(
+      '[FOR1] [FOR2] a task that no plan has stopped waits on the node of the data, for each kind',
+      async () => {
+        const [outer, device] = [lab.folder('outer'), lab.folder('device')];
+        const link = join(lab.folder('links'), 'outer');
+        mkdirSync(join(outer, 'inner'));
+        symlinkSync(outer, link);
+        for (const [name, old, project] of [
+          ['named', NAMED, NAMED],
+          ['nested', { mounts: [`${link}:/data`] }, { mounts: [`${outer}/inner:/data`] }],
+          ['bound', boundTo(device), { mounts: [`${device}:/data`] }],
+        ] as const) {
+          await deploy(name, { ...project, keys: { deploy: { replicas: 0 } } });
+          await composeUp(name, old);
+          const text = await refusal(name, project);
+          assert.match(
+            text,
+            new RegExp(`waiting for Docker Compose: container ${name}-db-1 on node a`),
+          );
+          assert.doesNotMatch(text, /timed out/);
+          assert.equal(await engine.docker('ps', '-aq', '-f', `name=${name}_db`), '');
+          await onNode(part(text, /(docker stop [\w-]+)/));
+          await deploy(name, project);
+          await runs(name);
+        }
+      },
+    );
+
+    longTest('[FOR1] [FOR3] readers, sockets and system paths are no writers', async () => {
+      const path = lab.folder('calm-data');
+      const socket = join(lab.folder('links'), 'socket');
+      symlinkSync(engine.socketPath, socket);
+      const common = [`${socket}:/socket`, '/dev/null:/null'];
+      await composeUp('tool', { mounts: [...common, `${path}:/data:ro`] });
+      await deploy('calm', { mounts: [...common, `${path}:/data`], keys: ON_A });
+      await engine.docker(
+        'run',
+        '-d',
+        '--name=stray',
+        '--network=none',
+        `-v=${path}:/data`,
+        'busybox',
+        'sleep',
+        '999',
+      );
+      await problem(/container stray on node a/);
+      await engine.docker('kill', 'stray');
+      await problem(/is writing to/, false);
+    });
+
+    longTest(
+      '[FOR4] the commands of a refused empty volume bring the data over, or start empty',
+      async () => {
+        await composeUp('old', { mounts: ['./data:/data', '/unnamed', '/cache', '/image'] });
+        await engine.inside(
+          'old-db-1',
+          'sh',
+          '-c',
+          'echo 1 >/data/.file; echo 2 >/unnamed/.file; chmod 700 /data',
+        );
+        chownSync(join(lab.folder('old'), 'data'), 70, 70);
+        const project = {
+          mounts: ['a:/data', 'b:/unnamed', 'c:/cache'],
+          volumes: { a: {}, b: {}, c: {} },
+        };
+        const text = await refusal('old', project);
+        assert.deepEqual(await tasksOf('old'), []);
+        await onNode(part(text, /at \/data: .* run "(.*)" on that node/));
+        await onNode(part(text, /at \/unnamed: .* run "(.*)" on that node/));
+        await onNode(part(text, /at \/cache: .* on that node: (.*)/));
+        const rest = await refusal('old', project);
+        assert.doesNotMatch(rest, /at \/(?:data|unnamed|cache)/);
+        await onNode(part(rest, /at \/image: .* on that node: (.*)/));
+        await deploy('old', project);
+        await runs('old');
+        const { uid, mode } = statSync(dataOf('old_a'));
+        const files = ['old_a', 'old_b'].map((name) =>
+          readFileSync(join(dataOf(name), '.file'), 'utf8'),
+        );
+        assert.deepEqual([uid, mode & 0o777, files], [70, 0o700, ['1\n', '2\n']]);
+      },
+    );
+
+    longTest('[GONE1] the deleted device of a volume is named', () => {
+      const device = lab.folder('lost-device');
+      return vanishes('dev', { ...boundTo(device), keys: ON_A }, device);
+    });
+
+    longTest('[GONE2] a volume whose directory was deleted is missing', async () => {
+      await vanishes('files', { ...NAMED, keys: ON_A }, dataOf('files_data'));
+      await vanishes('whole', { ...NAMED, keys: ON_A }, dirname(dataOf('whole_data')));
+    });
+
+    longTest('[GONE2] a pruned loose volume is missing', () => {
+      const project = { ...NAMED, volumes: { data: { 'x-skein': { mode: 'loose' } } }, keys: ON_A };
+      return vanishes('loose', project, dataOf('loose_data'), () =>
+        until('the volume is deleted', LIMIT_MS, () =>
+          onNode('docker container prune -f && docker volume rm loose_data'),
+        ),
+      );
+    });
+
+    longTest(
+      '[GONE3] [FOR3] an anonymous volume with a second writer, or without its container, is a problem',
+      async () => {
+        await deploy('anon', {
+          mounts: ['/data'],
+          keys: { deploy: { ...ON_A.deploy, restart_policy: { condition: 'none' } } },
+        });
+        const first = await runs('anon');
+        await engine.docker(
+          'run',
+          '-d',
+          '--name=side',
+          '--network=none',
+          `--volumes-from=${first}`,
+          'busybox',
+          'sleep',
+          '999',
+        );
+        await problem(/container side on node a is writing to the anonymous volume at \/data/);
+        await engine.docker('rm', '-f', 'side', first);
+        await skein('service', 'update', '--force', 'anon_db');
+        await problem(/without the data in \/data/);
+        assert.match(await skein('events', '--since', '10m'), /data-lost.*anon_db/);
+      },
+    );
+  },
+);
