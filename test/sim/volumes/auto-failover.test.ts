@@ -417,3 +417,21 @@ test('[LEASE5] turning failover on while the node is down gets a warning, and no
   assert.match(cluster.errorOf(), /The task starts when the node is back$/);
   assert.match(lab.warnings(), /takes effect only when node .* is back/);
 });
+
+test('[LEASE4] [DATA3] replicas that share a volume by default are fenced and fail over together', async () => {
+  const { cluster, lab, home } = await open({
+    replicas: 3,
+    serviceLabels: { 'com.skein.data': 'shared' },
+  });
+  await lab.set();
+  await lab.ready();
+  assert.equal(lab.warnings(), '');
+  home.engine.isCutOff = true;
+  lab.isolated.add(home.engine.id);
+  await lab.failedOver();
+  lab.revive(home);
+  await cluster.pass(60);
+  const { id } = cluster.home().engine;
+  assert.notEqual(id, home.engine.id);
+  assert.deepEqual(cluster.where(), [id, id, id]);
+});
