@@ -106,15 +106,17 @@ describe('data outside named volumes', () => {
     assert.equal((await run('node:drain', ['w1'])).stderr, '');
   });
 
-  test('[BIND7] a service that is not pinned is warned about until a mode is chosen', async () => {
+  test('[BIND7] a service that is not pinned is warned about once, unless that is chosen', async () => {
     await deployOnW1();
     await socket.store.update((tx) => {
       for (const { id } of serviceMountsRecords.all(tx)) serviceMountsRecords.remove(tx, id);
     });
+    const unshared = `${BIND}, deploy: { labels: [com.skein.data=separate] }`;
     assert.match(
-      await deploy(BIND),
+      await deploy(unshared),
       /s_db writes to the bind mount \/srv\/db on node w1, and may start/,
     );
+    assert.doesNotMatch(await deploy(unshared), /Warning/);
     assert.match(
       (await run('node:drain', ['w1'])).stderr,
       /s_db moves to another node without its data/,
@@ -140,18 +142,16 @@ describe('data outside named volumes', () => {
         realEnv.newId,
       );
     });
-    const same = await deploy(nested, '{ data: }');
-    assert.match(
-      same,
-      /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. .* add "db-data:\/pg\/data" to/,
-    );
-    assert.doesNotMatch(same, /discards/);
+    assert.doesNotMatch(await deploy(nested, '{ data: }'), /Warning/);
     assert.doesNotMatch((await run('service:restart', ['-d', 's_db'])).stderr, /discards/);
     assert.match(
       (await run('node:drain', ['w1'])).stderr,
       /\/pg\/data .* starts without that data/,
     );
-    assert.match(await deploy(`${nested}, command: [x]`, '{ data: }'), /This change discards/);
+    assert.match(
+      await deploy(`${nested}, command: [x]`, '{ data: }'),
+      /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. This change discards .* add "db-data:\/pg\/data" to/,
+    );
     assert.match(
       (await run('service:update', ['-d', '--env-add', 'A=1', 's_db'])).stderr,
       /discards/,

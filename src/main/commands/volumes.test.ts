@@ -205,7 +205,7 @@ describe('volume commands', () => {
     const deployed = await run(
       'stack:deploy',
       deploy('warn'),
-      file('{}', '{ update_config: { order: start-first } }'),
+      file('{}', '{ update_config: { order: start-first }, labels: [com.skein.data=separate] }'),
     );
     assert.match(deployed.stderr, /write to volume warn_data at the same time/);
     assert.match(
