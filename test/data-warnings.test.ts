@@ -129,6 +129,16 @@ describe('the check of a change', () => {
     });
   }
 
+  test('[CHG3] joining replicas also scales down the other writers of the volume', async () => {
+    for (const name of ['web', 'worker']) await create(name, mountOf('data', '/data'));
+    await runOn('web', ['node1']);
+    await run('service:scale', ['-d', 'worker=3']);
+    assert.match(
+      (await run('service:scale', ['-d', 'web=2'])).stderr,
+      /scale web=1 worker=1".*scale web=2 worker=3"/,
+    );
+  });
+
   test('[CHG2] a Compose service that connects volumes on two nodes announces their move, once', async () => {
     const volumes = { a: {}, b: {} };
     const services = { one: db(['a:/a']), two: db(['b:/b']) };

@@ -12,7 +12,7 @@ import type { View } from '../store/view.ts';
 import { claimantOf } from '../volumes/bindings.ts';
 import { knownDataUses } from '../volumes/locate.ts';
 import { machineOf } from '../volumes/machines.ts';
-import { gatherCommands, shareCommand } from '../volumes/split.ts';
+import { gatherCommands, shareCommand } from '../../shared/client/consequences/fixes.ts';
 import { ask } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import { stackOfServices } from './protections.ts';

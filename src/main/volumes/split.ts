@@ -1,44 +1,19 @@
 /** Finds volumes whose data is on several hosts although nobody asked for one on each node (SPLIT1, SPLIT2). */
 import { nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { constraintTest } from '../../shared/model/constraints.ts';
-import {
-  concurrencyOf,
-  DATA_LABEL,
-  keepsReplicasApart,
-  SHARED,
-} from '../../shared/model/data-sharing.ts';
+import { concurrencyOf, keepsReplicasApart } from '../../shared/model/data-sharing.ts';
 import { declaringStackOf } from '../../shared/stack/labels.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
-import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { VolumeMode } from '../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume, ReportedVolume, VolumeSplit } from '../../shared/wire/gen/volumes.ts';
 import type { View } from '../store/view.ts';
 import { machineOf } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
 import { placeOf, volumeRecords } from './stored.ts';
+import { gatherCommands } from '../../shared/client/consequences/fixes.ts';
 
 /** The volume of one name on a host. */
 type Part = { readonly node: Node; readonly writers: Set<string>; report?: ReportedVolume };
-
-export const shareCommand = (service: string): string =>
-  skeinCommand('service', 'update', '--label-add', `${DATA_LABEL}=${SHARED}`, service);
-
-/** The commands that bring a service's replicas to one node. The change is refused, or leaves them apart, while they run. */
-export function gatherCommands(
-  services: readonly ServiceSpec[],
-  change: string,
-  keepsOne: (name: string) => boolean = () => true,
-): readonly string[] {
-  const scaled = services.filter(({ mode }) => mode?.case === 'replicated');
-  const scale = (count: (spec: ServiceSpec) => number): string =>
-    skeinCommand(
-      'service',
-      'scale',
-      ...scaled.map((spec) => `${spec.annotations.name}=${count(spec)}`),
-    );
-  if (scaled.length === 0) return [change];
-  return [scale((spec) => Number(keepsOne(spec.annotations.name))), change, scale(concurrencyOf)];
-}
 
 /** A service that was scaled down to one replica has still asked for the volumes of the others. */
 function asksForOwn({ service: { spec } }: ServiceMount, home: Node | undefined): boolean {

@@ -55,6 +55,11 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
   const byName = new Map(facts.services.map((each) => [each.spec.annotations.name, each]));
   const current = (service: Service): Version => versionOf(service.spec, service, facts);
   const updates = new Map<string, Update>();
+  const removed: Version[] = [];
+  const finalSpec = (name: string): ServiceSpec | undefined =>
+    removed.some((each) => each.name === name)
+      ? undefined
+      : (updates.get(name)?.after ?? byName.get(name))?.spec;
   const add = (spec: ServiceSpec, isRollback = false): void => {
     const stored = byName.get(spec.annotations.name);
     const after = versionOf(spec, stored, facts);
@@ -65,6 +70,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
       before: stored && current(stored),
       after,
       isRollback,
+      specAfter: finalSpec,
     });
   };
   for (const spec of change.specs) add(spec);
@@ -74,7 +80,6 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     replicas: 0,
   }));
   const actions = new Map([...moves, ...change.actions].map((action) => [action.service, action]));
-  const removed: Version[] = [];
   for (const [name, service] of byName) {
     const action = actions.get(service.id) ?? actions.get(name);
     if (action?.verb === 'move') yield* lostVolumes(facts, service, NOT_MOVED);

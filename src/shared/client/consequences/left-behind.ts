@@ -1,11 +1,5 @@
 /** Data that stays on a node while a changed service runs, or may run, without it. */
-import {
-  DATA_LABEL,
-  keepsReplicasApart,
-  replicasShare,
-  SHARED,
-  sharesData,
-} from '../../model/data-sharing.ts';
+import { keepsReplicasApart, replicasShare, sharesData } from '../../model/data-sharing.ts';
 import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data.ts';
 import { bindModeOf } from '../../model/node-data.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -21,6 +15,7 @@ import {
   warning,
 } from './facts.ts';
 import { chosenMode, displacesTask, introduced, type Update } from './update.ts';
+import { gatherCommands, shareCommand } from './fixes.ts';
 
 const left = ({ after }: Update, use: DataUse, text: string): Finding =>
   warning('left-behind', after.name, use.name, text);
@@ -53,18 +48,23 @@ function* unmounted(update: Update): Iterable<Finding> {
 
 /** The leader refuses to join copies that tasks write to, so each fix first returns to the replica that has the data. */
 function splitFix(
-  { facts, before, after: { name, spec } }: Update,
+  { facts, specAfter, before, after: { name, spec } }: Update,
   home: Home | undefined,
 ): string {
   if (keepsReplicasApart(spec))
     return 'remove the placement setting or host port that keeps them apart';
-  const scale = (count: number): string => skeinCommand('service', 'scale', `${name}=${count}`);
   if (before === undefined || home?.stays !== true || !(home.volume ?? facts.groupsData))
     return 'constrain the service to the node that has the data';
-  const share = home.volume
-    ? followCommand(home.volume.name)
-    : skeinCommand('service', 'update', '--label-add', `${DATA_LABEL}=${SHARED}`, name);
-  return `run ${inOrder(scale(1), share, scale(replicasOf(spec)))}`;
+  const share = home.volume ? followCommand(home.volume.name) : shareCommand(name);
+  const users = [...new Set([name, ...(home.volume?.usedBy ?? [])])].flatMap(
+    (each) => specAfter(each) ?? [],
+  );
+  return `run ${inOrder(
+    ...gatherCommands(
+      users.filter((each) => replicasOf(each) > 1),
+      share,
+    ),
+  )}`;
 }
 
 const ON_ONE_NODE = /^\s*node\.(?:id|hostname)\s*==/;

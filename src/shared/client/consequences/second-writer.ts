@@ -92,10 +92,12 @@ export function otherWriters(
         severity: before === undefined && isRenamed(other, after) ? 'refusal' : 'warning',
       };
     }
-    const isInFiles = deploy !== undefined && stackOf(other) === deploy.stack;
+    // The files run both, or name another stack's volume on purpose: OWN1 refuses a mere clash.
+    const isIntended =
+      deploy !== undefined && (stackOf(other) === deploy.stack || use.kind !== 'directory');
     const [own, theirs] = [after, other].map(constraintsOf);
     const isApart = isOnNode(use) && own !== '' && theirs !== '' && own !== theirs;
-    if (isInFiles || isApart || !deepEqual(commandOf(other), commandOf(after))) return [];
+    if (isIntended || isApart || !deepEqual(commandOf(other), commandOf(after))) return [];
     return finding(', which runs the same program. A database must have only one of them');
   });
   return found

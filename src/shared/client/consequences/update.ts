@@ -15,6 +15,8 @@ export type Update = {
   readonly before: Version | undefined;
   readonly after: Version;
   readonly isRollback: boolean;
+  /** The spec of any service once the whole change is made. */
+  readonly specAfter: (name: string) => Version['spec'] | undefined;
 };
 
 /** The mode that the user has chosen for a volume, or chooses in this deploy. */

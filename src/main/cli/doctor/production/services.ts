@@ -17,9 +17,9 @@ import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
-import { gatherCommands, shareCommand } from '../../../volumes/split.ts';
 import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
+import { gatherCommands, shareCommand } from '../../../../shared/client/consequences/fixes.ts';
 
 type Placed = Verdict & Pick<Finding, 'hosts'>;
 
