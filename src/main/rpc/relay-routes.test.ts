@@ -86,7 +86,12 @@ test('what the store alone tells is read wherever it is asked; of nodes the lead
     }
     assert.ok(reads.includes('Control.ListServiceStatuses'));
     const nodes = answered(entrance, 'leader', 'reads');
-    assert.deepEqual(nodes, ['Control.GetNode', 'Control.ListNodes', 'Volumes.ListNamedVolumes']);
+    assert.deepEqual(nodes, [
+      'Consequences',
+      'Control.GetNode',
+      'Control.ListNodes',
+      'Volumes.ListNamedVolumes',
+    ]);
   }
 });
 
