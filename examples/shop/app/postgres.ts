@@ -17,6 +17,7 @@ let address: string | undefined;
 
 type Message = { readonly type: string; readonly body: Buffer };
 type Row = (string | null)[];
+export type Query = (sql: string, ...parameters: readonly string[]) => Promise<Row[]>;
 
 function int(bytes: 2 | 4, value: number): Buffer {
   const buffer = Buffer.alloc(bytes);
@@ -88,6 +89,25 @@ function decodeRow(body: Buffer): Row {
   return row;
 }
 
+/** Logs in, and returns a function that runs one statement at a time on this connection. */
+export async function openSession(socket: Socket): Promise<Query> {
+  const incoming = messages(socket);
+  await logIn(socket, incoming);
+  return async (sql, ...parameters) => {
+    const values = [int(2, parameters.length), ...parameters.map(sized)];
+    const parse = encode('P', `\0${sql}\0`, int(2, 0));
+    const bind = encode('B', '\0\0', int(2, 0), ...values, int(2, 0));
+    const execute = encode('E', '\0', int(4, 0));
+    socket.write(Buffer.concat([parse, bind, execute, encode('S')]));
+    const rows: Row[] = [];
+    for (;;) {
+      const { type, body } = (await incoming.next()).value;
+      if (type === 'D') rows.push(decodeRow(body));
+      if (type === 'Z') return rows;
+    }
+  };
+}
+
 /** Runs one statement with parameters `$1`, `$2`, ... and resolves after it is committed. */
 export async function query(sql: string, ...parameters: readonly string[]): Promise<Row[]> {
   address ??= (await lookup(PGHOST)).address;
@@ -107,19 +127,10 @@ export async function queryAt(
 ): Promise<Row[]> {
   const socket = connect({ host, port: 5432, signal: AbortSignal.timeout(TIMEOUT_MS) });
   try {
-    const incoming = messages(socket);
-    await logIn(socket, incoming);
-    const values = [int(2, parameters.length), ...parameters.map(sized)];
-    const parse = encode('P', `\0${sql}\0`, int(2, 0));
-    const bind = encode('B', '\0\0', int(2, 0), ...values, int(2, 0));
-    const execute = encode('E', '\0', int(4, 0));
-    socket.write(Buffer.concat([parse, bind, execute, encode('S'), encode('X')]));
-    const rows: Row[] = [];
-    for (;;) {
-      const { type, body } = (await incoming.next()).value;
-      if (type === 'D') rows.push(decodeRow(body));
-      if (type === 'Z') return rows;
-    }
+    const run = await openSession(socket);
+    const rows = await run(sql, ...parameters);
+    socket.write(encode('X'));
+    return rows;
   } finally {
     socket.destroy();
   }

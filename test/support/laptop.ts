@@ -1,0 +1,71 @@
+/** A laptop with Docker, and the servers that it reaches through SSH. They have only sshd, systemd and Docker 28. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { cliDirectory, DEFAULT_CLI, whyNoCli } from '../docker-clients/clients.ts';
+import { whyNoEngine } from './dockerd.ts';
+import { imagesDirectory, whyNoImages } from './images.ts';
+import type { LabNetwork } from './lab-network.ts';
+import { skeinCommand } from './skein-command.ts';
+import { SshHost, whyNoSshHosts } from './ssh-hosts.ts';
+import type { Undo } from './undo.ts';
+
+/** The flags of `cluster init` and `node add`. */
+export const SETUP = ['--package=skein', '--timeout=5m'];
+
+export const whyNoLaptop = (): string | undefined =>
+  whyNoSshHosts() ?? whyNoEngine('28') ?? whyNoImages() ?? whyNoCli();
+
+/** There is no registry, so these images of `images.ts` are loaded beforehand. */
+const installDocker = (host: SshHost, images: readonly string[]): Promise<void> =>
+  host.installDocker(
+    join(cliDirectory(DEFAULT_CLI), 'bin/docker'),
+    images.map((image) => join(imagesDirectory(), `${image}.tar`)),
+  );
+
+export type Laptop = {
+  readonly laptop: SshHost;
+  /** Boots a server on which the laptop can log in. */
+  readonly addServer: (name: string, ...images: readonly string[]) => Promise<SshHost>;
+  /** Runs `skein` on the laptop, and returns both outputs. It must exit with 0. */
+  readonly skein: (...words: readonly string[]) => Promise<string>;
+  /** The cluster's tables and the end of the daemon logs, for the message of a failure. */
+  readonly describe: () => Promise<string>;
+};
+
+export async function bootLaptop(
+  undo: Undo,
+  network: LabNetwork,
+  options: { readonly stack: string; readonly images: readonly string[] },
+): Promise<Laptop> {
+  const laptop = await SshHost.boot('laptop', '', network, undo);
+  await installDocker(laptop, options.images);
+  const publicKey = await laptop.sh(
+    'mkdir .ssh; ssh-keygen -q -t ed25519 -N "" -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub',
+  );
+  // Stands in for the binary, so that the set-up copies only a few bytes.
+  await laptop.write('skein', `#!/bin/sh\nexec ${skeinCommand().join(' ')} "$@"\n`, '755');
+  const servers: SshHost[] = [];
+
+  async function addServer(name: string, ...images: readonly string[]): Promise<SshHost> {
+    const server = await SshHost.boot(name, publicKey, network, undo);
+    await installDocker(server, images);
+    const hostKey = await server.sh('cat /etc/ssh/host_key.pub');
+    await laptop.sh('echo "$1" >>.ssh/known_hosts', `${server.address} ${hostKey}`);
+    servers.push(server);
+    return server;
+  }
+  async function describe(): Promise<string> {
+    const tables = [`stack ps --no-trunc ${options.stack}`, 'problems', 'volume ls', 'cert ls'];
+    const outputs = await Promise.all([
+      ...tables.map((line) => laptop.try('./skein', ...line.split(' '))),
+      ...servers.map((server) => server.try('journalctl', '-n30', '-ocat', '-uskein-*')),
+    ]);
+    return outputs.map(({ stdout, stderr }) => stdout + stderr).join('--\n');
+  }
+  async function skein(...words: readonly string[]): Promise<string> {
+    const { code, stdout, stderr } = await laptop.try('./skein', ...words);
+    if (code === 0) return stderr + stdout;
+    return assert.fail(`skein ${words.join(' ')}\n${stderr}${stdout}${await describe()}`);
+  }
+  return { laptop, addServer, skein, describe };
+}

@@ -1,0 +1,30 @@
+/** Puts the ordinary application on a laptop. See docs/contributing/testing.md. */
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import type { SshHost } from '../ssh-hosts.ts';
+
+const PROJECT = join(import.meta.dirname, 'project');
+
+/** Writes the project to `~/app`, as release "1". Its programs are bundled, because they import the shop's. */
+export async function copyApp(laptop: SshHost): Promise<void> {
+  await laptop.sh('cp -r "$1" app', PROJECT);
+  const { outputFiles } = await build({
+    entryPoints: ['web', 'worker', 'migrate', 'report'].map((name) => `${PROJECT}/${name}.ts`),
+    outdir: '/dist',
+    outExtension: { '.js': '.mjs' },
+    bundle: true,
+    platform: 'node',
+    format: 'esm',
+    write: false,
+  });
+  await Promise.all(outputFiles.map(({ path, text }) => laptop.write(`app${path}`, text)));
+  await setRelease(laptop, '1');
+}
+
+/** Changes the image. The web service and the worker report this name. */
+export const setRelease = (laptop: SshHost, name: string): Promise<void> =>
+  laptop.write('app/dist/release', name);
+
+/** Replaces the project's override file with one that has these keys of services. */
+export const overrideServices = (laptop: SshHost, services: object): Promise<void> =>
+  laptop.write('app/compose.override.yaml', JSON.stringify({ services }));

@@ -1,0 +1,5 @@
+FROM node:26-alpine
+RUN mkdir /uploads && chown node /uploads
+USER node
+WORKDIR /app
+COPY dist ./

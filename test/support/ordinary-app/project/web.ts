@@ -1,0 +1,31 @@
+/** Stores each upload in the volume, lists it in Postgres, and queues it for the worker. */
+import { readFile, writeFile } from 'node:fs/promises';
+import { createServer, type IncomingMessage } from 'node:http';
+import { hostname } from 'node:os';
+import { query } from './pool.ts';
+import { redis } from './redis.ts';
+
+const release = await readFile('release', 'utf8');
+
+async function respond(request: IncomingMessage): Promise<unknown> {
+  const { method, url = '' } = request;
+  if (url === '/') return { release, replica: hostname() };
+  if (url === '/worker') return (await redis('GET worker')) ?? null;
+  if (url === '/uploads') return query('SELECT name, sha256, release FROM uploads');
+  if (url === '/reports') return query('SELECT uploads FROM reports ORDER BY at');
+  const [, name] = /^\/uploads\/(\w[\w.-]*)$/.exec(url) ?? [];
+  if (name === undefined) return undefined;
+  if (method !== 'PUT') return readFile(url, 'utf8');
+  await writeFile(url, request, { flush: true });
+  await query('INSERT INTO uploads (name) VALUES ($1) ON CONFLICT DO NOTHING', name);
+  await redis(`RPUSH jobs ${name}`);
+  return name;
+}
+
+const server = createServer((request, response) => {
+  respond(request).then(
+    (body) => response.writeHead(body === undefined ? 404 : 200).end(JSON.stringify(body)),
+    (error: unknown) => response.writeHead(500).end(`${hostname()}: ${String(error)}`),
+  );
+}).listen(8000);
+process.on('SIGTERM', () => server.close());
