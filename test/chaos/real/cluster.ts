@@ -179,7 +179,8 @@ export class Cluster {
       platform: 'node',
       format: 'esm',
     });
-    copyFileSync(join(app, 'compose.yaml'), join(work, 'compose.yaml'));
+    for (const name of ['compose.yaml', 'files.yaml'])
+      copyFileSync(join(app, name), join(work, name));
     copyFileSync(join(SHOP_DIRECTORY, 'compose.yaml'), join(work, 'shop.yaml'));
     this.write('db-password.txt', PASSWORD);
     this.write('web/Dockerfile', 'FROM local/base\nCOPY web.mjs release /app/\n');

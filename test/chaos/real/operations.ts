@@ -12,6 +12,7 @@ import { FAILOVER_OPERATIONS } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import type { Host } from './lab/host.ts';
 import { VOLUME } from './observations.ts';
+import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene } from './step.ts';
 import type { Release } from '../../../src/shared/wire/gen/releases.ts';
 
@@ -154,6 +155,7 @@ export const OPERATIONS = {
   },
   'scale-up': scaleTo(5),
   'scale-down': scaleTo(2),
+  'scale-shared': SCALE_SHARED,
   restart: {
     changes: ['web'],
     leaves: ['rolled-back'],

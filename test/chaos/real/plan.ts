@@ -29,7 +29,7 @@ const operations = new Map<string, Operation>(Object.entries(OPERATIONS));
 const faults = new Map<string, Fault>(Object.entries(FAULTS));
 
 /** CI runs this seed's first step. Choose another seed when a change of the tables changes that step. */
-export const SHORT_SEED = 79_437;
+export const SHORT_SEED = 178_867;
 
 /** One fault for each row of the table in docs/high-availability.md. The faults that move no task come first. */
 export const MEASURE: readonly string[] = [
