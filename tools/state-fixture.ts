@@ -70,6 +70,16 @@ volumes:
         drill: { schedule: '0 0 29 2 *', timeout: 5m, check: [test, -s, /data/row] } }
 `;
 
+const JOBS_STACK = `
+services:
+  migrate: { image: busybox, command: [echo, '$RELEASE'], restart: 'no' }
+  web:
+    image: busybox
+    command: [sleep, '999$RELEASE']
+    stop_grace_period: 1s
+    depends_on: { migrate: { condition: service_completed_successfully } }
+`;
+
 /** A cluster that was restored stores that its earlier targets are read-only. */
 async function restoreItself(a: StoredHost): Promise<void> {
   await a.until('skein node ls | grep ready');
@@ -157,6 +167,22 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
   );
 }
 
+/** A rollback that has skipped a job, and an unfinished update whose old task serves a route on its old port. */
+async function addUpdates(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'jobs.yaml'), JOBS_STACK);
+  await a.sh(`
+    export RELEASE
+    for RELEASE in 1 2; do skein stack deploy --resolve-image never -c jobs.yaml jobs; done
+    skein stack rollback jobs
+    skein service inspect jobs_web --format json | grep com.skein.skipped-jobs
+    skein service create -q --name moved --resolve-image never --stop-grace-period 1s --replicas 2 \\
+      --update-delay 24h --env PORT=80 --label com.skein.route.0=moved.localhost:80,tls=off \\
+      busybox sh -c 'echo port $PORT >/tmp/index.html; exec httpd -f -h /tmp -p $PORT'
+    skein service update --detach --env-add PORT=81 --label-add com.skein.route.0=moved.localhost:81,tls=off moved`);
+  const curl = `curl -sS --noproxy '*' -H 'Host: moved.localhost' http://${a.namespace.address}`;
+  for (const port of [81, 80]) await a.until(`${curl} | grep 'port ${port}'`);
+}
+
 async function write(folder: string, commit: string | undefined): Promise<void> {
   using undo = new Undo();
   const entry = commit === undefined ? join(ROOT, 'bin/skein.ts') : oldVersion(commit, undo);
@@ -192,6 +218,7 @@ async function write(folder: string, commit: string | undefined): Promise<void> 
       --key-name ${knot.keyName} --key-file ${knot.keyFile}`);
   await addVolumes(a, b);
   await a.until('skein exec rescued -- test -e /data/row');
+  await addUpdates(a);
   await a.until(`skein dns ls | grep '192.0.2.1.*ok'`);
   await a.sh(
     `curl -sS --noproxy '*' -H 'Host: shop.localhost' http://${a.namespace.address}/logged`,
@@ -202,7 +229,8 @@ async function write(folder: string, commit: string | undefined): Promise<void> 
   await a.sh(`skein cluster backup ${FILES.backup}`);
   assert.equal((await a.daemon.stop()).code, 0);
   await a.engine.stop();
-  const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault'];
+  const stackFiles = ['compose.yaml', 'payload', 'staff'];
+  const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault', ...stackFiles];
   const local = [join(entry, '../..'), ...(hostname().length > 8 ? [hostname()] : [])];
   for (const part of [...parts, FILES.backup]) {
     const found = filesContaining(join(HOME, part), ...local);
