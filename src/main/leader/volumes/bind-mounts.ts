@@ -8,7 +8,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { claimantOf, isSerialJob } from '../../volumes/bindings.ts';
-import { isSameMachine } from '../../volumes/machines.ts';
+import { isSameMachine, nodesOfMachine } from '../../volumes/machines.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from '../../volumes/node-data/binds.ts';
 import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/stored.ts';
 import type {
@@ -66,7 +66,9 @@ export class BindMounts implements Controller {
     if (!isGlobal(object) && dataBindsOf(spec.task).length > 0) this.#services.set(id, name);
     if (this.#services.has(id)) enqueue(name);
     if (action !== 'remove') return;
-    this.#services.delete(id);
+    // Its tasks still decide what becomes of a tentative home.
+    const records = this.#leading.store.view((view) => bindRecords.find(view, name));
+    if (!records.some(({ value }) => isTentative(value))) this.#services.delete(id);
     enqueue(REMOVED + id);
   }
 
@@ -108,8 +110,31 @@ function nextWrite(view: View, name: string, newId: () => string): Write | undef
     if (next.readonly && !isLive(started)) continue;
     return (tx) => writeBindRecord(tx, bind, next, newId);
   }
-  const unused = records.find(({ value }) => !isNeeded(view, value, service, rows));
-  return unused && ((tx) => bindRecords.remove(tx, unused.id));
+  for (const { id, value } of records) {
+    if (isNeeded(view, value, service, rows)) continue;
+    const leaving = leavingWritersOf(view, value);
+    if (leaving.length === 0) return (tx) => bindRecords.remove(tx, id);
+    if (leaving.some(hasStarted))
+      return (tx) => bindRecords.update(tx, id, { ...value, isUsed: true });
+  }
+  return undefined;
+}
+
+const isTentative = ({ isUsed, readonly }: BindRecord): boolean => !isUsed && !readonly;
+
+const mountsPath = (row: TaskRow, path: string): boolean =>
+  dataBindsOf(row.shared().spec).some((mount) => pathOf(mount, claimantOf(row)) === path);
+
+/** The tasks of a removed service or slot that may have started on a tentative home. The start gate holds those that are not READY yet. */
+function leavingWritersOf(view: View, record: BindRecord): readonly TaskRow[] {
+  if (!isTentative(record)) return [];
+  return nodesOfMachine(view, record.home?.nodeId ?? '')
+    .flatMap(({ id }) => view.tasks.byNode(id))
+    .filter((row) => row.state >= TaskState.READY && mayHaveStarted(row))
+    .filter(
+      (row) =>
+        row.shared().serviceAnnotations.name === record.service && mountsPath(row, record.path),
+    );
 }
 
 /** Of a service whose replicas have their own data, only the slots that keep a directory are read. */
@@ -140,12 +165,10 @@ function isNeeded(
   if (record.isUsed) {
     return service !== undefined || (!record.isPortable && view.nodes.get(homeId) !== undefined);
   }
-  const mountsIt = (row: TaskRow): boolean =>
-    dataBindsOf(row.shared().spec).some((mount) => pathOf(mount, claimantOf(row)) === record.path);
   return rows.some(
     (row) =>
       (record.readonly ? isLive(row) : mayHaveStarted(row)) &&
       isSameMachine(view, homeId, row.nodeId) &&
-      mountsIt(row),
+      mountsPath(row, record.path),
   );
 }
