@@ -132,6 +132,7 @@ type EngineEvent = {
   readonly Type?: string;
   readonly Action?: string;
   readonly Actor?: {
+    readonly ID?: string;
     readonly Attributes?: {
       readonly name?: string;
       readonly exitCode?: string;

@@ -10,7 +10,7 @@ import {
 } from '../../../../shared/lanes/volumes.ts';
 import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
-import { call, callOptional, EngineError } from '../../../../shared/host/docker/calls.ts';
+import { call, callOptional, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import type { EngineClient } from '../../../../shared/host/docker/client.ts';
 import { removeEndedTasks } from '../../../../shared/host/docker/ended-tasks.ts';
 import {
@@ -128,7 +128,15 @@ export class VolumeKeeper {
       for await (const line of createInterface({ input: events })) {
         const { Type, Actor } = eventOf(line);
         if (TASK_ID_LABEL in (Actor?.Attributes ?? {})) continue;
-        if (Type === 'container') this.#events += 1;
+        if (Type === 'container') {
+          // Docker 20.10 sends an event before it updates its list. An inspection waits for the update.
+          const container = this.#docker.getContainer(Actor?.ID ?? '');
+          await ignoring(
+            [404, 500],
+            call(() => container.inspect({ abortSignal: this.#deadline() })),
+          );
+          this.#events += 1;
+        }
         this.#changed();
       }
     };
