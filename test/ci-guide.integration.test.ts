@@ -18,6 +18,13 @@ test('the workflow passes actionlint', { skip }, () => {
   assert.equal(lint(workflow.replace('needs: staging', 'needs: other')).status, 1);
 });
 
+test("the project's own workflows pass actionlint", { skip }, () => {
+  for (const name of ['nightly', 'release']) {
+    const { status, stdout, stderr } = lint(read(`.github/workflows/${name}.yml`));
+    assert.equal(status, 0, stdout + stderr);
+  }
+});
+
 test("the guide has the workflow's commands, variables and secrets", () => {
   const guide = read('docs/guides/ci.md');
   const parts =
