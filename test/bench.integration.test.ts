@@ -12,6 +12,7 @@ import { BENCHES } from '../bench/kit/list.ts';
 import { report } from '../bench/kit/report.ts';
 import { median, short } from '../bench/kit/stats.ts';
 import { whyNoEngine } from './support/dockerd.ts';
+import { longTest } from './support/long.ts';
 
 const MAIN = new URL('../bench/main.ts', import.meta.url).pathname;
 const folder = mkdtempSync(join(tmpdir(), 'skein-bench-'));
@@ -27,7 +28,7 @@ function bench(...args: readonly string[]): { readonly status: number | null; ou
 
 for (const name of Object.keys(BENCHES)) {
   const skip = name === 'peers' && (whyNoEngine('28') ?? false);
-  test(`the ${name} benchmark runs, and writes what it measured`, { skip }, () => {
+  longTest(`the ${name} benchmark runs, and writes what it measured`, { skip }, () => {
     const json = join(folder, `${name}.jsonl`);
     // A second process would load the benchmark again. Only one needs that, for its environment.
     const here = name === 'placement' ? [] : ['--here'];

@@ -7,21 +7,30 @@ import { test } from 'node:test';
 import { compared } from './compose/compare.ts';
 import { hasCompose, NO_COMPOSE } from './compose/docker-compose.ts';
 import { outcomes, reportOf } from './compose/run.ts';
+import { RUNS_LONG } from './support/long.ts';
 
 const skip = !hasCompose() && NO_COMPOSE;
+const SEEDS = RUNS_LONG ? 100 : 20;
 
-test('projects from seeds 1 to 100 mean what they mean to Docker Compose', { skip }, async () => {
-  const all = await Array.fromAsync(outcomes(1, 100));
-  assert.equal(
-    all
-      .filter(({ isFailure }) => isFailure)
-      .map(reportOf)
-      .join('\n'),
-    '',
-  );
-  const accepted = all.filter(({ kind }) => kind === 'same').length;
-  assert.ok(accepted >= 90, `only ${accepted} projects are valid, so little was compared`);
-});
+test(
+  `projects from seeds 1 to ${SEEDS} mean what they mean to Docker Compose`,
+  { skip },
+  async () => {
+    const all = await Array.fromAsync(outcomes(1, SEEDS));
+    assert.equal(
+      all
+        .filter(({ isFailure }) => isFailure)
+        .map(reportOf)
+        .join('\n'),
+      '',
+    );
+    const accepted = all.filter(({ kind }) => kind === 'same').length;
+    assert.ok(
+      accepted >= 0.9 * SEEDS,
+      `only ${accepted} projects are valid, so little was compared`,
+    );
+  },
+);
 
 test('the comparison notices a difference', { skip }, async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'skein-compose-'));

@@ -1,6 +1,6 @@
 /** Which files `npm test` runs for its arguments, and what it reports about them. */
 import assert from 'node:assert/strict';
-import { globSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { isRequested, LONG_FILES } from '../tools/test-runner/long-files.ts';
@@ -45,6 +45,14 @@ test('--ci runs every stage, and long runs the files with tests that it leaves o
   assert.ok(long.has('test/e2e/cluster-upgrade.test.ts'));
   assert.ok(!long.has('test/test-runner.test.ts'));
   for (const word of ['--all', 'long']) assert.throws(() => stagesOf('--ci', word), UsageError);
+});
+
+test('CI runs the end-to-end tests that the manual lists for each feature', () => {
+  const page = readFileSync(join(ROOT, 'docs/contributing/testing.md'), 'utf8');
+  const table = /^\| feature \| files \|\n(?:\|.*\n)+/m.exec(page)?.[0] ?? assert.fail('no table');
+  const names = table.match(/(?<=`)[\w-]+(?=`[^|\n]*\|$)/gm) ?? assert.fail('no files');
+  const listed = new Set(names.map((name) => `test/e2e/${name}.test.ts`));
+  assert.deepEqual(listed.difference(filesOf('--ci')), new Set());
 });
 
 const unitFilesOf = (...args: readonly string[]): ReadonlySet<string> =>

@@ -37,16 +37,23 @@ const RUN_ALONE: ReadonlySet<string> = new Set([
 
 /** End-to-end tests that use little CPU. They run one at a time beside the others, from the integration stage on. */
 const MOSTLY_WAITING: ReadonlySet<string> = new Set(
-  ['up', 'tutorial', 'order', 'regressions', 'takeover-by-hand', 'waiting', 'stack-specs'].map(
-    (name) => `test/e2e/${name}.test.ts`,
-  ),
+  [
+    'volume-backups',
+    'up',
+    'tutorial',
+    'order',
+    'regressions',
+    'takeover-by-hand',
+    'waiting',
+    'stack-specs',
+  ].map((name) => `test/e2e/${name}.test.ts`),
 );
 
 /** The longest files start first, so that none of them runs by itself at the end of its stage. */
 const START_FIRST = [
   /^test\/(?:security|tidy|sim\/planted)\.test/,
   /\/(?:bench|docker|compose|web-console)\.integration\.test/,
-  /^test\/e2e\/(?:binary|chaos-real|shop|three-commands|upgrade|volume-\w+)\.test/,
+  /^test\/e2e\/(?:binary|chaos-real|deploys|ordinary-app|shop|three-commands|upgrade|volume-\w+)\.test/,
 ];
 
 /** Where a node that root starts without `--listen-control-api` listens. */

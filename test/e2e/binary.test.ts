@@ -17,6 +17,7 @@ import { median } from '../../bench/kit/stats.ts';
 import { archiveName, debName } from '../../src/main/cli/setup/release-files.ts';
 import { manualFiles } from '../../tools/packages/manual.ts';
 import { freePort } from '../support/cluster.ts';
+import { longTest } from '../support/long.ts';
 import { endProcess, type Finished, missingCommands, run, tryRun } from '../support/run.ts';
 import { timedRun } from '../support/timed-run.ts';
 import { consoleScenario, whyNoConsole } from './console-scenario.ts';
@@ -148,7 +149,7 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     consoleScenario(t, join(ROOT, 'out/skein')),
   );
 
-  test('says and ends as the source does', async () => {
+  longTest('says and ends as the source does', async () => {
     const { stdout, ...exit } = await skein('--version');
     const commit = / commit-[\da-f]{8}\S* \S+Z$/m;
     assert.equal(commit.test(stdout), existsSync(join(ROOT, '.git')), stdout);

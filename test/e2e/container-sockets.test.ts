@@ -18,6 +18,7 @@ import {
 import { Daemon } from '../support/daemon.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { containerOf, Swarm } from '../support/swarm.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -177,6 +178,8 @@ test(
     );
 
     await t.test('[SOCK1] [SOCK4] a worker never gives out the API', () => checkWorker(host));
+
+    if (!RUNS_LONG) return;
 
     await t.test(
       '[SOCK2] [SOCK3] the sockets survive stops and kills, and nothing piles up',

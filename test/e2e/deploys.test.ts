@@ -15,6 +15,7 @@ import { DockerEngine } from '../support/dockerd.ts';
 import { HttpsClient, type Site } from '../support/https-client.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { missingCommands } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Swarm } from '../support/swarm.ts';
@@ -181,6 +182,7 @@ describe("the README's file", { skip }, () => {
       /starting: waiting for port 8000.*no port/,
     ],
   ] as const) {
+    if (!RUNS_LONG && what !== 'exits at its start') continue;
     test(`[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`, async () => {
       const { code, stdout, stderr, isCut } = await deployInUse(program, more);
       assert.deepEqual([code, stdout, isCut], [5, '', false], stderr);
@@ -206,7 +208,7 @@ describe("the README's file", { skip }, () => {
     await noRunIsLeft();
   });
 
-  test('[RUN3] a slow reader gets all output', async () => {
+  longTest('[RUN3] a slow reader gets all output', async () => {
     const { child, result } = start('run', 'web', '--', 'head', '-c', '4000000', '/dev/zero');
     await once(child.stdout, 'readable');
     await sleep(3000);
@@ -214,7 +216,7 @@ describe("the README's file", { skip }, () => {
     assert.deepEqual([code, stdout.length], [0, 4_000_000], stderr);
   });
 
-  test('[RUN1] --build runs the working tree, here in a terminal', async () => {
+  longTest('[RUN1] --build runs the working tree, here in a terminal', async () => {
     write(
       'app.js',
       "require('node:fs').writeFileSync('/data/file', ''); console.log(`${process.stdout.isTTY}`)",
@@ -223,39 +225,45 @@ describe("the README's file", { skip }, () => {
     assert.deepEqual([code, stdout], [0, 'true\r\n'], stderr);
   });
 
-  test('[RUN3] [RUN4] only a detached run outlives its client and a restart of its node', async () => {
-    const waits = ['web', '--', 'sh', '-c', 'trap "exit 0" TERM; echo begun; sleep 900 & wait'];
-    const name = (await skein('run', '--detach', ...waits)).stdout.trim();
-    const running = () => engine.docker('ps', '--format={{.Names}}', '--filter=name=-run-');
-    const detached = await running();
-    assert.ok(detached.startsWith(`${name}.`), detached);
-    const removeRun = async (): Promise<unknown> => {
-      const { services } = await swarm.control.ListServices({
-        filters: { namePrefixes: ['shop_web-run-'] },
-      });
-      return swarm.control.RemoveService({
-        serviceId: services.find(({ spec }) => spec.annotations.name !== name)?.id ?? '',
-      });
-    };
-    for (const end of [removeRun, undefined, () => node.kill().then(() => node.start())]) {
-      const { child, result } = start('run', ...waits);
-      await once(child.stdout, 'readable');
-      const ended = result();
-      await (end?.() ?? child.kill('SIGKILL'));
-      assert.equal((await ended).code, end === undefined ? null : 125);
-      await until('the command is stopped', WAIT_MS, async () => (await running()) === detached);
-    }
-    await engine.docker('stop', detached);
-    await noRunIsLeft();
-    assert.match((await skein('logs', name)).stdout, /begun/);
-  });
+  longTest(
+    '[RUN3] [RUN4] only a detached run outlives its client and a restart of its node',
+    async () => {
+      const waits = ['web', '--', 'sh', '-c', 'trap "exit 0" TERM; echo begun; sleep 900 & wait'];
+      const name = (await skein('run', '--detach', ...waits)).stdout.trim();
+      const running = () => engine.docker('ps', '--format={{.Names}}', '--filter=name=-run-');
+      const detached = await running();
+      assert.ok(detached.startsWith(`${name}.`), detached);
+      const removeRun = async (): Promise<unknown> => {
+        const { services } = await swarm.control.ListServices({
+          filters: { namePrefixes: ['shop_web-run-'] },
+        });
+        return swarm.control.RemoveService({
+          serviceId: services.find(({ spec }) => spec.annotations.name !== name)?.id ?? '',
+        });
+      };
+      for (const end of [removeRun, undefined, () => node.kill().then(() => node.start())]) {
+        const { child, result } = start('run', ...waits);
+        await once(child.stdout, 'readable');
+        const ended = result();
+        await (end?.() ?? child.kill('SIGKILL'));
+        assert.equal((await ended).code, end === undefined ? null : 125);
+        await until('the command is stopped', WAIT_MS, async () => (await running()) === detached);
+      }
+      await engine.docker('stop', detached);
+      await noRunIsLeft();
+      assert.match((await skein('logs', name)).stdout, /begun/);
+    },
+  );
 
-  test('[EDG61] a release that accepts connections and does not speak HTTP fails its deploy', async () => {
-    const { code, stdout, stderr } = await deploy(
-      "server.on('connection', (socket) => socket.destroy()).listen(8000)",
-      WITH_VOLUME,
-    );
-    assert.deepEqual([code, stdout], [1, ''], stderr);
-    assert.match(stderr, /shop\.example\.com got 50[23] from the proxy on node one/);
-  });
+  longTest(
+    '[EDG61] a release that accepts connections and does not speak HTTP fails its deploy',
+    async () => {
+      const { code, stdout, stderr } = await deploy(
+        "server.on('connection', (socket) => socket.destroy()).listen(8000)",
+        WITH_VOLUME,
+      );
+      assert.deepEqual([code, stdout], [1, ''], stderr);
+      assert.match(stderr, /shop\.example\.com got 50[23] from the proxy on node one/);
+    },
+  );
 });

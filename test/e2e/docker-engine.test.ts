@@ -30,6 +30,7 @@ import {
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
 import type { Namespace } from '../support/lab-network.ts';
+import { longTest } from '../support/long.ts';
 import type { Finished } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -466,7 +467,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     });
   }
 
-  test('a paused node keeps its tasks and gets no more; a drained one loses them', async () => {
+  longTest('a paused node keeps its tasks and gets no more; a drained one loses them', async () => {
     const { PAUSE, DRAIN, ACTIVE } = NodeSpecAvailability;
     const availability = (value: NodeSpecAvailability): Promise<void> =>
       lab.swarm.updateNode(engineNode.id, (spec) => ({ ...spec, availability: value }));
@@ -495,58 +496,61 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.swarm.remove(service);
   });
 
-  test('overlay: tasks have the addresses that the cluster gave them, and find each other', async () => {
-    const { VIP, DNSRR } = EndpointSpecResolutionMode;
-    const { network } = await lab.swarm.control.CreateNetwork({
-      spec: { annotations: { name: 'inner' } },
-    });
-    assert.ok(network !== undefined);
-    const connected = (
-      spec: Init<ServiceSpec>,
-      mode: EndpointSpecResolutionMode,
-    ): Promise<Service> =>
-      lab.swarm.createService({
-        ...spec,
-        task: { ...spec.task, networks: [{ target: network.id }] },
-        endpoint: { mode },
+  longTest(
+    'overlay: tasks have the addresses that the cluster gave them, and find each other',
+    async () => {
+      const { VIP, DNSRR } = EndpointSpecResolutionMode;
+      const { network } = await lab.swarm.control.CreateNetwork({
+        spec: { annotations: { name: 'inner' } },
       });
-    const command = shell(
-      `mkdir /www; hostname > /www/index.html; httpd -p 80 -h /www; ${FOREVER}`,
-    );
-    const web = await connected(onEngine(serviceSpec('web', { command }, 2)), DNSRR);
-    const front = await connected(onEngine(serviceSpec('front')), VIP);
-    const [asking] = await lab.swarm.running(front, 1, 30_000);
-    assert.ok(asking !== undefined);
-    const ask = (...question: readonly string[]): Promise<string> =>
-      stock.engine.inside(containerOf(asking), ...question);
-    const given = (await lab.swarm.running(web, 2, 30_000)).map(overlayAddress);
-    assert.match(
-      await ask('ip', '-o', '-4', 'addr'),
-      new RegExp(`inet ${overlayAddress(asking)}/24`),
-    );
-    const virtual = asking.endpoint?.virtualIps[0]?.addr.split('/')[0] ?? 'none';
-    for (const [name, addresses] of [
-      ['web', given],
-      ['tasks.web', given],
-      ['front', [virtual]],
-      ['tasks.front', [overlayAddress(asking)]],
-    ] as const) {
-      await until(`${name} is found at ${addresses.join(' and ')}`, 10_000, async () => {
-        const words = (await ask('nslookup', name)).split(/\s+/);
-        return addresses.every((address) => words.includes(address));
-      });
-    }
-    for (const address of given) {
-      const page = await until('the task answers', 10_000, () =>
-        ask('wget', '-qO-', `http://${address}/`),
+      assert.ok(network !== undefined);
+      const connected = (
+        spec: Init<ServiceSpec>,
+        mode: EndpointSpecResolutionMode,
+      ): Promise<Service> =>
+        lab.swarm.createService({
+          ...spec,
+          task: { ...spec.task, networks: [{ target: network.id }] },
+          endpoint: { mode },
+        });
+      const command = shell(
+        `mkdir /www; hostname > /www/index.html; httpd -p 80 -h /www; ${FOREVER}`,
       );
-      assert.match(page, /^[0-9a-f]+$/);
-    }
-    await Promise.all([web, front].map((service) => lab.swarm.remove(service)));
-    await lab.swarm.control.RemoveNetwork({ networkId: network.id });
-  });
+      const web = await connected(onEngine(serviceSpec('web', { command }, 2)), DNSRR);
+      const front = await connected(onEngine(serviceSpec('front')), VIP);
+      const [asking] = await lab.swarm.running(front, 1, 30_000);
+      assert.ok(asking !== undefined);
+      const ask = (...question: readonly string[]): Promise<string> =>
+        stock.engine.inside(containerOf(asking), ...question);
+      const given = (await lab.swarm.running(web, 2, 30_000)).map(overlayAddress);
+      assert.match(
+        await ask('ip', '-o', '-4', 'addr'),
+        new RegExp(`inet ${overlayAddress(asking)}/24`),
+      );
+      const virtual = asking.endpoint?.virtualIps[0]?.addr.split('/')[0] ?? 'none';
+      for (const [name, addresses] of [
+        ['web', given],
+        ['tasks.web', given],
+        ['front', [virtual]],
+        ['tasks.front', [overlayAddress(asking)]],
+      ] as const) {
+        await until(`${name} is found at ${addresses.join(' and ')}`, 10_000, async () => {
+          const words = (await ask('nslookup', name)).split(/\s+/);
+          return addresses.every((address) => words.includes(address));
+        });
+      }
+      for (const address of given) {
+        const page = await until('the task answers', 10_000, () =>
+          ask('wget', '-qO-', `http://${address}/`),
+        );
+        assert.match(page, /^[0-9a-f]+$/);
+      }
+      await Promise.all([web, front].map((service) => lab.swarm.remove(service)));
+      await lab.swarm.control.RemoveNetwork({ networkId: network.id });
+    },
+  );
 
-  test('comes back to a manager that was killed, with its tasks untouched', async () => {
+  longTest('comes back to a manager that was killed, with its tasks untouched', async () => {
     const service = await lab.swarm.createService(serviceSpec('lasting', {}, 4));
     const tasks = await lab.swarm.running(service, 4);
     const here = await containers();
@@ -570,7 +574,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.swarm.remove(service);
   });
 
-  test('renews its certificate when told to, and reconnects with the new one', async () => {
+  longTest('renews its certificate when told to, and reconnects with the new one', async () => {
     const certificate = (): X509Certificate =>
       new X509Certificate(
         readFileSync(join(lab.folder('engine'), 'data/swarm/certificates/swarm-node.crt')),
@@ -607,7 +611,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await lab.swarm.remove(service);
   });
 
-  test('a node that left is DOWN, its tasks are replaced, and it may join anew', async () => {
+  longTest('a node that left is DOWN, its tasks are replaced, and it may join anew', async () => {
     const service = await lab.swarm.createService(serviceSpec('left', {}, 2));
     assert.equal(tasksOn(await lab.swarm.running(service, 2), engineNode).length, 1);
     await stock.engine.docker('swarm', 'leave');
@@ -631,7 +635,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     rejoined = nodeId;
   });
 
-  test('a node that is removed is turned away', async () => {
+  longTest('a node that is removed is turned away', async () => {
     await assert.rejects(lab.swarm.control.RemoveNode({ nodeId: rejoined }), {
       code: Code.FAILED_PRECONDITION,
     });
@@ -641,7 +645,7 @@ describe('a stock Docker Engine in a Skein cluster', { skip: why ?? false }, () 
     await assert.rejects(lab.swarm.node(rejoined), { code: Code.NOT_FOUND });
   });
 
-  test('a wrong token and a wrong digest are told to whoever joins', async () => {
+  longTest('a wrong token and a wrong digest are told to whoever joins', async () => {
     for (const { answer, expected } of await refusals) {
       assert.notEqual(answer.code, 0);
       assert.match(answer.stderr, expected);

@@ -16,6 +16,7 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
+import { longTest } from '../support/long.ts';
 import { run, tryRun } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { containerOf } from '../support/swarm.ts';
@@ -209,7 +210,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     assert.match(syn, /mss 1310,/);
   });
 
-  test('[DOC101] [AL5] a network that its host routes elsewhere is a problem', async () => {
+  longTest('[DOC101] [AL5] a network that its host routes elsewhere is a problem', async () => {
     const ip = (line: string): string => run('ip', '-n', one.namespace.name, ...line.split(' '));
     const reports = async (): Promise<number> =>
       misroutedOn(await lab.swarm.node(one.task.nodeId)).length;
@@ -235,7 +236,7 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     );
   });
 
-  test('doctor names the ports that a firewall blocks', async () => {
+  longTest('doctor names the ports that a firewall blocks', async () => {
     const nft = (commands: string): string =>
       run('nsenter', ...two.namespace.prefix.slice(1), 'nft', commands);
     await until('doctor finds all ports open', TIMEOUT_MS, async () =>
@@ -249,22 +250,25 @@ describe('an encrypted network of two hosts', { skip: whyNoEngine() ?? false }, 
     assert.match(blocked, new RegExp(`unreachable: .*UDP 7948 on ${two.namespace.address}`));
   });
 
-  test('[WG3] traffic continues without the worker, which restores what a host restart loses', async () => {
-    const key = await wg(two, 'public-key');
-    await two.worker.kill();
-    await reaches(one, two, 'secret');
-    run('ip', 'netns', 'del', two.namespace.wireGuard.namespace);
-    await until(
-      'the encrypted network is cut',
-      TIMEOUT_MS,
-      async () => !(await pings(two, one, 'secret')),
-    );
-    two.worker.start();
-    await reaches(two, one, 'secret');
-    assert.equal(await wg(two, 'public-key'), key);
-    const [task] = await lab.swarm.running(two.service, 1, TIMEOUT_MS);
-    assert.equal(task?.id, two.task.id);
-  });
+  longTest(
+    '[WG3] traffic continues without the worker, which restores what a host restart loses',
+    async () => {
+      const key = await wg(two, 'public-key');
+      await two.worker.kill();
+      await reaches(one, two, 'secret');
+      run('ip', 'netns', 'del', two.namespace.wireGuard.namespace);
+      await until(
+        'the encrypted network is cut',
+        TIMEOUT_MS,
+        async () => !(await pings(two, one, 'secret')),
+      );
+      two.worker.start();
+      await reaches(two, one, 'secret');
+      assert.equal(await wg(two, 'public-key'), key);
+      const [task] = await lab.swarm.running(two.service, 1, TIMEOUT_MS);
+      assert.equal(task?.id, two.task.id);
+    },
+  );
 
   test('[WG2] keys are renewed with the certificates', async () => {
     const old = await Promise.all([one, two].map(describedKey));

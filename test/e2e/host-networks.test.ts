@@ -1,12 +1,8 @@
-/**
- * The three commands, and then traffic between services, on the networks that rented servers have.
- * Only the first lab runs in CI. The long stage runs all of them, each with its further steps.
- */
+/** The three commands, and then traffic between services, on the networks that rented servers have. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { findDockerd } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { whyNoCli } from '../docker-clients/clients.ts';
-import { RUNS_LONG } from '../support/long.ts';
 import { cable, type RentedHosts, rentHosts } from '../support/rented-hosts.ts';
 import { UFW_DIRECTORY, whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
@@ -188,7 +184,7 @@ async function checkTraffic({ laptop, onBoth }: RentedHosts, mtu: number): Promi
 
 const ofBoth = (text: string) => ['1', '2'].map((n) => text.replaceAll('N', n));
 
-for (const lab of RUNS_LONG ? LABS : LABS.slice(0, 1)) {
+for (const lab of LABS) {
   test(lab.name, { skip, timeout: 900_000 }, async (t) => {
     using undo = new Undo();
     const hosts = await rentHosts(undo, lab.prefix ?? '198.18');
@@ -214,7 +210,7 @@ for (const lab of RUNS_LONG ? LABS : LABS.slice(0, 1)) {
       ofBoth(['198.18.N.10', lab.publicIpv6 ?? []].flat().join(', ')),
     );
     assert.doesNotMatch((await onBoth('nft list tables')).join(''), /skein_probe/);
-    if (!RUNS_LONG || lab.further === undefined) return;
+    if (lab.further === undefined) return;
 
     const containers = await onBoth('docker ps -q');
     await lab.further(hosts);

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Cluster } from '../support/cluster.ts';
+import { longTest } from '../support/long.ts';
 import { finish, idsOf, restartAfter, settled, sleeper } from '../support/sleepers.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -64,7 +65,7 @@ test('a killed worker loses its tasks to others, and ends them when it is back',
   await finish(cluster, serviceId);
 });
 
-test('a worker that is back in time goes on with its tasks', async () => {
+longTest('a worker that is back in time goes on with its tasks', async () => {
   using undo = new Undo();
   const cluster = await Cluster.start({ undo, heartbeatPeriodMs: 10_000 });
   const worker = await cluster.addWorker('one', 'process');
@@ -81,23 +82,26 @@ test('a worker that is back in time goes on with its tasks', async () => {
   await finish(cluster, serviceId);
 });
 
-test('[LIVE1] a worker that gets SIGTERM keeps its tasks for longer than one that is killed', async () => {
-  using undo = new Undo();
-  const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 2000 });
-  const restarted = await cluster.addWorker('restarted', 'process');
-  const serviceId = await sleeper(cluster, 4);
-  const before = await settled(cluster, serviceId, 4);
-  const killed = await cluster.addWorker('killed', 'process');
-  await restarted.stop();
-  await killed.kill();
-  await cluster.nodeIs('killed', NodeStatusState.DOWN);
-  const { status } = await cluster.nodeIs('restarted', NodeStatusState.DISCONNECTED);
-  assert.match(status.message, /^restarting/);
-  for (const worker of [restarted, killed]) worker.start();
-  for (const name of ['restarted', 'killed']) await cluster.nodeIs(name, READY);
-  assert.deepEqual(await settled(cluster, serviceId, 4), before);
-  await finish(cluster, serviceId);
-});
+longTest(
+  '[LIVE1] a worker that gets SIGTERM keeps its tasks for longer than one that is killed',
+  async () => {
+    using undo = new Undo();
+    const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 2000 });
+    const restarted = await cluster.addWorker('restarted', 'process');
+    const serviceId = await sleeper(cluster, 4);
+    const before = await settled(cluster, serviceId, 4);
+    const killed = await cluster.addWorker('killed', 'process');
+    await restarted.stop();
+    await killed.kill();
+    await cluster.nodeIs('killed', NodeStatusState.DOWN);
+    const { status } = await cluster.nodeIs('restarted', NodeStatusState.DISCONNECTED);
+    assert.match(status.message, /^restarting/);
+    for (const worker of [restarted, killed]) worker.start();
+    for (const name of ['restarted', 'killed']) await cluster.nodeIs(name, READY);
+    assert.deepEqual(await settled(cluster, serviceId, 4), before);
+    await finish(cluster, serviceId);
+  },
+);
 
 test('workers keep their tasks while the manager is gone, and it goes on where it was', async () => {
   using undo = new Undo();
@@ -139,7 +143,7 @@ test('workers keep their tasks while the manager is gone, and it goes on where i
   await finish(cluster, serviceId);
 });
 
-test('hundreds of tasks of a killed worker are spread over the others', async () => {
+longTest('hundreds of tasks of a killed worker are spread over the others', async () => {
   using undo = new Undo();
   const cluster = await Cluster.start({ undo });
   const names = ['one', 'two', 'three'];

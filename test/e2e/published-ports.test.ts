@@ -9,6 +9,7 @@ import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { TaskState, UpdateConfigUpdateOrder as Order } from '../../src/shared/wire/gen/types.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { Cluster, freePort, TIMEOUT_MS } from '../support/cluster.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { isAlive } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -66,7 +67,7 @@ describe('published ports', () => {
     });
   }
 
-  for (const replicas of [1, 4]) {
+  for (const replicas of RUNS_LONG ? [1, 4] : [1]) {
     for (const [word, order] of [
       ['stop-first', Order.STOP_FIRST],
       ['start-first', Order.START_FIRST],

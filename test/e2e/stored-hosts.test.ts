@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { missingCommands, run } from '../support/run.ts';
 import {
   HOME,
@@ -43,7 +44,9 @@ test('some fixture has an object of each kind that the source stores', () => {
   );
 });
 
-for (const name of names) {
+const oldestFirst = names.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
+
+for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
   test(`${name}: everything is still there, and can be used`, { skip }, async () => {
     const folder = join(FIXTURES, name);
     const recorded: Recorded = JSON.parse(

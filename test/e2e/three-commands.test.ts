@@ -16,6 +16,7 @@ import {
 import { VERSIONS } from '../support/https-client.ts';
 import { imagesDirectory } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { pebbleMissing, startPebble } from '../support/pebble.ts';
 import { run } from '../support/run.ts';
 import type { Order } from '../support/shop/customers.ts';
@@ -203,61 +204,63 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     assert.equal(pebble.issued(), 1);
   });
 
-  await t.test(
-    'a deploy with one changed file sends only its layer, and loses no request',
-    async () => {
-      const before = await blobCount(one);
-      await laptop.sh(`sed -i 's/{ visits: /{ release: 2, visits: /' shop/app/server.ts`);
-      for (const customer of all) customer.start();
-      const output = await skein(...DEPLOY);
-      const placed = all.map(({ orders }) => orders.length);
-      await until('each customer orders from the new release', WAIT_MS, () =>
-        all.every(
-          ({ orders, failures }, at) => orders.length + failures.length > (placed[at] ?? 0) + 5,
-        ),
-      );
-      await Promise.all(all.map((customer) => customer.stop()));
+  if (RUNS_LONG) {
+    await t.test(
+      'a deploy with one changed file sends only its layer, and loses no request',
+      async () => {
+        const before = await blobCount(one);
+        await laptop.sh(`sed -i 's/{ visits: /{ release: 2, visits: /' shop/app/server.ts`);
+        for (const customer of all) customer.start();
+        const output = await skein(...DEPLOY);
+        const placed = all.map(({ orders }) => orders.length);
+        await until('each customer orders from the new release', WAIT_MS, () =>
+          all.every(
+            ({ orders, failures }, at) => orders.length + failures.length > (placed[at] ?? 0) + 5,
+          ),
+        );
+        await Promise.all(all.map((customer) => customer.stop()));
 
-      assert.equal(output.match(/sending layer/g)?.length, 1, output);
-      assert.match(output, /: sent 1 of \d+ layers \([\d.]+K?i?B\)/);
-      assert.equal(
-        await blobCount(one),
-        before + 2,
-        'the manager stores one more layer and one more config',
-      );
-      assert.deepEqual(
-        (await homes()).map(({ release }) => release),
-        [2, 2, 2, 2],
-      );
-      assert.deepEqual(
-        all.flatMap(({ failures }) => failures),
-        [],
-      );
-      const stored = (await all[0]?.request<Order[]>('/orders')) ?? [];
-      assert.deepEqual(
-        stored.map(({ item }) => item).toSorted(),
-        all.flatMap(({ orders }) => orders).toSorted(),
-      );
-      t.diagnostic(
-        `orders during the update: ${all.map(({ name, orders }) => `${orders.length} by ${name}`).join(', ')}`,
-      );
-    },
-  );
-
-  await t.test('the images of both releases are kept for a rollback', async () => {
-    assert.match(await skein('image', 'prune', '--all'), /Removed 0 images/);
-    const lines = (await skein('image', 'ls', '--format=json', '--filter=name=shop/web'))
-      .trim()
-      .split('\n');
-    const images = lines.map((line): ImageRow => JSON.parse(line));
-    assert.deepEqual(
-      images.map(({ usedBy }) => usedBy.includes('shop_web')),
-      [true, true],
+        assert.equal(output.match(/sending layer/g)?.length, 1, output);
+        assert.match(output, /: sent 1 of \d+ layers \([\d.]+K?i?B\)/);
+        assert.equal(
+          await blobCount(one),
+          before + 2,
+          'the manager stores one more layer and one more config',
+        );
+        assert.deepEqual(
+          (await homes()).map(({ release }) => release),
+          [2, 2, 2, 2],
+        );
+        assert.deepEqual(
+          all.flatMap(({ failures }) => failures),
+          [],
+        );
+        const stored = (await all[0]?.request<Order[]>('/orders')) ?? [];
+        assert.deepEqual(
+          stored.map(({ item }) => item).toSorted(),
+          all.flatMap(({ orders }) => orders).toSorted(),
+        );
+        t.diagnostic(
+          `orders during the update: ${all.map(({ name, orders }) => `${orders.length} by ${name}`).join(', ')}`,
+        );
+      },
     );
-    const { code, stderr } = await trySkein('image', 'rm', `shop/web@${images[1]?.digest}`);
-    assert.equal(code, 1, stderr);
-    assert.match(stderr, /shop_web/);
-  });
+
+    await t.test('the images of both releases are kept for a rollback', async () => {
+      assert.match(await skein('image', 'prune', '--all'), /Removed 0 images/);
+      const lines = (await skein('image', 'ls', '--format=json', '--filter=name=shop/web'))
+        .trim()
+        .split('\n');
+      const images = lines.map((line): ImageRow => JSON.parse(line));
+      assert.deepEqual(
+        images.map(({ usedBy }) => usedBy.includes('shop_web')),
+        [true, true],
+      );
+      const { code, stderr } = await trySkein('image', 'rm', `shop/web@${images[1]?.digest}`);
+      assert.equal(code, 1, stderr);
+      assert.match(stderr, /shop_web/);
+    });
+  }
 
   await t.test(
     '[REM6] [REM7] files of the laptop are sent, and a directory keeps its data',
@@ -284,16 +287,18 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
   });
   await checkPrivacy(t, { laptop, one, two, skein });
 
-  await t.test('skein up builds on its own engine, and sends nothing', async () => {
-    await laptop.write('local/compose.yaml', LOCAL_STACK);
-    await skein('up', '--context=default', '--detach', '--timeout=5m', 'local/compose.yaml');
-    assert.match(await laptop.sh('docker ps --format "{{.Image}}"'), /^local-hello:build-\w+\n$/);
-    assert.equal(
-      await laptop.sh('docker exec "$(docker ps -q)" node -p process.env.WORD'),
-      'built\n',
-    );
-    assert.equal(await laptop.sh('find -L local/.skein -path "*/images/*" -type f'), '');
-  });
+  if (RUNS_LONG) {
+    await t.test('skein up builds on its own engine, and sends nothing', async () => {
+      await laptop.write('local/compose.yaml', LOCAL_STACK);
+      await skein('up', '--context=default', '--detach', '--timeout=5m', 'local/compose.yaml');
+      assert.match(await laptop.sh('docker ps --format "{{.Image}}"'), /^local-hello:build-\w+\n$/);
+      assert.equal(
+        await laptop.sh('docker exec "$(docker ps -q)" node -p process.env.WORD'),
+        'built\n',
+      );
+      assert.equal(await laptop.sh('find -L local/.skein -path "*/images/*" -type f'), '');
+    });
+  }
 
   const needsBuildx = { skip: !existsSync(BUILDX_DIRECTORY) && 'needs docker-buildx' };
   await t.test(

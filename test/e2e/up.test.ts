@@ -11,6 +11,7 @@ import { readRecord } from '../../src/main/cli/up/state.ts';
 import { freePort } from '../support/cluster.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { expire, rootOf } from '../support/expired.ts';
+import { longTest } from '../support/long.ts';
 import { Nodes } from '../support/nodes.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { processesOf } from '../support/processes.ts';
@@ -114,7 +115,7 @@ describe('skein up', { timeout: 600_000 }, () => {
       .toSorted();
   }
 
-  test('detached: up, up again, changed, down, up again, purged', async () => {
+  longTest('detached: up, up again, changed, down, up again, purged', async () => {
     const up = ['up', file, '--detach', '--executor', 'process', '--timeout', '60s'];
     const first = await run(up);
     assert.match(first.stderr, /task executor: process \(set by --executor\)/);
@@ -150,35 +151,38 @@ describe('skein up', { timeout: 600_000 }, () => {
     assert.match((await run(['down', file], true)).stderr, /no cluster was started from/);
   });
 
-  test('of a Compose file that comes up which can run, and each other service says what it needs', async () => {
-    const web = 'restart: always, image: busybox, command: sleep 1000';
-    const up = ['up', '--detach', '--executor', 'process', file];
-    await writeFile(file, `name: e2e\nservices:\n  web: { ${web} }\n`);
-    assert.match((await run(up)).stderr, /they reach each other at 127\.0\.0\.1/);
-    assert.match((await run(up)).stderr, /^nothing to change/m);
-    const others = `
+  longTest(
+    'of a Compose file that comes up which can run, and each other service says what it needs',
+    async () => {
+      const web = 'restart: always, image: busybox, command: sleep 1000';
+      const up = ['up', '--detach', '--executor', 'process', file];
+      await writeFile(file, `name: e2e\nservices:\n  web: { ${web} }\n`);
+      assert.match((await run(up)).stderr, /they reach each other at 127\.0\.0\.1/);
+      assert.match((await run(up)).stderr, /^nothing to change/m);
+      const others = `
   db: { ${web}, volumes: [data:/data] }
   cache: { image: redis }
   api: { ${web}, depends_on: [db] }
 volumes: { data: }
 `;
-    await writeFile(file, `name: e2e\nservices:\n  web: { ${web} }${others}`);
-    const { code, stdout, stderr } = await run(up, true);
-    assert.equal(code, 1);
-    assert.match(stdout, /e2e_web +replicated +1\/1/);
-    assert.match(
-      stderr,
-      /some services are not running:\nservice e2e_db needs a Docker Engine for its volumes\nservice e2e_cache needs a Docker Engine for its image redis:latest, .*\nservice e2e_api needs e2e_db, which it depends on\n/,
-    );
-    await run(['down', file, '--purge']);
-    await writeFile(file, `name: e2e\nservices:${others}`);
-    assert.match(
-      (await run(up, true)).stderr,
-      /none of the file's services can run on this host\nservice e2e_db/,
-    );
-  });
+      await writeFile(file, `name: e2e\nservices:\n  web: { ${web} }${others}`);
+      const { code, stdout, stderr } = await run(up, true);
+      assert.equal(code, 1);
+      assert.match(stdout, /e2e_web +replicated +1\/1/);
+      assert.match(
+        stderr,
+        /some services are not running:\nservice e2e_db needs a Docker Engine for its volumes\nservice e2e_cache needs a Docker Engine for its image redis:latest, .*\nservice e2e_api needs e2e_db, which it depends on\n/,
+      );
+      await run(['down', file, '--purge']);
+      await writeFile(file, `name: e2e\nservices:${others}`);
+      assert.match(
+        (await run(up, true)).stderr,
+        /none of the file's services can run on this host\nservice e2e_db/,
+      );
+    },
+  );
 
-  test('down says that a killed worker may have left tasks, and how they end', async (t) => {
+  longTest('down says that a killed worker may have left tasks, and how they end', async (t) => {
     const up = ['up', file, '--detach', '--executor', 'process'];
     const mark = `SKEIN_TEST_DOWN=${process.pid}`;
     t.after(() => killMarked(mark));
@@ -195,7 +199,7 @@ volumes: { data: }
     await until('no task is left', 10_000, () => programsWith(mark).size === 0);
   });
 
-  test('two files of one folder do not remove the services of each other', async () => {
+  longTest('two files of one folder do not remove the services of each other', async () => {
     const up = ['--detach', '--executor', 'simulated'];
     await run(['up', file, ...up]);
     const other = join(directory, 'other.yaml');
@@ -209,25 +213,28 @@ volumes: { data: }
     file = other;
   });
 
-  test('after a sleep so long that every certificate has expired, all nodes come back', async () => {
-    const up = ['up', file, '--detach', '--executor', 'simulated', '--timeout', '60s'];
-    await run(up);
-    const nodes = async (): Promise<readonly string[]> => {
-      const { stdout } = await run(['node', 'ls', '-q', '--socket', await socket()]);
-      return stdout.trim().split('\n').toSorted();
-    };
-    const before = await nodes();
-    assert.equal(before.length, 3);
-    await run(['down', file]);
-    const state = join(directory, '.skein', 'e2e');
-    const here = new Nodes(state);
-    const root = rootOf(await here.start('manager'));
-    await here.stop('manager');
-    for (const name of ['manager', 'worker-1', 'worker-2']) await expire(join(state, name), root);
-    const { stdout } = await run(up);
-    assert.match(stdout, /web +replicated +3\/3/);
-    assert.deepEqual(await nodes(), before);
-  });
+  longTest(
+    'after a sleep so long that every certificate has expired, all nodes come back',
+    async () => {
+      const up = ['up', file, '--detach', '--executor', 'simulated', '--timeout', '60s'];
+      await run(up);
+      const nodes = async (): Promise<readonly string[]> => {
+        const { stdout } = await run(['node', 'ls', '-q', '--socket', await socket()]);
+        return stdout.trim().split('\n').toSorted();
+      };
+      const before = await nodes();
+      assert.equal(before.length, 3);
+      await run(['down', file]);
+      const state = join(directory, '.skein', 'e2e');
+      const here = new Nodes(state);
+      const root = rootOf(await here.start('manager'));
+      await here.stop('manager');
+      for (const name of ['manager', 'worker-1', 'worker-2']) await expire(join(state, name), root);
+      const { stdout } = await run(up);
+      assert.match(stdout, /web +replicated +3\/3/);
+      assert.deepEqual(await nodes(), before);
+    },
+  );
 
   test('in the foreground: it says what to type next, and Ctrl-C stops everything', async () => {
     const child = start(['up', file, '--executor', 'process']);
@@ -249,47 +256,53 @@ volumes: { data: }
     assert.deepEqual(processesOf(directory), []);
   });
 
-  test('the example shows which task answers; a port that cannot be had is an error with its reason', async () => {
-    const hello = join(import.meta.dirname, '..', '..', 'examples', 'hello.yaml');
-    const state = ['--state-dir', join(directory, 'state')];
-    const up = ['up', hello, '--detach', '--executor', 'process', ...state];
-    const { stdout } = await run(up);
-    const url = `http://localhost:${port}`;
-    assert.ok(stdout.endsWith(`\n    hello_web  ${url}\n`), stdout);
-    await everyTaskAnswers(async () =>
-      (await fetch(url, { headers: { connection: 'close' } })).text(),
-    );
-    const taken = createServer();
-    taken.listen(0, '127.0.0.1');
-    await once(taken, 'listening');
-    const address = taken.address();
-    port = typeof address === 'object' && address !== null ? address.port : 0;
-    const refused = await run(up, true);
-    assert.equal(refused.code, 1);
-    assert.match(
-      refused.stderr,
-      new RegExp(`port ${port} of service hello_web: in use on this host`),
-    );
-    taken.close();
-    await run(['down', hello, ...state, '--purge']);
-  });
+  longTest(
+    'the example shows which task answers; a port that cannot be had is an error with its reason',
+    async () => {
+      const hello = join(import.meta.dirname, '..', '..', 'examples', 'hello.yaml');
+      const state = ['--state-dir', join(directory, 'state')];
+      const up = ['up', hello, '--detach', '--executor', 'process', ...state];
+      const { stdout } = await run(up);
+      const url = `http://localhost:${port}`;
+      assert.ok(stdout.endsWith(`\n    hello_web  ${url}\n`), stdout);
+      await everyTaskAnswers(async () =>
+        (await fetch(url, { headers: { connection: 'close' } })).text(),
+      );
+      const taken = createServer();
+      taken.listen(0, '127.0.0.1');
+      await once(taken, 'listening');
+      const address = taken.address();
+      port = typeof address === 'object' && address !== null ? address.port : 0;
+      const refused = await run(up, true);
+      assert.equal(refused.code, 1);
+      assert.match(
+        refused.stderr,
+        new RegExp(`port ${port} of service hello_web: in use on this host`),
+      );
+      taken.close();
+      await run(['down', hello, ...state, '--purge']);
+    },
+  );
 
-  test('what cannot run ends in an error that says why, and leaves nothing running', async () => {
-    await writeFile(
-      file,
-      'name: e2e\nservices: { bad: { image: x, command: [/no/such/program], restart: { condition: any, delay: 0s } } }\n',
-    );
-    const { code, stderr } = await run(
-      ['up', file, '--executor', 'process', '--timeout', '60s'],
-      true,
-    );
-    assert.equal(code, 1, stderr);
-    assert.match(
-      stderr,
-      /Error: service bad keeps failing, 0 of 1 tasks are ready: bad\.1: .*no\/such\/program/,
-    );
-    assert.deepEqual(processesOf(directory), []);
-  });
+  longTest(
+    'what cannot run ends in an error that says why, and leaves nothing running',
+    async () => {
+      await writeFile(
+        file,
+        'name: e2e\nservices: { bad: { image: x, command: [/no/such/program], restart: { condition: any, delay: 0s } } }\n',
+      );
+      const { code, stderr } = await run(
+        ['up', file, '--executor', 'process', '--timeout', '60s'],
+        true,
+      );
+      assert.equal(code, 1, stderr);
+      assert.match(
+        stderr,
+        /Error: service bad keeps failing, 0 of 1 tasks are ready: bad\.1: .*no\/such\/program/,
+      );
+      assert.deepEqual(processesOf(directory), []);
+    },
+  );
 
   test('a file that is not right starts nothing', async () => {
     await writeFile(file, 'name: e2e\nservices:\n  web: { imag: x }\n');

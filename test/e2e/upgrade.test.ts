@@ -6,8 +6,9 @@ import { test, type TestContext } from 'node:test';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
-import { oldVersion } from '../support/old-version.ts';
+import { LAST_RELEASE, oldVersion } from '../support/old-version.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { filesContaining } from '../support/files-containing.ts';
@@ -15,7 +16,7 @@ import { skeinCommand } from '../support/skein-command.ts';
 import { Undo } from '../support/undo.ts';
 
 /** The oldest version whose state opens here. Its workers kept their tasks readable. */
-const VERSION = '7f7a76c1ecdd1ca21aed1ea50e3fc651ec91733f';
+const OLDEST = '7f7a76c1ecdd1ca21aed1ea50e3fc651ec91733f';
 const CALL = { timeoutMs: 10_000 } as const;
 const DATA = Buffer.from('kept through every version');
 
@@ -105,7 +106,10 @@ async function upgrade(managers: Managers, old: ManagerProcess): Promise<Manager
   return upgraded;
 }
 
-async function upgradesFrom(entry: string, undo: Undo, t: TestContext): Promise<void> {
+async function upgradesFrom(version: string, t: TestContext): Promise<void> {
+  using undo = new Undo();
+  const entry = oldVersion(version, undo);
+  if (entry === undefined) return t.skip('the history of this checkout does not reach so far');
   const managers = new Managers(undo, { entry });
   await managers.start(3);
   const mark = `SKEIN_TEST_UPGRADE=${process.pid}`;
@@ -119,7 +123,8 @@ async function upgradesFrom(entry: string, undo: Undo, t: TestContext): Promise<
   const before = await contentsOf(first);
   const programs = programsWith(mark);
   assert.equal(programs.size, 3);
-  assert.notDeepEqual(filesContaining(worker.stateDir, mark), [], 'it was readable before');
+  if (version === OLDEST)
+    assert.notDeepEqual(filesContaining(worker.stateDir, mark), [], 'it was readable before');
   const backup = join(first.place.directory, 'backup');
   run(process.execPath, entry, 'cluster', 'backup', backup, '--socket', first.socketPath);
 
@@ -166,9 +171,7 @@ async function upgradesFrom(entry: string, undo: Undo, t: TestContext): Promise<
   });
 }
 
-test(`managers and a worker of ${VERSION} are replaced one by one, and nothing is lost`, async (t) => {
-  using undo = new Undo();
-  const entry = oldVersion(VERSION, undo);
-  if (entry === undefined) return t.skip('the history of this checkout does not reach so far');
-  await upgradesFrom(entry, undo, t);
-});
+for (const version of RUNS_LONG ? [LAST_RELEASE, OLDEST] : [LAST_RELEASE]) {
+  test(`managers and a worker of ${version} are replaced one by one, and nothing is lost`, (t) =>
+    upgradesFrom(version, t));
+}

@@ -8,6 +8,7 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
+import { longTest } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -177,7 +178,7 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     assert.deepEqual(await resolve('client'), await addressesOf(client));
   });
 
-  test('the rules come back after a firewall reload has deleted them', async () => {
+  longTest('the rules come back after a firewall reload has deleted them', async () => {
     const [table = assert.fail('there is no table')] = tables(a);
     inNamespace(a, 'nft', 'delete', 'table', 'ip', table);
     await until('the table is back', TIMEOUT_MS, async () => tables(a).length === 1);
@@ -187,7 +188,7 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
   const resolvesWeb = (): Promise<boolean> =>
     until('the name resolves', TIMEOUT_MS, async () => (await resolve('web'))[0] === virtualIp);
 
-  test('[NAM10] names resolve while the worker hangs', async () => {
+  longTest('[NAM10] names resolve while the worker hangs', async () => {
     a.worker.freeze();
     await resolvesWeb().finally(() => a.worker.thaw());
     await onlyShellWaits(a);
@@ -212,21 +213,24 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     await until('the table is back', TIMEOUT_MS, async () => tables(a).length === 1);
   });
 
-  test('[NAM10] [NAM11] the virtual IP and its name work while the worker is dead, and after it starts without a manager', async () => {
-    await lab.endManager('SIGTERM');
-    await a.worker.stop();
-    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
-    await resolvesWeb();
-    a.worker.start();
-    await onlyShellWaits(a);
-    await until('the worker answers DNS', TIMEOUT_MS, async () => {
-      return (await resolve('web'))[0] === virtualIp;
-    });
-    assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
-    await lab.startManager();
-  });
+  longTest(
+    '[NAM10] [NAM11] the virtual IP and its name work while the worker is dead, and after it starts without a manager',
+    async () => {
+      await lab.endManager('SIGTERM');
+      await a.worker.stop();
+      assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+      await resolvesWeb();
+      a.worker.start();
+      await onlyShellWaits(a);
+      await until('the worker answers DNS', TIMEOUT_MS, async () => {
+        return (await resolve('web'))[0] === virtualIp;
+      });
+      assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
+      await lab.startManager();
+    },
+  );
 
-  test('[VIP9] a connection to a host that has died is reset', async () => {
+  longTest('[VIP9] a connection to a host that has died is reset', async () => {
     const inClient = (...command: string[]) => a.engine.inside(containers.client, ...command);
     const prints = (text: string) =>
       until(text, TIMEOUT_MS, async () => (await inClient('cat', '/out')).includes(text));
@@ -237,26 +241,31 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     await reachesBoth(containers.client, 'tcp');
   });
 
-  test('a UDP flow moves when its task stops, and the host without tasks removes its rules', async () => {
-    // The restarted worker rewrites its table when it reconnects, which restarts the round robin.
-    let nextPort = 5001;
-    const ports = await until('one new flow reaches each host', TIMEOUT_MS, async () => {
-      const pair = [nextPort++, nextPort++];
-      return (await ask(containers.client, 'udp', ...pair)).toSorted().join(' ') === 'a b' && pair;
-    });
-    const update = ['service', 'update', '--detach', '--constraint-add=node.hostname==a', 'web'];
-    assert.equal((await lab.skein(...update)).code, 0);
-    await until('host b has no rules', TIMEOUT_MS, async () => tables(b).length === 0);
-    assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
-    assert.equal(inNamespace(b, 'ip', 'xfrm', 'policy').trim(), '');
-    await until('host b has no standby', TIMEOUT_MS, async () => standbys(b).length === 0);
-    await until('both flows reach host a', TIMEOUT_MS, async () => {
-      // Each attempt refreshes the conntrack entries, so they never expire by themselves.
-      return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';
-    });
-  });
+  longTest(
+    'a UDP flow moves when its task stops, and the host without tasks removes its rules',
+    async () => {
+      // The restarted worker rewrites its table when it reconnects, which restarts the round robin.
+      let nextPort = 5001;
+      const ports = await until('one new flow reaches each host', TIMEOUT_MS, async () => {
+        const pair = [nextPort++, nextPort++];
+        return (
+          (await ask(containers.client, 'udp', ...pair)).toSorted().join(' ') === 'a b' && pair
+        );
+      });
+      const update = ['service', 'update', '--detach', '--constraint-add=node.hostname==a', 'web'];
+      assert.equal((await lab.skein(...update)).code, 0);
+      await until('host b has no rules', TIMEOUT_MS, async () => tables(b).length === 0);
+      assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
+      assert.equal(inNamespace(b, 'ip', 'xfrm', 'policy').trim(), '');
+      await until('host b has no standby', TIMEOUT_MS, async () => standbys(b).length === 0);
+      await until('both flows reach host a', TIMEOUT_MS, async () => {
+        // Each attempt refreshes the conntrack entries, so they never expire by themselves.
+        return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';
+      });
+    },
+  );
 
-  test("[DOC90] Docker's lost firewall rules are a problem until it restarts", async () => {
+  longTest("[DOC90] Docker's lost firewall rules are a problem until it restarts", async () => {
     const isListed = async (): Promise<boolean> =>
       (await lab.skein('problems')).stdout.includes('restart Docker on a');
     assert.equal(await isListed(), false);

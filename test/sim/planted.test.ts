@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { type TestContext, test } from 'node:test';
+import { longTest } from '../support/long.ts';
 import { FAILOVER_BUGS } from './failover/planted.ts';
 import { JOB_BUGS } from './leader/jobs/planted.ts';
 import { OUTAGE_BUGS } from './leader/outage-bugs.ts';
@@ -59,49 +60,66 @@ async function find(t: TestContext, mode: Mode, name: string, { seed }: Bug): Pr
 }
 
 for (const [name, bug] of Object.entries(BUGS)) {
-  test(`a planted bug is found by what becomes of it: ${bug.what}`, (t) =>
-    find(t, '--only-outcomes', name, bug));
+  longTest(`a planted bug is found by what becomes of it: ${bug.what}`, (t) =>
+    find(t, '--only-outcomes', name, bug),
+  );
 }
 
 for (const [name, bug] of Object.entries(LEADER_BUGS)) {
-  test(`a bug planted in the leader is found: ${bug.what}`, (t) => find(t, '--leader', name, bug));
+  longTest(`a bug planted in the leader is found: ${bug.what}`, (t) =>
+    find(t, '--leader', name, bug),
+  );
 }
 
 for (const [name, bug] of Object.entries(OUTAGE_BUGS)) {
-  test(`a bug planted in outages is found: ${bug.what}`, (t) => find(t, '--outages', name, bug));
+  longTest(`a bug planted in outages is found: ${bug.what}`, (t) =>
+    find(t, '--outages', name, bug),
+  );
 }
 
 for (const [name, bug] of Object.entries(REBALANCING_BUGS)) {
-  test(`a bug planted in rebalancing is found: ${bug.what}`, (t) =>
-    find(t, '--rebalancing', name, bug));
+  longTest(`a bug planted in rebalancing is found: ${bug.what}`, (t) =>
+    find(t, '--rebalancing', name, bug),
+  );
 }
 
 for (const [name, bug] of Object.entries(JOB_BUGS)) {
-  test(`a bug planted in a job is found: ${bug.what}`, (t) => find(t, '--jobs', name, bug));
+  longTest(`a bug planted in a job is found: ${bug.what}`, (t) => find(t, '--jobs', name, bug));
 }
 
 for (const [name, bug] of Object.entries(VOLUME_BUGS)) {
-  test(`a bug planted in volumes is found: ${bug.what}`, (t) => find(t, '--volumes', name, bug));
+  longTest(`a bug planted in volumes is found: ${bug.what}`, (t) =>
+    find(t, '--volumes', name, bug),
+  );
 }
 
 for (const [name, bug] of Object.entries(FAILOVER_BUGS)) {
-  test(`a bug planted in leases is found: ${bug.what}`, (t) => find(t, '--failover', name, bug));
+  longTest(`a bug planted in leases is found: ${bug.what}`, (t) =>
+    find(t, '--failover', name, bug),
+  );
 }
+
+const ALL_BUGS = {
+  ...BUGS,
+  ...LEADER_BUGS,
+  ...OUTAGE_BUGS,
+  ...REBALANCING_BUGS,
+  ...JOB_BUGS,
+  ...VOLUME_BUGS,
+  ...FAILOVER_BUGS,
+};
+
+test('every bug can still be planted', async () => {
+  for (const bug of Object.values(ALL_BUGS))
+    spoil(await readFile(new URL(`../../${bug.file}`, import.meta.url), 'utf8'), bug);
+});
 
 test('the documentation names every bug, and the seed that finds it', async () => {
   const page = await readFile(
     new URL('../../docs/contributing/simulation.md', import.meta.url),
     'utf8',
   );
-  for (const [name, { what, seed }] of Object.entries({
-    ...BUGS,
-    ...LEADER_BUGS,
-    ...OUTAGE_BUGS,
-    ...REBALANCING_BUGS,
-    ...JOB_BUGS,
-    ...VOLUME_BUGS,
-    ...FAILOVER_BUGS,
-  })) {
+  for (const [name, { what, seed }] of Object.entries(ALL_BUGS)) {
     const row = `| \`${name}\` | ${what} | ${seed} |`;
     assert.ok(page.includes(row), `docs/contributing/simulation.md has no ${row}`);
   }

@@ -2,7 +2,7 @@
 import { Piscina } from 'piscina';
 import type { RunResult } from './leader/simulation.ts';
 
-/** By the flag of `npm run sim`. Each simulation's own test plays the seeds from 1 to this number in every run. */
+/** By the flag of `npm run sim`. Each simulation's own test plays the seeds from 1 to this number; CI may play fewer. */
 export const FIXED_SEEDS = {
   '--leader': 150n,
   '--outages': 100n,

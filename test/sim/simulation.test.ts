@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../support/long.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = 300;
+const SEEDS = RUNS_LONG ? 300 : 30;
 
 /**
  * Seeds that find what was once wrong, when that is planted again: with the simulation they change their
@@ -45,6 +46,8 @@ test('many seeds: safe under faults, linearizable, and together again after them
       total.set(what, (total.get(what) ?? 0) + count);
     }
   }
+  // These rates hold only over many seeds.
+  if (!RUNS_LONG) return;
   for (const [what, count] of total) {
     const least = SLOW.has(what) ? SEEDS / 20 : SEEDS / 2;
     assert.ok(count >= least, `only ${count} ${what} in ${SEEDS} runs: too little was tried`);

@@ -5,6 +5,37 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/chaos.test.ts',
   'test/e2e/load.test.ts',
   'test/e2e/overload.test.ts',
+  // Kills and damage at many points.
+  'test/e2e/damage.test.ts',
+  'test/e2e/kill-managers.test.ts',
+  'test/e2e/shop.test.ts',
+  'test/e2e/threads.test.ts',
+  // Versions before the last release.
+  'test/e2e/mixed-versions.test.ts',
+  'test/e2e/shop-upgrade.test.ts',
+  // Comparisons with Docker, and further clusters with Docker Engines.
+  'test/e2e/docker-clients.test.ts',
+  'test/e2e/engine-managers.test.ts',
+  'test/e2e/identity.test.ts',
+  'test/e2e/overlay.test.ts',
+  'test/e2e/service-discovery.test.ts',
+  'test/e2e/stack-specs.test.ts',
+  'test/e2e/takeover.test.ts',
+  // Further cases of features that another file tests in CI.
+  'test/e2e/container-names.test.ts',
+  'test/e2e/engine-calls.test.ts',
+  'test/e2e/follow-logs.test.ts',
+  'test/e2e/host-networks.test.ts',
+  'test/e2e/images.test.ts',
+  'test/e2e/kill-tasks.test.ts',
+  'test/e2e/package.test.ts',
+  'test/e2e/published-containers.test.ts',
+  'test/e2e/published-nodes.test.ts',
+  'test/e2e/regressions.test.ts',
+  'test/e2e/remote.test.ts',
+  'test/e2e/stacks.test.ts',
+  'test/e2e/tutorial.test.ts',
+  'test/e2e/waiting.test.ts',
 ]);
 
 const VARIABLES = {

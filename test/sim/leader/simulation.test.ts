@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
 import { FIXED_SEEDS, playInThread } from '../seeds.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = FIXED_SEEDS['--leader'];
+const SEEDS = RUNS_LONG ? FIXED_SEEDS['--leader'] : 24n;
 const RANDOM_SEEDS = 5n;
 
 const play = playInThread(import.meta.resolve('./simulation.ts'));
