@@ -3,36 +3,25 @@
  * in for Let's Encrypt, and the public images are loaded beforehand, because there is no registry.
  */
 import assert from 'node:assert/strict';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import {
-  BUILDX_DIRECTORY,
-  cliDirectory,
-  DEFAULT_CLI,
-  whyNoCli,
-} from '../docker-clients/clients.ts';
+import { BUILDX_DIRECTORY } from '../docker-clients/clients.ts';
 import { VERSIONS } from '../support/https-client.ts';
-import { imagesDirectory } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
 import { RUNS_LONG } from '../support/long.ts';
 import { pebbleMissing, startPebble } from '../support/pebble.ts';
-import { run } from '../support/run.ts';
 import type { Order } from '../support/shop/customers.ts';
 import { HttpsCustomer } from '../support/shop/https-customer.ts';
-import { SHOP_DIRECTORY, whyNoShop } from '../support/shop/shop.ts';
-import { SshHost, whyNoSshHosts } from '../support/ssh-hosts.ts';
+import { SHOP_DIRECTORY } from '../support/shop/shop.ts';
+import type { SshHost } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { checkPrivacy, withoutWireGuardTools } from './privacy-scenario.ts';
 
-/** Stands in for the binary, so that the set-up copies only a few bytes. */
-const BINARY = `#!/bin/sh\nexec ${skeinCommand().join(' ')} "$@"\n`;
 const HOST = 'shop.example.com';
 const WAIT_MS = 180_000;
-const SETUP = ['--package=skein', '--timeout=5m'];
 const DEPLOY = [
   'stack',
   'deploy',
@@ -78,25 +67,18 @@ type ImageRow = { readonly name: string; readonly digest: string; readonly usedB
 const blobCount = async (manager: SshHost): Promise<number> =>
   Number(await manager.sh('find /var/lib/skein/images -type f | wc -l'));
 
-const skip = whyNoSshHosts() ?? whyNoShop('28') ?? whyNoCli() ?? pebbleMissing();
+const skip = whyNoLaptop() ?? pebbleMissing();
 
 test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, async (t) => {
   using undo = new Undo();
-  const directory = mkdtempSync(join(tmpdir(), 'skein-three-'));
-  undo.add('remove the files', () => rmSync(directory, { recursive: true }));
-  const key = join(directory, 'key');
-  run('ssh-keygen', '-q', '-t', 'ed25519', '-N', '', '-f', key);
   const network = new LabNetwork(undo, 'public');
-  async function boot(name: string, ...images: readonly string[]): Promise<SshHost> {
-    const host = await SshHost.boot(name, readFileSync(`${key}.pub`, 'utf8'), network, undo);
-    const archives = images.map((image) => join(imagesDirectory(), `${image}.tar`));
-    await host.installDocker(join(cliDirectory(DEFAULT_CLI), 'bin/docker'), archives);
-    return host;
-  }
-  const [laptop, one, two] = await Promise.all([
-    boot('laptop', 'node'),
-    boot('one', 'postgres', 'redis'),
-    boot('two', 'postgres', 'redis'),
+  const { laptop, addServer, skein, describe } = await bootLaptop(undo, network, {
+    stack: 'shop',
+    images: ['node'],
+  });
+  const [one, two] = await Promise.all([
+    addServer('one', 'postgres', 'redis'),
+    addServer('two', 'postgres', 'redis'),
   ]);
   const hosts = [one, two];
   const pebble = await startPebble(undo, {
@@ -105,31 +87,11 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     challenges: { host: two.address, port: 80 },
   });
 
-  const known = hosts.map(
-    async (host) => `${host.address} ${await host.sh('cat /etc/ssh/host_key.pub')}`,
-  );
-  await laptop.write('.ssh/known_hosts', (await Promise.all(known)).join(''));
-  await laptop.write('.ssh/id_ed25519', readFileSync(key, 'utf8'), '600');
   await laptop.write('pebble.pem', readFileSync(pebble.caFile, 'utf8'));
-  await laptop.write('skein', BINARY, '755');
   await laptop.sh('cp -r "$1" shop', SHOP_DIRECTORY);
   await laptop.write('shop/.env', `SHOP_HOST=${HOST}\n`);
 
   const trySkein = (...words: readonly string[]) => laptop.try(...skeinCommand(), ...words);
-  async function describe(): Promise<string> {
-    const tables = [['stack', 'ps', 'shop'], ['problems'], ['cert', 'ls']].map((words) =>
-      trySkein(...words),
-    );
-    const logs = hosts.map((host) => host.try('journalctl', '-n30', '-ocat', '-uskein-*'));
-    const outputs = await Promise.all([...tables, ...logs]);
-    return outputs.map(({ stdout, stderr }) => stdout + stderr).join('--\n');
-  }
-  /** Both outputs. */
-  async function skein(...words: readonly string[]): Promise<string> {
-    const { code, stdout, stderr } = await trySkein(...words);
-    if (code === 0) return stderr + stdout;
-    return assert.fail(`skein ${words.join(' ')}\n${stderr}${stdout}${await describe()}`);
-  }
 
   await using customers = new AsyncDisposableStack();
   const all = hosts.flatMap(({ address }) =>
