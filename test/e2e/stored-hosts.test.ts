@@ -1,6 +1,6 @@
 /** A host with one of everything, as an older version stored it (test/fixtures/state), works in this version. */
 import assert from 'node:assert/strict';
-import { globSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { whyNoEngine } from '../support/dockerd.ts';
@@ -93,6 +93,21 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         test $(${curl} -w '%{http_code}' http://closed.localhost) = 503
         skein stack history shop | grep '^1 .*succeeded, current.*First'
         skein stack rollback --dry-run shop 1 | grep 'nothing to change'`);
+    }
+    // Fixtures since format-11-updates include the stack's files.
+    if (existsSync(join(HOME, 'compose.yaml'))) {
+      for (const service of ['shop_files', 'jobs_web'])
+        await host.until(`skein exec ${service} -- true`);
+      const containers = (): Promise<string> =>
+        host.engine.docker('ps', '-q', '--filter=name=shop_');
+      const running = await containers();
+      assert.match(
+        await host.sh('skein stack deploy --resolve-image never -c compose.yaml shop 2>&1'),
+        /nothing to change/,
+      );
+      assert.equal(await containers(), running);
+      await host.sh('skein service inspect jobs_web --format json | grep skipped-jobs');
+      await host.until(`${curl} http://moved.localhost | grep 'port 81'`);
     }
     if (Number(/\d+/.exec(name)) >= 11) {
       for (const service of ['leased', 'rescued'])
