@@ -5,7 +5,7 @@ import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-com
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import { longTest } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { copyApp, overrideServices, setRelease } from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
 import { Undo } from '../support/undo.ts';
@@ -60,8 +60,10 @@ test('the ordinary application serves every upload through every node', { skip }
     assert.deepEqual(visitors.failures.slice(before), []);
   }
 
+  let release = 1;
   /** The old worker's job ends only after an upload to the new web service. */
-  async function deployWhileBusy(release: number, ...flags: readonly string[]): Promise<void> {
+  async function deployWhileBusy(...flags: readonly string[]): Promise<void> {
+    release += 1;
     const job = `archive-${release}.part1`;
     const workerIs = (state: string): Promise<unknown> =>
       until(
@@ -86,15 +88,16 @@ test('the ordinary application serves every upload through every node', { skip }
   const home = async (): Promise<string> =>
     (await skein('volume', 'ls', '--filter=name=app_uploads', '--format={{.Node}}')).trim();
 
-  await step('a deploy of one replica does not wait for the busy worker', 1, () =>
-    deployWhileBusy(2),
-  );
+  if (RUNS_LONG)
+    await step('a deploy of one replica does not wait for the busy worker', 1, () =>
+      deployWhileBusy(),
+    );
   await step('web is scaled to three in the file', 3, async () => {
     await overrideServices(laptop, { web: { scale: 3 } });
     await withoutFailures(() => skein(...DEPLOY, ...SCALED));
   });
   await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
-    withoutFailures(() => deployWhileBusy(3, ...SCALED)),
+    withoutFailures(() => deployWhileBusy(...SCALED)),
   );
   await step('the node with the uploads is drained', 3, async () => {
     const node = await home();
@@ -108,12 +111,13 @@ test('the ordinary application serves every upload through every node', { skip }
   await visitors.stop();
   await visitors.assertServed();
   await visitors.assertProcessed();
-  await t.test('the nightly job is a job, and counts the uploads', async () => {
-    assert.match(await skein('service', 'ls', '--filter=name=app_report'), /replicated.job/);
-    await skein('service', 'restart', 'app_report');
-    const reports = await visitors.request<[string][]>('/reports');
-    assert.deepEqual(reports.at(-1), [String((await visitors.processed()).size)]);
-  });
+  if (RUNS_LONG)
+    await t.test('the nightly job is a job, and counts the uploads', async () => {
+      assert.match(await skein('service', 'ls', '--filter=name=app_report'), /replicated.job/);
+      await skein('service', 'restart', 'app_report');
+      const reports = await visitors.request<[string][]>('/reports');
+      assert.deepEqual(reports.at(-1), [String((await visitors.processed()).size)]);
+    });
   assert.equal(await skein('problems', '--format=json'), '');
 });
 
