@@ -65,8 +65,10 @@ function partsOf(
     report.size?.bytes !== 0 &&
     mounts.some(({ mount }) => !mount.readonly && (declaringStackOf(mount) ?? '') === report.stack);
   return [...parts.values()]
-    .filter((part) => !homes.has(part))
-    .filter((part) => part.writers.size > 0 || (isLeftOver(part) && !known.has(part)))
+    .filter((part) => part !== partOn(home?.id))
+    .filter(
+      (part) => part.writers.size > 0 || (isLeftOver(part) && !known.has(part) && !homes.has(part)),
+    )
     .toSorted((a, b) => placeOf(a.node).hostname.localeCompare(placeOf(b.node).hostname));
 }
 

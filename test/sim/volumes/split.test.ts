@@ -125,3 +125,12 @@ for (const [choice, count] of [
     assert.deepEqual([await lab.problems(), lab.hosts()], [[], count]);
   });
 }
+
+test("[SPLIT1] a replica that writes to another service's volume of the same name is listed", async () => {
+  const { cluster, deploy, gather, problems } = await open();
+  for (const [name, node] of Object.entries({ web: 'n1', other: 'n2' }))
+    await deploy(name, { constraints: [`node.id==${node}`] });
+  await deploy('web', { replicas: 3, constraints: ['node.id!=n3'] });
+  await gather();
+  assert.deepEqual([await problems(), new Set(cluster.runsOn('web')).size], [[], 1]);
+});
