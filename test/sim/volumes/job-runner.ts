@@ -15,7 +15,7 @@ import {
   VolumeJobStatusState,
 } from '../../../src/shared/wire/gen/volume_jobs.ts';
 import type { VolumeCluster } from './cluster.ts';
-import { mountsOf, type SimulatedEngine } from './engine.ts';
+import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
 
 const { RUNNING, DONE, FAILED } = VolumeJobStatusState;
 
@@ -161,9 +161,27 @@ export class JobRunner {
     }
   }
 
+  /** Of the application's services without the label, whose further replicas the leader does not stop for a move. */
+  #unsharedWriters(name: string): readonly Container[] {
+    return (this.engine.isSkein ? this.engine.running : []).filter(
+      ({ task }) =>
+        !('com.skein.data' in task.serviceAnnotations.labels) &&
+        mountsOf(task).some(({ source }) => source === name),
+    );
+  }
+
+  #isStillWritten(kind: TransferKind, volumes: readonly JobVolume[]): boolean {
+    return (
+      kind === TransferKind.FINAL &&
+      volumes.some(({ name }) => this.#unsharedWriters(name).length > 0)
+    );
+  }
+
   /** A node sends only data that it has (VND4). */
   #whyNotSent({ work, volumes }: VolumeJob): string | undefined {
     if (work?.case !== 'send' || work.value.kind === TransferKind.DIRECTORY) return undefined;
+    if (this.#isStillWritten(work.value.kind, volumes))
+      return 'a container still writes to the volume';
     const missing = volumes.find(({ name }) => !this.engine.volumes.has(name));
     return missing && `volume ${missing.name} is missing`;
   }
@@ -202,12 +220,7 @@ export class JobRunner {
     const { data = TORN } = this.directories.get(keyOf(name, directory)) ?? {};
     assert.notEqual(data, TORN, `${this.engine.id} swaps in incomplete data`);
     // As a real node does, it stops a further replica that has begun a volume of its own here meanwhile.
-    for (const container of this.engine.isSkein ? this.engine.running : []) {
-      const { task } = container;
-      const mayHaveOwn = !('com.skein.data' in task.serviceAnnotations.labels);
-      if (mayHaveOwn && mountsOf(task).some(({ source }) => source === name))
-        this.engine.crash(container);
-    }
+    for (const container of this.#unsharedWriters(name)) this.engine.crash(container);
     assert.ok(!this.isWriting(name), `${this.engine.id} swaps under a writer`);
     this.#setAside(name, asideDirectory);
     this.engine.volumes.set(name, data);
@@ -221,6 +234,7 @@ export class JobRunner {
       return volumes.map(({ restore }) => Buffer.from(restore).toString());
     const sender = this.#peers.get(work.value.from?.nodeId ?? '');
     if (sender === undefined || sender.#jobs.get(id)?.status.state !== RUNNING) return undefined;
+    if (sender.#isStillWritten(work.value.kind, volumes)) return undefined;
     return volumes.map(({ name, sourceDirectory }) => {
       const { kind } = work.value;
       const isWritten = sender.isWriting(name);
