@@ -142,10 +142,13 @@ async function inTurn(
   return hasPassed;
 }
 
-/** `isQuick`: no stage or path was named. */
-type Mode = { readonly keepsGoing: boolean; readonly isQuick: boolean };
+/** `isQuick`: no stage or path was named. `isCi`: the long stage is left out. */
+type Mode = { readonly keepsGoing: boolean; readonly isQuick: boolean; readonly isCi: boolean };
 
-async function runStep({ stage, files }: Step, { keepsGoing, isQuick }: Mode): Promise<boolean> {
+async function runStep(
+  { stage, files }: Step,
+  { keepsGoing, isQuick, isCi }: Mode,
+): Promise<boolean> {
   const tests = (options: RunOptions, some = files): Promise<boolean> =>
     runFiles(longFirst(some), options, results, print);
   switch (stage) {
@@ -173,8 +176,9 @@ async function runStep({ stage, files }: Step, { keepsGoing, isQuick }: Mode): P
       const { together = [], alone = [] } = Object.groupBy(files, (file) =>
         RUN_ALONE.has(file) ? 'alone' : 'together',
       );
+      // In CI the few files in the background end early, which leaves room for a fourth here.
       const parts = [
-        () => tests({ concurrency: 3, env: builtEnv }, together),
+        () => tests({ concurrency: isCi ? 4 : 3, env: builtEnv }, together),
         () => finishBackground('part of e2e'),
         async () =>
           alone.length === 0 ||
@@ -228,8 +232,10 @@ async function runPlan(plan: readonly Step[], mode: Mode): Promise<string | unde
   if (!hadSocket && existsSync(DEFAULT_SOCKET)) {
     return `a test left ${DEFAULT_SOCKET} behind; start every node with --listen-control-api`;
   }
-  const isCi = !['', '0', 'false'].includes(process.env['CI'] ?? '');
-  return isCi && results.hasSkips ? 'tests were skipped, which CI does not allow' : undefined;
+  const forbidsSkips = !['', '0', 'false'].includes(process.env['CI'] ?? '');
+  return forbidsSkips && results.hasSkips
+    ? 'tests were skipped, which CI does not allow'
+    : undefined;
 }
 
 /** Removes `--seed N` from the arguments and returns the seed. The default is fixed, so a commit has one result. */
@@ -256,12 +262,15 @@ async function main(words: readonly string[]): Promise<boolean> {
   const keepsGoing = args.length < words.length;
   const seed = takeSeed(args);
   process.env['SKEIN_TEST_SEED'] = seed;
-  process.env['SKEIN_TEST_LONG'] = args.includes('--ci') ? '0' : '1';
+  const isCi = args.includes('--ci');
+  process.env['SKEIN_TEST_LONG'] = isCi ? '0' : '1';
   const isQuick = args.length === 0;
   const files = testFiles();
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(args, files, process.env['INIT_CWD'] ?? process.cwd());
-  const problem = await withTemporarySocketMounts(() => runPlan(plan, { keepsGoing, isQuick }));
+  const problem = await withTemporarySocketMounts(() =>
+    runPlan(plan, { keepsGoing, isQuick, isCi }),
+  );
   const passed = results.hasSkips ? 'PASSED, with the skips above' : 'PASSED';
   const lines = [
     ...section("Stages (elapsed time, and the whole machine's CPU and idle time):", stageTimes),

@@ -7,6 +7,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/overload.test.ts',
   // Kills and damage at many points.
   'test/e2e/damage.test.ts',
+  'test/e2e/durability.test.ts',
   'test/e2e/kill-managers.test.ts',
   'test/e2e/shop.test.ts',
   'test/e2e/threads.test.ts',
