@@ -83,8 +83,13 @@ function* split(update: Update): Iterable<Finding> {
     const home = homeOf(facts, after, use);
     const hasData = home !== undefined || before?.uses.some(({ key }) => key === use.key) === true;
     if (!hasData) continue;
+    const who =
+      before === undefined &&
+      home?.volume?.record?.users.some(({ service }) => service === after.name) !== true
+        ? 'no replica'
+        : 'only one replica';
     const text =
-      `only one replica of service ${after.name} stays with the data of ${dataText(use)}${home ? ` on node ${home.hostname}` : ''}; ` +
+      `${who} of service ${after.name} stays with the data of ${dataText(use)}${home ? ` on node ${home.hostname}` : ''}; ` +
       `replicas on other nodes get a separate ${use.kind}. To give all replicas the same data, ${splitFix(update, home)}`;
     yield left(update, use, text);
   }

@@ -84,7 +84,12 @@ test('[DATA6] services form a group through data that one of them writes to', ()
       agent: using(['rows:/r:ro'], { mode: 'global' }),
     });
     assert.equal(lines['s_db'], 'unchanged');
-    assert.match(lines['s_web'] ?? '', /connected by their data, so they run on one node/);
+    assert.equal(
+      Object.values(lines)
+        .join()
+        .match(/connected by their data, so they run on one node/g)?.length,
+      1,
+    );
     assert.deepEqual(await labels(cluster, 'com.skein.data-group'), {
       s_web: 's_db',
       s_backup: 's_db',

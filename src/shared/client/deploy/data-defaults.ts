@@ -133,6 +133,8 @@ export class DataDefaults {
     const group = this.#groups.get(spec.annotations.name);
     if (group === undefined || (stored !== undefined && deepEqual(tiesOf(stored), tiesOf(spec))))
       return lines;
+    // One line describes the whole group.
+    for (const { annotations } of group) this.#groups.delete(annotations.name);
     const isApart =
       GROUP_CONSTRAINTS_LABEL in spec.annotations.labels &&
       nodesOfGroup(spec, this.#draft.current.nodes).length === 0;
