@@ -7,6 +7,8 @@ import type { Endpoint, Node, Service, Task } from '../wire/gen/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import { constraintTest } from './constraints.ts';
+import { replicasShare, sharesData } from './data-sharing.ts';
+import { specDataUses } from './data.ts';
 import { isWaitOutdated } from './readiness.ts';
 
 /** What is compared of a task; a row of the task table is one, and decodes only when it must. */
@@ -44,7 +46,7 @@ export function dirtyTest(service: Pick<Service, 'spec' | 'specVersion'>): Dirty
     const known = compared.get(actual);
     const same = known ?? compare(spec.task, actual);
     if (known === undefined) compared.set(actual, same);
-    if (!same.placement && !fits(node)) return true;
+    if (!same.placement && (!fits(node) || changesSharing(spec, actual))) return true;
     const isSame = hasItsImage(task) ? same.pulled : same.rest;
     return !isSame || endpointDiffers(service, task.endpoint());
   };
@@ -98,6 +100,13 @@ function fitTest({ placement }: TaskSpec): (node: Node | undefined) => boolean {
     fits ??= constraintTest(placement?.constraints ?? []);
     return fits(node);
   };
+}
+
+/** Whether the new placement separates replicas that shared their data, or joins them (DATA3). */
+function changesSharing(spec: ServiceSpec, { placement }: TaskSpec): boolean {
+  if (!sharesData(spec)) return false;
+  const before = { ...spec, task: { ...spec.task, placement } };
+  return specDataUses(spec).some((use) => replicasShare(spec, use) !== replicasShare(before, use));
 }
 
 function hasItsImage(task: ComparedTask): boolean {

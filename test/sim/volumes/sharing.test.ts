@@ -175,6 +175,18 @@ for (const [kind, mount] of Object.entries(LOCAL)) {
     }
   });
 
+  test(`[DATA3] ${kind}: a new replica limit separates the replicas, and its removal joins them`, async () => {
+    const { cluster, deploy, nodesOf, assertTogether } = await open();
+    await deploy('a', [files], { replicas: 3 });
+    const [home] = nodesOf('a');
+    await deploy('a', [files], { replicas: 3, maxReplicas: 1 });
+    await cluster.pass(60);
+    assert.deepEqual(nodesOf('a'), ['n1', 'n2', 'n3']);
+    await deploy('a', [files], { replicas: 3 });
+    await cluster.pass(60);
+    assertTogether(3, ['a'], home);
+  });
+
   test(`[DATA3] ${kind}: replicas spread without the label, with a limit, or if nobody writes`, async () => {
     const { deploy, nodesOf } = await open();
     await deploy('a', [files], { replicas: 3, labels: {} });

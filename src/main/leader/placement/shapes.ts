@@ -74,7 +74,7 @@ export class PlacementShapes {
     const own =
       pin === NO_PIN
         ? ports
-        : `${ports} ${pin.homes?.join()} ${pin.preferred} ${pin.outlastsDrain}`;
+        : `${ports} ${pin.homes?.join()} ${pin.preferred} ${pin.outlastsDrain} ${pin.ignoresReplicaLimit}`;
     const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, own + rules.key);
     const shape =
       (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row, pin, rules);
@@ -292,8 +292,11 @@ function limited(profile: Profile, rules: NetworkRules): Profile {
 }
 
 /** A preference for the node with a loose volume outranks the service's own preferences. */
-function pinned(profile: Profile, { homes, preferred, outlastsDrain }: Pin): Profile {
-  if (homes !== undefined) return { ...profile, homes, ...(outlastsDrain && { outlastsDrain }) };
+function pinned(profile: Profile, pin: Pin): Profile {
+  const { homes, preferred, outlastsDrain, ignoresReplicaLimit } = pin;
+  const replicasMax = ignoresReplicaLimit ? 0 : profile.replicasMax;
+  if (homes !== undefined)
+    return { ...profile, homes, replicasMax, ...(outlastsDrain && { outlastsDrain }) };
   if (preferred === undefined) return profile;
   return {
     ...profile,

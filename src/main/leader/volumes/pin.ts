@@ -32,6 +32,8 @@ export type Pin = {
   readonly homes: readonly string[] | undefined;
   /** Present if the homes may get it although they are drained. */
   readonly outlastsDrain?: true;
+  /** Present if the homes may get it although they have as many replicas as a node may have. */
+  readonly ignoresReplicaLimit?: true;
   /** The node that has the data of a loose volume. */
   readonly preferred: string | undefined;
   /** What precedes placement's own reason when the homes have no room for the task. */
