@@ -37,7 +37,11 @@ function lazy<T>(read: () => T): () => T {
 }
 
 /** @param stack if set, nothing of another stack is among the facts, and so in no result */
-function factsOf(view: View, { reports }: Context, stack: string): Facts {
+function factsOf(
+  view: View,
+  { reports, nodes: inventory = NO_INVENTORY }: Context,
+  stack: string,
+): Facts {
   const services = [...view.services.all()].filter(
     (each) => stack === '' || stackOf(each) === stack,
   );
@@ -55,6 +59,10 @@ function factsOf(view: View, { reports }: Context, stack: string): Facts {
     binds: lazy(() => listServiceData(view).filter(({ service }) => names().has(service))),
     // These records do not name their stack.
     formerBinds: lazy(() => (stack === '' ? listFormerData(view) : [])),
+    keysOfVolume: (name) =>
+      stack === ''
+        ? inventory.holders(name).flatMap(({ isLocal, key }) => (isLocal ? name : (key ?? [])))
+        : [],
     abilities: () =>
       nodes().flatMap((node) => {
         const abilities = reports.abilitiesOf(node.id);

@@ -5,6 +5,8 @@ export type VolumeHolder = {
   readonly nodeId: string;
   /** False if the volume has another driver or driver options there, such as an NFS share. */
   readonly isLocal: boolean;
+  /** The key of the data behind a volume that is not local. Older nodes do not report it. */
+  readonly key?: string;
 };
 
 export type VolumeInventory = {

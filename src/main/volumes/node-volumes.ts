@@ -85,7 +85,11 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
-    Array.from(this.named(name), ([nodeId, { isLocal }]) => ({ nodeId, isLocal }));
+    Array.from(this.named(name), ([nodeId, { isLocal, key }]) => ({
+      nodeId,
+      isLocal,
+      ...(!isLocal && key !== '' && { key }),
+    }));
 
   /** The volumes of this name, by node ID. */
   named(name: string): ReadonlyMap<string, ReportedVolume> {

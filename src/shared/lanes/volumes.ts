@@ -8,6 +8,8 @@ export type NodeVolume = {
   readonly name: string;
   /** False for another driver, or driver options. */
   readonly isLocal: boolean;
+  /** Unless it is local: the key of the data behind it. */
+  readonly key?: string;
   /** The stack that created it; empty if none did. */
   readonly stack: string;
   /** From its marker; empty and 0 without one. */

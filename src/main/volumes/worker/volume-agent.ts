@@ -79,7 +79,11 @@ export class VolumeAgent {
     );
     const volumes = all
       .slice(0, REPORTED_VOLUMES_MAX)
-      .map(({ bytes, ...volume }) => ({ ...volume, size: bytes < 0 ? undefined : { bytes } }));
+      .map(({ bytes, ...volume }) => ({
+        key: '',
+        ...volume,
+        size: bytes < 0 ? undefined : { bytes },
+      }));
     return { volumes, containers, truncated: all.length > volumes.length };
   }
 

@@ -13,10 +13,17 @@ import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { discarded, lostVolumes, NOT_MOVED } from './discarded.ts';
 import { drained } from './drain.ts';
+import { elsewhere } from './elsewhere.ts';
 import { boundServices, type Facts, type Finding, type Version, versionOf } from './facts.ts';
 import { leftBehind } from './left-behind.ts';
 import { replaced } from './replaced.ts';
-import { alsoWrittenBy, otherWriters, overlappingTasks, repositoryOf } from './second-writer.ts';
+import {
+  alsoWrittenBy,
+  furtherReplicas,
+  otherWriters,
+  overlappingTasks,
+  repositoryOf,
+} from './second-writer.ts';
 import type { Update } from './update.ts';
 
 /** @throws RpcError if the action itself would be refused */
@@ -98,9 +105,11 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     const { after, before = predecessorOf(after, removed) } = update;
     if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
     yield* discarded(update);
-    if (before !== undefined) yield* replaced(before, after);
+    yield* replaced(facts, before, after);
     yield* leftBehind(update);
+    yield* elsewhere(update);
     yield* overlappingTasks(update);
+    yield* furtherReplicas(update);
     yield* otherWriters(update, untouched);
   }
 }

@@ -1,29 +1,22 @@
 /** Data that stays on a node while a changed service runs, or may run, without it. */
-import { keepsReplicasApart, replicasShare, sharesData } from '../../model/data-sharing.ts';
-import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data.ts';
+import { hasSeveralWriters, keepsReplicasApart, replicasShare } from '../../model/data-sharing.ts';
+import { dataText, type DataUse, isOnNode, isSameData, isWithin } from '../../model/data.ts';
 import { bindModeOf } from '../../model/node-data.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { VolumeMode } from '../../wire/gen/volume_records.ts';
+import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { skeinCommand } from '../diagnosis.ts';
-import {
-  type Finding,
-  type Home,
-  homeOf,
-  isLooseByDefault,
-  newAmong,
-  taskCount,
-  warning,
-} from './facts.ts';
+import { type Finding, type Home, homeOf, isLooseByDefault, taskCount, warning } from './facts.ts';
+import { placeOf } from './replaced.ts';
 import { chosenMode, displacesTask, introduced, type Update } from './update.ts';
 import { gatherCommands, shareCommand } from './fixes.ts';
 
-const left = ({ after }: Update, use: DataUse, text: string): Finding =>
+export const left = ({ after }: Update, use: DataUse, text: string): Finding =>
   warning('left-behind', after.name, use.name, text);
 
 const replicasOf = (spec: ServiceSpec): number =>
   spec.mode?.case === 'replicated' ? taskCount(spec) : 0;
 
-const inOrder = (...commands: readonly string[]): string =>
+export const inOrder = (...commands: readonly string[]): string =>
   commands.map((each) => `"${each}"`).join(', then ');
 
 export const followCommand = (volume: string): string =>
@@ -37,7 +30,18 @@ function* unmounted(update: Update): Iterable<Finding> {
   const { before, after } = update;
   for (const old of before?.uses ?? []) {
     if (!old.writes || old.kind === 'anonymous') continue;
-    if (after.uses.some((use) => use.target === old.target || isSameData(use, old))) continue;
+    if (after.uses.some((use) => use.target === old.target)) continue;
+    const moved = after.uses.find((use) => isSameData(use, old));
+    if (moved !== undefined) {
+      if (
+        isWithin(old.target, moved.target) &&
+        placeOf(moved, old.target) === placeOf(old, old.target)
+      )
+        continue;
+      const text = `service ${after.name} gets ${dataText(moved)} at ${moved.target}, and no longer has that data at ${old.target}`;
+      yield left(update, old, text);
+      continue;
+    }
     yield left(
       update,
       old,
@@ -95,6 +99,9 @@ function* split(update: Update): Iterable<Finding> {
   }
 }
 
+const joins = ({ facts, deploy, after: { spec } }: Update, use: DataUse): boolean =>
+  facts.groupsData && hasSeveralWriters(spec, use, chosenMode(facts, use, deploy));
+
 /** Tasks that a smaller scale or a new constraint takes away from their data. */
 function* departed(update: Update): Iterable<Finding> {
   const { facts, stored, before, after } = update;
@@ -106,6 +113,11 @@ function* departed(update: Update): Iterable<Finding> {
       const text =
         `the replicas of service ${after.name} have separate data at ${use.target}. The data of those that this ` +
         `change removes stays in their own ${use.kind}, and is not merged`;
+      yield left(update, use, text);
+    } else if (!isShared && joins(update, use) && facts.nodeIdsOf(stored).length > 1) {
+      const text =
+        `the next tasks of service ${after.name} share ${dataText(use)} on one node. What its replicas have ` +
+        'written on other nodes stays there, and is not merged';
       yield left(update, use, text);
     } else if (displacesTask(update) && homeOf(facts, before, use)?.stays !== true) {
       yield left(
@@ -139,53 +151,5 @@ function* unprotected(update: Update): Iterable<Finding> {
   }
 }
 
-const follows = ({ volume }: Home): boolean => volume?.mode === VolumeMode.FOLLOW;
-
-const mobility = (home: Home): number => Number(home.volume !== undefined) + Number(follows(home));
-
-/** @param pinned the task's pinned volumes, each of which would block the move */
-function moveFix(
-  { name }: DataUse,
-  from: Home,
-  { hostname }: Home,
-  pinned: readonly string[],
-): string {
-  if (from.volume === undefined)
-    return `copy the directory to node ${hostname} and run "${skeinCommand('volume', 'adopt', `${name}@${from.hostname}`, hostname)}"`;
-  const move = skeinCommand('volume', 'move', `${name}@${from.hostname}`, hostname);
-  return `run ${inOrder(...pinned.map(followCommand), move)}`;
-}
-
-function* onTwoNodes(update: Update): Iterable<Finding> {
-  const { facts, deploy, before, after } = update;
-  const { name, spec, uses } = after;
-  if (uses.length < 2 || newAmong(uses, before?.uses).length === 0) return;
-  const [anchor, ...rest] = uses
-    .filter(
-      (use) => taskCount(spec) === 1 || replicasShare(spec, use, chosenMode(facts, use, deploy)),
-    )
-    .filter(({ kind }) => kind !== 'directory' || bindModeOf(spec) !== 'unpinned')
-    .flatMap((use) => {
-      const home = homeOf(facts, after, use);
-      return home?.stays === true ? { use, home } : [];
-    })
-    .toSorted((a, b) => mobility(a.home) - mobility(b.home));
-  if (anchor === undefined) return;
-  const apart = rest.filter(
-    ({ home }) => !home.nodeIds.some((id) => anchor.home.nodeIds.includes(id)),
-  );
-  const pinned = [anchor, ...rest].flatMap(({ home }) =>
-    follows(home) ? [] : (home.volume?.name ?? []),
-  );
-  const isMoved = facts.groupsData && sharesData(spec) && apart.every(({ home }) => follows(home));
-  for (const { use, home } of apart) {
-    const effect = isMoved
-      ? 'Skein moves the data to one node, which briefly stops the tasks that use it'
-      : `Its task waits until both are on one node: ${moveFix(use, home, anchor.home, pinned)}`;
-    const text = `service ${name} needs ${dataText(anchor.use)} on node ${anchor.home.hostname} and ${dataText(use)} on node ${home.hostname}. ${effect}`;
-    yield left(update, use, text);
-  }
-}
-
 export const leftBehind = (update: Update): Finding[] =>
-  [unmounted, split, departed, unprotected, onTwoNodes].flatMap((rule) => Array.from(rule(update)));
+  [unmounted, split, departed, unprotected].flatMap((rule) => Array.from(rule(update)));

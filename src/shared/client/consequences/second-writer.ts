@@ -1,8 +1,10 @@
 /** Data that gets a second writer: the service's own next task, or another service (OWN4). */
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { isJob } from '../../model/checks/service-checks.ts';
-import { asksForOverlap, hasSeveralWriters } from '../../model/data-sharing.ts';
+import { asksForOverlap, concurrencyOf, hasSeveralWriters } from '../../model/data-sharing.ts';
 import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data.ts';
+import { routedPorts } from '../../model/routed-ports.ts';
+import { startedSpec } from '../../model/stopped.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { stackOf } from '../../stack/labels.ts';
 import { type Finding, newAmong, taskCount, type Version, warning } from './facts.ts';
@@ -28,6 +30,22 @@ export const overlappingTasks = (update: Update): Finding[] =>
       `${dataText(use)} at the same time during an update. Use stop-first for a database`;
     return warning('second-writer', name, use.name, text);
   });
+
+/** A single writer gets replicas on the same files. A service with a route is expected to allow that. */
+export function furtherReplicas(update: Update): Finding[] {
+  const { facts, deploy, before, after } = update;
+  const isRouted = routedPorts(after.spec.annotations.labels).length > 0;
+  // A plan has a line of its own about where the replicas run.
+  if (before === undefined || !facts.groupsData || (isRouted && deploy !== undefined)) return [];
+  if (concurrencyOf(startedSpec(before.spec)) > 1) return [];
+  return introduced(update, hasSeveralWriters).map((use) => {
+    const text =
+      `the replicas of service ${after.name} write to ${dataText(use)} at the same time` +
+      `${isOnNode(use) ? ', on one node' : ''}. A database must have only one replica`;
+    const finding = warning('second-writer', after.name, use.name, text);
+    return isRouted ? { ...finding, severity: 'note' } : finding;
+  });
+}
 
 const writtenBy = ({ spec, uses }: Version): readonly DataUse[] =>
   runs(spec) ? uses.filter(({ writes, kind }) => writes && kind !== 'anonymous') : [];

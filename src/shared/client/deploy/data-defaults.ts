@@ -131,7 +131,7 @@ export class DataDefaults {
     const before = stored === undefined ? [] : this.#replicaLines(startedSpec(stored));
     const lines = this.#replicaLines(spec).filter((line) => !before.includes(line));
     const group = this.#groups.get(spec.annotations.name);
-    if (group === undefined || (stored !== undefined && deepEqual(tiesOf(stored), tiesOf(spec))))
+    if (group === undefined || (stored !== undefined && deepEqual(keysOf(stored), keysOf(spec))))
       return lines;
     // One line describes the whole group.
     for (const { annotations } of group) this.#groups.delete(annotations.name);
@@ -141,7 +141,7 @@ export class DataDefaults {
     return [
       ...lines,
       isApart
-        ? `${namesText(group)} mount the same data, but no node meets all their constraints, so each node has its own`
+        ? `${namesText(group)} mount the same data, but no node meets all their constraints, so they cannot all see the same files`
         : `${namesText(group)} are connected by their data, so they run on one node`,
     ];
   }
@@ -159,8 +159,4 @@ export class DataDefaults {
   }
 }
 
-/** What decides whether a service runs with the rest of its group. */
-const tiesOf = (spec: ServiceSpec): readonly string[] => [
-  ...specDataUses(spec).map(({ key }) => key),
-  ...(spec.task.placement?.constraints ?? []),
-];
+const keysOf = (spec: ServiceSpec): readonly string[] => specDataUses(spec).map(({ key }) => key);

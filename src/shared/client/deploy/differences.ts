@@ -1,5 +1,6 @@
 /** What an update changes in a service, for people: `image: nginx:1.26 -> nginx:1.27`. */
 import { deepEqual } from '../../kit/deep-equal.ts';
+import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../model/data-groups.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../spec/message-json.ts';
 import { isFallbackLabel } from '../../model/http-routes.ts';
@@ -8,7 +9,13 @@ import { parseStoredImage } from '../../model/stored-images.ts';
 /** Of a spec's parts, those that say nothing to a reader. */
 const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;
 /** They follow from others. */
-const FOLLOWING = new Set(['secretId', 'configId', 'com.docker.stack.image']);
+const FOLLOWING = new Set([
+  'secretId',
+  'configId',
+  'com.docker.stack.image',
+  GROUP_LABEL,
+  GROUP_CONSTRAINTS_LABEL,
+]);
 const SHOWN_MAX = 120;
 /** Lists that are read as a whole, by what files call them. */
 const WORDS: ReadonlyMap<string, string> = new Map([

@@ -3589,6 +3589,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['epoch', 'epoch', 4, 'uint64', 'optional'],
     ['size', 'size', 5, 'skein.v1.VolumeSize', 'optional'],
     ['stack', 'stack', 6, 'string', 'optional'],
+    ['key', 'key', 7, 'string', 'optional'],
   ],
   'skein.v1.ForeignMount': [
     ['kind', 'kind', 1, 'string', 'optional'],

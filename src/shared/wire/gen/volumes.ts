@@ -1959,9 +1959,10 @@ export type ReportedVolume = {
   readonly epoch: number;
   readonly size: VolumeSize | undefined;
   readonly stack: string;
+  readonly key: string;
 };
 
-const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const ReportedVolume: Codec<ReportedVolume> = {
   name: 'skein.v1.ReportedVolume',
   create(init: Init<ReportedVolume> = {}): ReportedVolume {
@@ -1972,12 +1973,17 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       epoch: init.epoch ?? 0,
       size: init.size === undefined ? undefined : VolumeSize.create(init.size),
       stack: init.stack ?? '',
+      key: init.key ?? '',
     };
   },
   encode: (message) => encodeWith(ReportedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportedVolume', ReportedVolume.read, bytes),
   write(w: Writer, m: ReportedVolume): void {
     let mark = 0;
+    if (m.key !== '') {
+      w.string(m.key);
+      w.varint(58);
+    }
     if (m.stack !== '') {
       w.string(m.stack);
       w.varint(50);
@@ -2013,6 +2019,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
     let _epoch: number = 0;
     let _size: VolumeSize | undefined;
     let _stack: string = '';
+    let _key: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2035,6 +2042,9 @@ export const ReportedVolume: Codec<ReportedVolume> = {
         case 50:
           _stack = r.string();
           break;
+        case 58:
+          _key = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_ReportedVolume);
       }
@@ -2046,6 +2056,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       epoch: _epoch,
       size: _size,
       stack: _stack,
+      key: _key,
     };
   },
 };

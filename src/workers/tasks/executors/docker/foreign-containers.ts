@@ -22,6 +22,15 @@ const SERVICE_LABEL = 'com.docker.compose.service';
 export const usesOfMounts = (mounts: readonly Init<Mount>[]): readonly DataUse[] =>
   dataUses(Task.create({ spec: { runtime: { case: 'container', value: { mounts } } } }));
 
+/** The data behind one of the engine's volumes. */
+export function useOfVolume(
+  source: string,
+  found: Pick<Docker.VolumeInspectInfo, 'Driver' | 'Options'> | undefined,
+): DataUse | undefined {
+  const driverConfig = { name: found?.Driver ?? '', options: found?.Options ?? {} };
+  return usesOfMounts([{ type: MountType.VOLUME, source, volumeOptions: { driverConfig } }])[0];
+}
+
 const isTask = ({ Labels }: Docker.ContainerInfo): boolean => TASK_ID_LABEL in Labels;
 
 const runs = ({ State }: Docker.ContainerInfo): boolean =>
@@ -46,12 +55,10 @@ async function describeMount(
     return [{ kind: 'anonymous', key: volume, volume, target, taskId }];
   }
   const found = volumes.find(({ Name }) => Name === volume);
-  const driverConfig = { name: found?.Driver ?? '', options: found?.Options ?? {} };
-  const [use] = usesOfMounts([
+  const use =
     Type === 'bind'
-      ? { type: MountType.BIND, source: Source }
-      : { type: MountType.VOLUME, source: volume, volumeOptions: { driverConfig } },
-  ]);
+      ? usesOfMounts([{ type: MountType.BIND, source: Source }])[0]
+      : useOfVolume(volume, found);
   if (use === undefined) return [];
   return (await keysOf(use)).map((key) => ({ kind: use.kind, key, volume, target, taskId: '' }));
 }

@@ -21,7 +21,7 @@ import {
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { ANONYMOUS } from './anonymous-volumes.ts';
 import { eventOf } from './events.ts';
-import { listForeignContainers } from './foreign-containers.ts';
+import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const MEASURE_EVERY_MS = 60_000;
@@ -33,6 +33,7 @@ const IN_USE = { attempts: 60, pauseMs: 500 } as const;
 type Volume = {
   readonly name: string;
   readonly isLocal: boolean;
+  readonly key: string | undefined;
   readonly stack: string;
   /** Its `_data` directory, in the engine's view of the file system. */
   readonly path: string;
@@ -96,13 +97,14 @@ export class VolumeKeeper {
     if (!this.#isWatching) void this.#watch();
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
-    for (const { name, isLocal, stack, path, marker } of volumes) {
+    for (const { name, isLocal, key, stack, path, marker } of volumes) {
       const isMeasured = withSizes && (marker !== undefined || (isLocal && stack !== ''));
       if (isMeasured && !this.#sizes.has(name)) this.#sizes.set(name, await measure(path));
       const bytes = (isMeasured ? this.#sizes.get(name) : undefined) ?? -1;
       listed.push({
         name,
         isLocal,
+        ...(key !== undefined && { key }),
         stack,
         recordId: marker?.record ?? '',
         epoch: marker?.epoch ?? 0,
@@ -161,6 +163,7 @@ export class VolumeKeeper {
       volumes.push({
         name,
         isLocal,
+        key: isLocal ? undefined : useOfVolume(name, { Driver, Options })?.key,
         stack,
         path,
         marker: isLocal ? await readMarker(path) : undefined,
