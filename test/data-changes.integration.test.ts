@@ -140,7 +140,10 @@ const drain: Omit<Change, 'outcomes'> = {
 };
 
 const DISCARDS = { outcomes: 'safe safe safe warned safe', says: /discards/ };
-const SPLITS = { outcomes: 'warned warned warned safe safe', says: /only one replica/ };
+const SPLITS = {
+  outcomes: 'warned warned warned safe warned',
+  says: /only one replica of|volume s_old at the same time\./,
+};
 const SAFE = { outcomes: 'safe safe safe safe safe' };
 const START_FIRST = { deploy: { update_config: { order: 'start-first' } } };
 
@@ -176,8 +179,8 @@ const CHANGES: Readonly<Record<string, Change>> = {
       'node.id==node2',
     ),
     mode: VolumeMode.LOOSE,
-    outcomes: 'warned safe safe warned safe',
-    says: /stays behind|starts without/,
+    outcomes: 'warned warned warned warned safe',
+    says: /stays behind|new task waits|starts without/,
   },
   'a rename that keeps the old service': {
     ...create('pg'),
@@ -199,7 +202,11 @@ const CHANGES: Readonly<Record<string, Change>> = {
     query: '',
   },
   'a stop': { ...verb('stop'), ...DISCARDS, absent: { ...NO_FILE, docker: 'it has no such call' } },
-  'scaling up on shared data': { ...scale(1, 2), ...SAFE },
+  'scaling up on shared data': {
+    ...scale(1, 2),
+    outcomes: 'warned warned warned safe warned',
+    says: /at the same time/,
+  },
   'scaling up without sharing': { ...scale(1, 2, { labels: APART }), ...SPLITS },
   'scaling up with replicas kept apart': {
     ...scale(1, 2, { placement: { max_replicas_per_node: 1 } }),

@@ -102,7 +102,7 @@ describe('the check of a change', () => {
         if (mode?.case === 'replicated' && mode.value.replicas === 1n)
           await runOn('web', ['node1']);
       });
-      assert.equal(last, '');
+      assert.match(last, /^Warning: the replicas of service web write to .* on one node\..*\n$/);
       assert.deepEqual(specOf('web').mode?.value, { replicas: 2n });
     });
   }
