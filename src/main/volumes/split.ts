@@ -53,17 +53,20 @@ function partsOf(
   const known = new Set(
     records
       .flatMap(({ formerHomes, setAside }) => [
-        ...formerHomes,
+        ...formerHomes.filter(({ nodeId }) =>
+          setAside.every(({ place }) => place?.nodeId !== nodeId),
+        ),
         ...setAside.flatMap(({ pending, place }) => (pending ? [place] : [])),
       ])
       .map((place) => partOn(place?.nodeId)),
   );
+  const stacks = [
+    ...records.flatMap(({ stack }) => stack || []),
+    ...mounts.flatMap(({ mount }) => (mount.readonly ? [] : (declaringStackOf(mount) ?? ''))),
+  ];
   // A volume with a marker was a home once, and one of another stack only has the same name.
   const isLeftOver = ({ report }: Part): boolean =>
-    together.length === mounts.length &&
-    report?.recordId === '' &&
-    report.size?.bytes !== 0 &&
-    mounts.some(({ mount }) => !mount.readonly && (declaringStackOf(mount) ?? '') === report.stack);
+    together.length === mounts.length && report?.recordId === '' && stacks.includes(report.stack);
   return [...parts.values()]
     .filter((part) => part !== partOn(home?.id))
     .filter(
@@ -124,6 +127,7 @@ export function splitOf(
   // Outside stacks, a volume on each node is Swarm's documented default.
   const isProblem =
     writtenMode !== VolumeMode.LOOSE &&
+    volumes.some(({ usedBy, size }) => usedBy.length > 0 || size?.bytes !== 0) &&
     fixed.some(({ mount }) => declaringStackOf(mount) !== undefined);
   return { volumes, ...(isProblem ? adviceOf(view, volume, parts) : { problem: '', command: '' }) };
 }
