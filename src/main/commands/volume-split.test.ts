@@ -33,10 +33,14 @@ describe('a split volume', () => {
     using channel = new Channel({ to: 'socket', path: socket.path });
     const node = channel.service('NodeVolumes');
     const left = { name: 'up', isLocal: true, stack: 'shop', size: { bytes: 2048 } };
-    for (const harmless of [{ stack: '' }, { size: { bytes: 0 } }, { isLocal: false }]) {
+    for (const harmless of [{ stack: '' }, { isLocal: false }]) {
       await node.Report({ volumes: [{ ...left, ...harmless }] });
       assert.equal((await lines('volume:ls')).length, 2);
     }
+    await node.Report({ volumes: [{ ...left, size: { bytes: 0 } }] });
+    const empty = await run('volume:ls', []);
+    assert.match(empty.stdout, /^up +b .*separate$/m);
+    assert.doesNotMatch(empty.stderr, /split/);
     await node.Report({ volumes: [left] });
     const { stdout, stderr } = await run('volume:ls', []);
     assert.match(stdout, /^up +b +2(\.0+)?KiB +separate$/m);
