@@ -70,9 +70,10 @@ type Project = {
   readonly mounts: readonly unknown[];
   readonly volumes?: object;
   readonly keys?: object;
+  readonly service?: string;
 };
 
-function fileOf(name: string, { mounts, volumes = {}, keys }: Project): string {
+function fileOf(name: string, { mounts, volumes = {}, keys, service = 'db' }: Project): string {
   const db = {
     image: 'busybox:latest',
     command: ['sleep', '999'],
@@ -81,7 +82,7 @@ function fileOf(name: string, { mounts, volumes = {}, keys }: Project): string {
     ...keys,
   };
   const path = join(lab.folder(name), 'compose.yaml');
-  writeFileSync(path, JSON.stringify({ services: { db }, volumes }));
+  writeFileSync(path, JSON.stringify({ services: { [service]: db }, volumes }));
   return path;
 }
 
@@ -187,6 +188,16 @@ describe(
       await composeUp('shop', NAMED);
       const text = await refusal('shop', NAMED);
       assert.match(text, /container shop-db-1 on node a is writing to volume shop_data/);
+      const created = await lab.skein(
+        'service',
+        'create',
+        '-d',
+        '--name=db',
+        '--mount=src=shop_data,dst=/data',
+        'busybox',
+      );
+      assert.equal(created.code, 1);
+      assert.match(created.stderr, /docker stop shop-db-1/);
       await onNode(part(text, /(docker stop \S+)/));
       await deploy('shop', NAMED);
       const first = await runs('shop');
@@ -269,6 +280,10 @@ describe(
           mounts: ['a:/data', 'b:/unnamed', 'c:/cache'],
           volumes: { a: {}, b: {}, c: {} },
         };
+        assert.match(
+          await refusal('old', { ...project, service: 'pg' }),
+          /old_pg on an empty volume at \/data/,
+        );
         const text = await refusal('old', project);
         assert.deepEqual(await tasksOf('old'), []);
         await onNode(part(text, /at \/data: .* run "(.*)" on that node/));

@@ -1,14 +1,14 @@
 /** Where clients write services. Each write first reports what it does to data (CHG1). */
 import { specDataUses } from '../model/data.ts';
 import { deepEqual } from '../kit/deep-equal.ts';
-import { found } from '../rpc/refusals.ts';
+import { failedPrecondition, found } from '../rpc/refusals.ts';
 import type { PlannedChange } from '../wire/gen/consequences.ts';
 import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import type { Init } from '../wire/runtime.ts';
 import type { Cluster } from './cluster.ts';
-import { checkChange, type Warning, warningsAmong } from './consequences/check.ts';
+import { checkChange, textsOf, type Warning, warningsAmong } from './consequences/check.ts';
 import { taskCount } from './consequences/facts.ts';
 
 /** Called before the write. If it throws, nothing is written. */
@@ -52,6 +52,14 @@ export const unchecked = {
   },
 };
 
+/** @throws RpcError if a deploy would refuse the spec because of its data */
+async function checkSpec(cluster: Cluster, spec: ServiceSpec, warn: Warn): Promise<void> {
+  const results = await checkChange(cluster, { specs: [spec] });
+  const refusals = textsOf(results, 'refusal');
+  if (refusals.length > 0) throw failedPrecondition(refusals.join('\n'));
+  warn(warningsAmong(results));
+}
+
 const mountsData = (spec: ServiceSpec): boolean => specDataUses(spec).length > 0;
 
 /** A container can have volumes that only its image declares. */
@@ -63,7 +71,7 @@ export async function createService(
   spec: ServiceSpec,
   warn: Warn,
 ): Promise<Service> {
-  if (mountsData(spec)) await warnOf(cluster, { specs: [spec] }, warn);
+  if (mountsData(spec)) await checkSpec(cluster, spec, warn);
   return await unchecked.create(cluster, spec);
 }
 
@@ -77,6 +85,6 @@ export async function updateService(
   if (rollback)
     await warnOf(cluster, { actions: [{ service: stored.id, verb: 'rollback' }] }, warn);
   else if (mountsData(spec) || !keepsContainers(stored.spec, spec))
-    await warnOf(cluster, { specs: [spec] }, warn);
+    await checkSpec(cluster, spec, warn);
   return await unchecked.update(cluster, stored, update);
 }

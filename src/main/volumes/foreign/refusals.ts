@@ -27,6 +27,8 @@ type Compared = {
   readonly facts: Facts;
   readonly inventory: VolumeInventory;
   readonly containers: readonly PlacedContainer[];
+  /** Of the services that exist or that the change creates. */
+  readonly names: ReadonlySet<string>;
   readonly before: Version | undefined;
   readonly after: Version;
 };
@@ -90,6 +92,7 @@ function* emptyVolumes({
   facts,
   inventory,
   containers,
+  names,
   before,
   after,
 }: Compared): Iterable<Finding> {
@@ -111,9 +114,11 @@ function* emptyVolumes({
     return wasAnonymous && before === undefined && !isMounted;
   };
   for (const container of containers) {
+    const name = `${stack}_${container.service}`;
+    const mayBeRenamed = before === undefined && !names.has(name);
     if (
       !isOfSameProject(container, after.spec.annotations) ||
-      after.name !== `${stack}_${container.service}`
+      (after.name !== name && !mayBeRenamed)
     )
       continue;
     // A directory behind a symbolic link is listed under both paths.
@@ -123,7 +128,7 @@ function* emptyVolumes({
       const use = after.uses.find((each) => each.target === target);
       if (
         (kind !== 'directory' && kind !== 'anonymous') ||
-        !startsEmpty(target, use, kind === 'anonymous')
+        !startsEmpty(target, use, kind === 'anonymous' && after.name === name)
       )
         continue;
       const text =
@@ -152,6 +157,11 @@ export function composeRefusals(
     ({ project }) => stack === '' || project === stack.toLowerCase(),
   );
   if (containers.length === 0) return [];
+  const names = new Set(
+    [...specs, ...facts.services.map(({ spec }) => spec)].map(
+      ({ annotations }) => annotations.name,
+    ),
+  );
   const found = specs.flatMap((spec) => {
     const stored = facts.services.find(
       (each) => each.spec.annotations.name === spec.annotations.name,
@@ -161,6 +171,7 @@ export function composeRefusals(
       facts,
       inventory,
       containers,
+      names,
       before,
       after: versionOf(spec, stored, facts),
     };
