@@ -59,10 +59,10 @@ function factsOf(
     binds: lazy(() => listServiceData(view).filter(({ service }) => names().has(service))),
     // These records do not name their stack.
     formerBinds: lazy(() => (stack === '' ? listFormerData(view) : [])),
-    keysOfVolume: (name) =>
-      stack === ''
-        ? inventory.holders(name).flatMap(({ isLocal, key }) => (isLocal ? name : (key ?? [])))
-        : [],
+    keysOfVolume: (name) => {
+      const keys = inventory.holders(name).map(({ isLocal, key }) => (isLocal ? name : key));
+      return stack === '' && keys.every((key) => key !== undefined) ? keys : undefined;
+    },
     abilities: () =>
       nodes().flatMap((node) => {
         const abilities = reports.abilitiesOf(node.id);

@@ -53,8 +53,10 @@ export function withComposeData(
     else if (user === own || user.isRunning) {
       const why = isAvailable(user.node)
         ? "but the task's other data is elsewhere"
-        : 'which takes no tasks';
-      return nowhere(`${lead}, ${why}. Choose the task's node with a placement constraint`);
+        : 'which is down, drained or paused. The task starts when that node is available';
+      return nowhere(
+        `${lead}, ${why}. To start without that data, exclude that node with a placement constraint`,
+      );
     }
   }
   if (groupNameOf(spec) === undefined) return narrowed;

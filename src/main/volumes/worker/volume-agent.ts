@@ -77,13 +77,11 @@ export class VolumeAgent {
       { op: 'list', withSizes: true },
       signal,
     );
-    const volumes = all
-      .slice(0, REPORTED_VOLUMES_MAX)
-      .map(({ bytes, ...volume }) => ({
-        key: '',
-        ...volume,
-        size: bytes < 0 ? undefined : { bytes },
-      }));
+    const volumes = all.slice(0, REPORTED_VOLUMES_MAX).map(({ bytes, ...volume }) => ({
+      key: '',
+      ...volume,
+      size: bytes < 0 ? undefined : { bytes },
+    }));
     return { volumes, containers, truncated: all.length > volumes.length };
   }
 

@@ -58,7 +58,7 @@ async function readFacts(cluster: Cluster): Promise<Facts> {
     volumes: () => listed?.volumes ?? [],
     binds: () => data?.services,
     formerBinds: () => [],
-    keysOfVolume: () => [],
+    keysOfVolume: () => undefined,
     abilities: () => listed?.nodes ?? [],
     reported: ({ spec }) => ({
       imageVolumes: anonymous.get(spec.annotations.name)?.map(({ target }) => target) ?? [],

@@ -5,14 +5,17 @@ import { PlannedChange } from '../../wire/gen/consequences.ts';
 import { ServiceData } from '../../wire/gen/mounts.ts';
 import { Node, Service } from '../../wire/gen/objects.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
-import { NamedVolume } from '../../wire/gen/volumes.ts';
+import { NamedVolume, NodeVolumeAbilities } from '../../wire/gen/volumes.ts';
 import { consequences } from './compare.ts';
 import { type Facts, specFacts } from './facts.ts';
 
 const bound = { driver_opts: { type: 'none', o: 'bind', device: '/srv/new' } };
 
 function specsOf(services: object) {
-  const file = JSON.stringify({ services, volumes: { u: {}, v: {}, bound } });
+  const file = JSON.stringify({
+    services,
+    volumes: { u: {}, v: {}, bound, old: { external: true } },
+  });
   return readStack({ name: 's', files: { 'compose.yaml': file } }).services;
 }
 
@@ -105,4 +108,16 @@ test('[CHG2] joining replicas warns of the data on other nodes, and a further re
   const apart = web({ placement: { max_replicas_per_node: 1 } });
   assert.match(check(apart, web({}), { nodeIdsOf: () => ['n1', 'n2'] }), /is not merged/);
   assert.equal(check(web({}), web({ replicas: 3 })), '');
+});
+
+test('[CHG1] an external volume that no node has warns once', () => {
+  const facts = {
+    nodes: () => [],
+    abilities: () => [NodeVolumeAbilities.create()],
+    keysOfVolume: () => [],
+  };
+  const [none, both] = [{ a: using([]) }, { a: using(['old:/d', 'u:/e']) }];
+  assert.match(check(none, both, facts), /^no node has the external volume old,.*$/);
+  assert.equal(check(both, both, facts), '');
+  assert.equal(check(none, both, { ...facts, keysOfVolume: (name) => [name] }), '');
 });

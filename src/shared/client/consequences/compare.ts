@@ -16,7 +16,7 @@ import { drained } from './drain.ts';
 import { elsewhere } from './elsewhere.ts';
 import { boundServices, type Facts, type Finding, type Version, versionOf } from './facts.ts';
 import { leftBehind } from './left-behind.ts';
-import { replaced } from './replaced.ts';
+import { missingExternal, replaced } from './replaced.ts';
 import {
   alsoWrittenBy,
   furtherReplicas,
@@ -106,6 +106,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
     yield* discarded(update);
     yield* replaced(facts, before, after);
+    yield* missingExternal(update);
     yield* leftBehind(update);
     yield* elsewhere(update);
     yield* overlappingTasks(update);

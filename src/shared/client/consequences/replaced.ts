@@ -2,10 +2,12 @@
 import { posix } from 'node:path';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { dataText, type DataUse, isNamedVolume, isWithin } from '../../model/data.ts';
+import { isEngineNode } from '../../model/engines.ts';
 import { isLocalVolume } from '../../model/volumes.ts';
-import { declaringStackOf } from '../../stack/labels.ts';
+import { declaringStackOf, DOCKER_LABEL } from '../../stack/labels.ts';
 import type { Driver } from '../../wire/gen/types.ts';
-import { type Facts, type Finding, type Version, warning } from './facts.ts';
+import { type Facts, type Finding, newAmong, type Version, warning } from './facts.ts';
+import type { Update } from './update.ts';
 
 const volumeOf = ({ mount }: DataUse): string | undefined =>
   mount && isNamedVolume(mount) ? mount.source : undefined;
@@ -29,7 +31,7 @@ export const placeOf = (use: DataUse, path: string): string =>
 function isRedefined(facts: Facts, { mount, key }: DataUse): boolean {
   if (mount === undefined || (isLocalVolume(mount) && declaringStackOf(mount) === undefined))
     return false;
-  return facts.keysOfVolume(mount.source).some((each) => each !== key);
+  return facts.keysOfVolume(mount.source)?.some((each) => each !== key) === true;
 }
 
 /** @param before the service itself, or the one that it replaces under another name */
@@ -64,5 +66,20 @@ export function* replaced(
       const text = `service ${name} gets ${source} at ${use.target}. Its data stays in ${sourceText(old)}, and is not copied`;
       yield warning('replaced', name, old.name, text);
     }
+  }
+}
+
+/** Compose refuses an external volume that does not exist. Files for Swarm may rely on its creation. */
+export function* missingExternal({ facts, before, after }: Update): Iterable<Finding> {
+  if (!(DOCKER_LABEL in after.spec.annotations.labels)) return;
+  for (const { mount, name, scope } of newAmong(after.uses, before?.uses)) {
+    const isExternal = mount && isLocalVolume(mount) && declaringStackOf(mount) === undefined;
+    if (isExternal !== true || scope !== 'service' || facts.keysOfVolume(name)?.length !== 0)
+      continue;
+    // Docker Engine nodes do not report their volumes.
+    if (facts.abilities().length === 0 || facts.nodes().some(isEngineNode)) continue;
+    if (facts.volumes().some((each) => each.name === name && each.record !== undefined)) continue;
+    const text = `no node has the external volume ${name}, so service ${after.name} starts on an empty one. Check its name`;
+    yield warning('replaced', after.name, name, text);
   }
 }
