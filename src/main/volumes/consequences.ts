@@ -1,6 +1,7 @@
 /** The `Consequences` service: what a change would do to data, from the leader's records (CHG1, CHG5). */
 import { consequences } from '../../shared/client/consequences/compare.ts';
 import type { Facts } from '../../shared/client/consequences/facts.ts';
+import { constraintTest } from '../../shared/model/constraints.ts';
 import { claimantOfSlot } from '../../shared/model/data.ts';
 import { mountsOf } from '../../shared/model/docker-socket.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
@@ -11,6 +12,7 @@ import { implement, type Implementation } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import { listVolumes } from './listing.ts';
 import { reportedDataOf } from './locate.ts';
+import { nodesOfMachine } from './machines.ts';
 import { listFormerData, listServiceData } from './node-data/listing.ts';
 import type { VolumesContext } from './service.ts';
 import { placeOf } from './stored.ts';
@@ -59,8 +61,12 @@ function factsOf(
     binds: lazy(() => listServiceData(view).filter(({ service }) => names().has(service))),
     // These records do not name their stack.
     formerBinds: lazy(() => (stack === '' ? listFormerData(view) : [])),
-    keysOfVolume: (name) => {
-      const keys = inventory.holders(name).map(({ isLocal, key }) => (isLocal ? name : key));
+    keysOfVolume: (name, { task }) => {
+      const matches = constraintTest(task.placement?.constraints ?? []);
+      const keys = inventory
+        .holders(name)
+        .filter(({ nodeId }) => nodesOfMachine(view, nodeId).some(matches))
+        .map(({ isLocal, key }) => (isLocal ? name : key));
       return stack === '' && keys.every((key) => key !== undefined) ? keys : undefined;
     },
     abilities: () =>

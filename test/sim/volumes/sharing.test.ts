@@ -223,6 +223,15 @@ test('[DATA4] constraints that no node meets together give each service its own 
   assert.deepEqual(nodesOf('a', 'b'), ['n1', 'n2']);
 });
 
+test('[DATA4] a reader of a parent directory goes to data below it, although its group is apart', async () => {
+  const { deploy, nodesOf } = await open();
+  const labels = { ...GROUP, 'com.skein.data-group.constraints': 'node.id==n2,node.id==n3' };
+  await deploy('a', [LOCAL.bind('app/a')], { labels, constraints: ['node.id==n2'] });
+  await deploy('b', [LOCAL.bind('app/b')], { labels, constraints: ['node.id==n3'] });
+  await deploy('c', [reading(LOCAL.bind('app'))], { labels });
+  assert.deepEqual(nodesOf('c'), ['n2']);
+});
+
 for (const pinned of [undefined, 'rows', 'files']) {
   test(`[DATA5] volumes that a new service connects come together, with ${pinned ?? 'none'} pinned`, async () => {
     const { cluster, checkData, deploy, nodesOf, assertTogether } = await open();

@@ -27,8 +27,8 @@ export type Facts = {
   readonly binds: () => readonly ServiceData[] | undefined;
   /** The directories that removed services have left, to which a new service returns. */
   readonly formerBinds: () => readonly ServiceData[];
-  /** The keys of the data behind the volumes of this name that nodes have; undefined if the caller cannot know. */
-  readonly keysOfVolume: (name: string) => readonly string[] | undefined;
+  /** The keys of the data behind the volumes of this name on the nodes that a service may use; undefined if the caller cannot know. */
+  readonly keysOfVolume: (name: string, spec: ServiceSpec) => readonly string[] | undefined;
   readonly abilities: () => readonly NodeVolumeAbilities[];
   readonly reported: (service: Service) => ReportedData | undefined;
   /** The nodes on which the service has a task that has not ended. */

@@ -28,17 +28,17 @@ export const placeOf = (use: DataUse, path: string): string =>
   posix.join(use.key, subpathOf(use), posix.relative(use.target, path));
 
 /** Whether the mount defines a volume that a node already has with other data behind it, as after `stack rm`. */
-function isRedefined(facts: Facts, { mount, key }: DataUse): boolean {
+function isRedefined(facts: Facts, spec: Version['spec'], { mount, key }: DataUse): boolean {
   if (mount === undefined || (isLocalVolume(mount) && declaringStackOf(mount) === undefined))
     return false;
-  return facts.keysOfVolume(mount.source)?.some((each) => each !== key) === true;
+  return facts.keysOfVolume(mount.source, spec)?.some((each) => each !== key) === true;
 }
 
 /** @param before the service itself, or the one that it replaces under another name */
 export function* replaced(
   facts: Facts,
   before: Version | undefined,
-  { name, uses }: Version,
+  { name, spec, uses }: Version,
 ): Iterable<Finding> {
   const earlier = before?.uses.toSorted((a, b) => b.target.length - a.target.length) ?? [];
   for (const use of uses) {
@@ -50,7 +50,7 @@ export function* replaced(
     // An engine ignores the driver options of a mount whose volume exists.
     if (
       namesakes.length === 0
-        ? isRedefined(facts, use)
+        ? isRedefined(facts, spec, use)
         : !namesakes.some((each) => deepEqual(driverOf(each), driverOf(use)))
     ) {
       const text =
@@ -74,12 +74,17 @@ export function* missingExternal({ facts, before, after }: Update): Iterable<Fin
   if (!(DOCKER_LABEL in after.spec.annotations.labels)) return;
   for (const { mount, name, scope } of newAmong(after.uses, before?.uses)) {
     const isExternal = mount && isLocalVolume(mount) && declaringStackOf(mount) === undefined;
-    if (isExternal !== true || scope !== 'service' || facts.keysOfVolume(name)?.length !== 0)
+    if (
+      isExternal !== true ||
+      scope !== 'service' ||
+      facts.keysOfVolume(name, after.spec)?.length !== 0
+    )
       continue;
     // Docker Engine nodes do not report their volumes.
     if (facts.abilities().length === 0 || facts.nodes().some(isEngineNode)) continue;
     if (facts.volumes().some((each) => each.name === name && each.record !== undefined)) continue;
-    const text = `no node has the external volume ${name}, so service ${after.name} starts on an empty one. Check its name`;
+    const isConstrained = (after.spec.task.placement?.constraints.length ?? 0) > 0;
+    const text = `no node${isConstrained ? ' that meets the constraints' : ''} has the external volume ${name}, so service ${after.name} starts on an empty one. Check its name`;
     yield warning('replaced', after.name, name, text);
   }
 }

@@ -84,6 +84,7 @@ test('[DATA6] services form a group through data that one of them writes to', ()
       agent: using(['rows:/r:ro'], { mode: 'global' }),
     });
     assert.equal(lines['s_db'], 'unchanged');
+    assert.match(lines['s_agent'] ?? '', /do not share volume s_rows/);
     assert.equal(
       Object.values(lines)
         .join()

@@ -56,6 +56,8 @@ export class DataDefaults {
   readonly #draft: Draft;
   readonly #stored: ReadonlyMap<string, ServiceSpec>;
   readonly #modes: ReadonlyMap<string, VolumeMode>;
+  /** The keys of the local data that a service of the files writes to. */
+  readonly #written: ReadonlySet<string>;
   /** By the name of the service. */
   readonly #labels = new Map<string, Labels>();
   readonly #groups = new Map<string, readonly ServiceSpec[]>();
@@ -68,6 +70,8 @@ export class DataDefaults {
       ...(current.writtenModes ?? []),
       ...desired.volumes.map(({ name, mode }) => [name, mode] as const),
     ]);
+    const uses = desired.services.flatMap((spec) => specDataUses(spec));
+    this.#written = new Set(uses.filter(writesOnNode).map(({ key }) => key));
     if (desired.owner.label !== DOCKER_LABEL) return;
     const sharing = desired.services.filter((spec) => this.#mayShare(spec));
     for (const spec of sharing) {
@@ -150,7 +154,7 @@ export class DataDefaults {
     if (concurrencyOf(spec) <= 1 || this.#draft.desired.owner.label !== DOCKER_LABEL) return [];
     const shared = new Set(this.#sharedBy(spec).map(({ key }) => key));
     const lines = specDataUses(spec).flatMap((use) => {
-      if (!writesOnNode(use) || use.scope !== 'service') return [];
+      if (!this.#written.has(use.key) || use.scope !== 'service') return [];
       return shared.has(use.key)
         ? `its replicas share ${dataText(use)}, so they run on one node`
         : `its tasks do not share ${dataText(use)} across nodes: each node has its own`;
