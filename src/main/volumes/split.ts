@@ -1,6 +1,7 @@
 /** Finds volumes whose data is on several hosts although nobody asked for one on each node (SPLIT1, SPLIT2). */
 import { nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { constraintTest } from '../../shared/model/constraints.ts';
+import { GROUP_LABEL } from '../../shared/model/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../shared/model/data-sharing.ts';
 import { declaringStackOf } from '../../shared/stack/labels.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
@@ -13,7 +14,7 @@ import { placeOf, volumeRecords } from './stored.ts';
 import { gatherCommands } from '../../shared/client/consequences/fixes.ts';
 
 /** The volume of one name on a host. */
-type Part = { readonly node: Node; readonly writers: Set<string>; report?: ReportedVolume };
+type Part = { readonly node: Node; readonly users: Set<string>; report?: ReportedVolume };
 
 /** A service that was scaled down to one replica has still asked for the volumes of the others. */
 function asksForOwn({ service: { spec } }: ServiceMount, home: Node | undefined): boolean {
@@ -33,7 +34,7 @@ function partsOf(
   const parts = new Map<string, Part>();
   const partOn = (nodeId = ''): Part | undefined => {
     const node = view.nodes.get(nodeId);
-    return node && parts.getOrInsert(machineOf(node), { node, writers: new Set() });
+    return node && parts.getOrInsert(machineOf(node), { node, users: new Set() });
   };
   const home = view.nodes.get(record?.home?.nodeId ?? '');
   const together = mounts.filter((mount) => !asksForOwn(mount, home));
@@ -43,8 +44,10 @@ function partsOf(
     services.filter((each) => usedBy.includes(each)),
     name,
   )) {
-    if (taskMounts(task, name).some(({ readonly }) => !readonly))
-      partOn(task.nodeId)?.writers.add(task.shared().serviceAnnotations.name);
+    // A reader in a group needs the same files as the writers.
+    const isInGroup = GROUP_LABEL in task.shared().serviceAnnotations.labels;
+    if (isInGroup || taskMounts(task, name).some(({ readonly }) => !readonly))
+      partOn(task.nodeId)?.users.add(task.shared().serviceAnnotations.name);
   }
   for (const [nodeId, report] of reports) Object.assign(partOn(nodeId) ?? {}, { report });
   const records = volumeRecords.find(view, name).map(({ value }) => value);
@@ -70,7 +73,7 @@ function partsOf(
   return [...parts.values()]
     .filter((part) => part !== partOn(home?.id))
     .filter(
-      (part) => part.writers.size > 0 || (isLeftOver(part) && !known.has(part) && !homes.has(part)),
+      (part) => part.users.size > 0 || (isLeftOver(part) && !known.has(part) && !homes.has(part)),
     )
     .toSorted((a, b) => placeOf(a.node).hostname.localeCompare(placeOf(b.node).hostname));
 }
@@ -86,8 +89,8 @@ function adviceOf(
   const cause =
     `its data is split over separate volumes on ${nodeNames(home ? [home, ...nodes] : nodes)}. ` +
     `If each node should have its own, run "${setMode('per-node')}". Otherwise`;
-  const writers = [...new Set(parts.flatMap((part) => [...part.writers]))].toSorted();
-  if (writers.length === 0 && record !== undefined) {
+  const users = [...new Set(parts.flatMap((part) => [...part.users]))].toSorted();
+  if (users.length === 0 && record !== undefined) {
     const references = nodes.map((node) => `${name}@${placeOf(node).hostname}`);
     return {
       problem: `${cause} copy the files that you need from ${nodeNames(nodes)}, where no task uses them, and delete the rest`,
@@ -95,8 +98,8 @@ function adviceOf(
     };
   }
   // The last replica of any other service could stay on another node.
-  const keepers = record?.users.map(({ service }) => service) ?? writers.slice(0, 1);
-  const specs = writers.flatMap((each) => view.services.byName(each)?.spec ?? []);
+  const keepers = record?.users.map(({ service }) => service) ?? users.slice(0, 1);
+  const specs = users.flatMap((each) => view.services.byName(each)?.spec ?? []);
   return {
     problem: `${cause} bring the tasks to one node; the other volumes are kept, but not merged`,
     command: gatherCommands(specs, setMode('follow'), (each) => keepers.includes(each)).join(
@@ -119,10 +122,10 @@ export function splitOf(
   const fixed = mounts.filter(({ name, mount }) => name === mount.source && !name.includes('{{'));
   const parts = partsOf(view, volume, fixed, reports);
   if (parts.length < (record?.home === undefined ? 2 : 1)) return undefined;
-  const volumes = parts.map(({ node, writers, report }) => ({
+  const volumes = parts.map(({ node, users, report }) => ({
     ...placeOf(node),
     size: report?.size,
-    usedBy: [...writers].toSorted(),
+    usedBy: [...users].toSorted(),
   }));
   // Outside stacks, a volume on each node is Swarm's documented default.
   const isProblem =

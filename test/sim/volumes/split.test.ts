@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adopt, setMode } from '../../../src/main/volumes/operations.ts';
+import { volumeRecords } from '../../../src/main/volumes/stored.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
 import { parseMode } from '../../../src/shared/model/volumes.ts';
 import { shellWords } from '../../../src/shared/spec/syntax/words.ts';
@@ -133,4 +134,22 @@ test("[SPLIT1] a replica that writes to another service's volume of the same nam
   await deploy('web', { replicas: 3, constraints: ['node.id!=n3'] });
   await gather();
   assert.deepEqual([await problems(), new Set(cluster.runsOn('web')).size], [[], 1]);
+});
+
+test('[SPLIT1] a reader that stays apart after its constraint was removed is listed', async () => {
+  const { cluster, deploy, gather, problems } = await open();
+  const serviceLabels = {
+    'com.skein.data': 'shared',
+    'com.skein.data-group': 'db',
+    'com.skein.data-group.constraints': 'node.id==n1,node.id==n2',
+  };
+  await deploy('db', { constraints: ['node.id==n1'] });
+  await deploy('web', { readonly: true, serviceLabels, constraints: ['node.id==n2'] });
+  // A reader gets no record of its own if a node has reported the volume, which simulated nodes do not.
+  const own = cluster.records().find(({ home }) => home?.nodeId === 'n2') ?? assert.fail();
+  await cluster.write((tx) => volumeRecords.remove(tx, own.id));
+  assert.deepEqual(await problems(), []);
+  await deploy('web', { constraints: [] });
+  await gather();
+  assert.equal(cluster.runsOn('web')[0]?.id, 'n1');
 });
