@@ -215,7 +215,7 @@ async function followsTheLeader({ admin, daemons }: Scene): Promise<void> {
   await daemons.get('one')?.kill();
   await admin.clusterStatus.getByText(/Leader\s+(?:two|three)/).waitFor();
   await admin.openService('shop_web');
-  await admin.act('Scale', { Replicas: '2' });
+  await admin.act('Scale', { Replicas: '2' }, /write to volume shop_data at the same time/);
   await admin.row('shop_web.2').waitFor();
 }
 

@@ -71,10 +71,15 @@ export class ConsolePage {
     return this.page.getByRole('dialog');
   }
 
-  /** Confirms an action, and resolves when the manager has stored it. */
-  async act(name: string, fields: Readonly<Record<string, string>> = {}): Promise<void> {
+  /** Confirms an action once its dialog shows the warning, if any, and resolves when the manager has stored it. */
+  async act(
+    name: string,
+    fields: Readonly<Record<string, string>> = {},
+    warning?: RegExp,
+  ): Promise<void> {
     const dialog = await this.ask(name);
     for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label).fill(value);
+    if (warning !== undefined) await dialog.getByText(warning).waitFor();
     await dialog.getByRole('button').last().click();
     await this.page.getByText(new RegExp(`^${name}.*: the change is stored`)).waitFor();
     await dialog.waitFor({ state: 'detached' });
