@@ -1,0 +1,74 @@
+/**
+ * The one definition of whether a task serves. Traffic tables and verdicts read it, and do not compare a task's state
+ * themselves. Pure, and allocates nothing.
+ */
+import type { Node } from '../wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import { isOutagePlugin } from './engine-outage.ts';
+import { isPaused } from './task-cause.ts';
+
+export type TaskCondition =
+  /** Not running yet. A task with a health check runs once it is healthy. */
+  | 'starting'
+  | 'serving'
+  /** Runs, but cannot answer: its container is paused. The short pauses of volume copies are never reported. */
+  | 'impaired'
+  /** Its node, or the node's Docker Engine, is down. */
+  | 'unknown'
+  /** No longer wanted, and not known to have ended. */
+  | 'stopping'
+  | 'ended';
+
+type Status = { readonly state: TaskState; readonly err: string };
+
+/** A stored task's row, or a whole task. */
+export type TaskLike = { readonly desiredState: TaskState } & (
+  | Status
+  | { readonly status: Status }
+);
+
+const statusOf = (task: TaskLike): Status => ('state' in task ? task : task.status);
+
+/** Whether a node, or its Docker Engine, is down. The description keeps an outage across a change of leader. */
+export const isNodeDown = (node: Node | undefined): boolean =>
+  node?.status.state === NodeStatusState.DOWN ||
+  node?.description?.engine?.plugins.some(isOutagePlugin) === true;
+
+/** @param node the task's node; without it, only the task's own report counts */
+export function taskCondition(task: TaskLike, node: Node | undefined): TaskCondition {
+  const status = statusOf(task);
+  const { state } = status;
+  if (state > TaskState.RUNNING) return 'ended';
+  if (task.desiredState > TaskState.COMPLETE) return 'stopping';
+  if (state >= TaskState.ASSIGNED && isNodeDown(node)) return 'unknown';
+  if (state < TaskState.RUNNING) return 'starting';
+  return isPaused(status) ? 'impaired' : 'serving';
+}
+
+export const isServing = (task: TaskLike, node: Node | undefined): boolean =>
+  taskCondition(task, node) === 'serving';
+
+/** Whether a task serves, or did until it was told to stop and has not ended yet. Docker counts both as replicas. */
+export function isUp(task: TaskLike, node: Node | undefined): boolean {
+  const status = statusOf(task);
+  return status.state === TaskState.RUNNING && !isPaused(status) && !isNodeDown(node);
+}
+
+/** `paused` and `stopping` tasks get traffic only while their service has no `serving` task. */
+export type TrafficClass = 'serving' | 'paused' | 'stopping' | 'none';
+
+/**
+ * Whether a task gets traffic. It differs from `taskCondition` on purpose:
+ *
+ * - The node does not count. Visitors may still reach a node that the leader cannot, and containers can outlive their
+ *   engine, so a table drops a node only when its tasks are given up (`isGivenUp`, `isUnresponsive`).
+ * - A service's last task still gets traffic while it is paused or stopping: a late answer is better than none.
+ * - A job's task gets none.
+ */
+export function trafficClass(task: TaskLike): TrafficClass {
+  const status = statusOf(task);
+  if (status.state !== TaskState.RUNNING) return 'none';
+  if (task.desiredState === TaskState.SHUTDOWN) return 'stopping';
+  if (task.desiredState !== TaskState.RUNNING) return 'none';
+  return isPaused(status) ? 'paused' : 'serving';
+}
