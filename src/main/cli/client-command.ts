@@ -1,6 +1,7 @@
 /** What every command that speaks to a manager has: its socket, its output, its errors. */
 import { Command, Flags, type Interfaces } from '@oclif/core';
 import type { Codec } from '../../shared/wire/runtime.ts';
+import { withCluster } from './connection.ts';
 import { forFlag } from './flag-map.ts';
 import { Places } from './places.ts';
 import { expanded, formatOf } from './present/format.ts';
@@ -17,6 +18,7 @@ import {
   select,
   type Selection,
 } from './remote/selection.ts';
+import { type NameForm, ShortNames, type Word } from './short-names.ts';
 import { processTerminal, type Terminal } from './terminal.ts';
 
 export const socketFlag = {
@@ -126,8 +128,38 @@ export abstract class OutputCommand extends Command {
   }
 }
 
+type Parsed = {
+  readonly args: Record<string, unknown>;
+  readonly flags: Record<string, unknown>;
+  readonly argv: unknown[];
+};
+
+function namingWords(
+  { args, flags, argv }: Parsed,
+  names: typeof ClientCommand.names,
+): readonly (Word & { readonly replace: (text: string) => void })[] {
+  return Object.entries(names).flatMap(([key, form]) => {
+    const [holder, name] = key.startsWith('--') ? [flags, key.slice(2)] : [args, key];
+    const value = key === '...' ? argv : holder[name];
+    if (typeof value === 'string')
+      return { form, text: value, replace: (text: string) => void (holder[name] = text) };
+    const list: unknown[] = Array.isArray(value) ? value : [];
+    return list.map((each, at) => ({
+      form,
+      text: String(each),
+      replace: (text: string) => void (list[at] = text),
+    }));
+  });
+}
+
 export abstract class ClientCommand extends OutputCommand {
   static override baseFlags = { ...socketFlag, ...contextFlag };
+
+  /**
+   * The words that name objects, and so may be short names of the project in the current directory. `parse` replaces
+   * those. A key is the name of an argument, `...` for a list of arguments, or `--FLAG`.
+   */
+  static names: Readonly<Record<string, NameForm>> = {};
 
   /**
    * `cluster`: `parse` puts the selected cluster into `flags.socket`. `host`: the same, but a remote cluster is
@@ -151,8 +183,26 @@ export abstract class ClientCommand extends OutputCommand {
     const socket =
       this.scope === 'host'
         ? await requireLocal(this.id ?? '', this.#given)
-        : (await this.selectCluster()).socket;
+        : await this.#expandNames(parsed);
     return { ...parsed, flags: { ...parsed.flags, socket } };
+  }
+
+  /** Replaces the short names in place. Returns the socket of the cluster, which they can select. */
+  async #expandNames(parsed: Parsed): Promise<string> {
+    const words = namingWords(parsed, this.#names);
+    const short = await ShortNames.among(words, {}, this.terminal);
+    const context = await short.context({}, (ofFile) => this.selection(ofFile));
+    const { socket } = await this.selectCluster(context);
+    if (short.isEmpty) return socket;
+    const full = await withCluster(socket, (cluster) => short.expand(cluster));
+    for (const word of words) word.replace(full.get(word) ?? word.text);
+    return socket;
+  }
+
+  get #names(): typeof ClientCommand.names {
+    const { names = {} }: { readonly name: string; readonly names?: typeof ClientCommand.names } =
+      this.ctor;
+    return names;
   }
 
   protected selection(ofFile?: string): Promise<Selection> {

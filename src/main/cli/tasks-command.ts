@@ -1,6 +1,7 @@
 /** What commands that list tasks have in common. */
 import { realEnv } from '../env.ts';
-import { ClientCommand, type ListFlags } from './client-command.ts';
+import type { ListFlags } from './client-command.ts';
+import { ProjectCommand } from './project-command.ts';
 import type { Control } from '../../shared/client/cluster.ts';
 import { taskColumns, taskJson } from './present/tasks.ts';
 import { listTaskIds, listTasks, type TaskRow } from '../../shared/client/lists.ts';
@@ -15,7 +16,9 @@ type Selection = {
   readonly all: boolean;
 };
 
-export abstract class TasksCommand extends ClientCommand {
+export abstract class TasksCommand extends ProjectCommand {
+  protected override readonly scope: 'cluster' | 'later' = 'cluster';
+
   /** Gives what it shows; nothing where ids were enough. */
   protected async showTasks(
     control: Control,

@@ -41,6 +41,7 @@ export class CpCommand extends ClientCommand {
     '<%= config.bin %> cp ./site/. web.2:/usr/share/nginx/html',
     '<%= config.bin %> cp web:/var/log - | gzip > logs.tar.gz',
   ];
+  static override names = { source: 'task:path', destination: 'task:path' } as const;
   static override args = {
     source: argument('TARGET:PATH, or a local path'),
     destination: argument('A local path, or TARGET:PATH'),

@@ -19,6 +19,7 @@ export class EventsCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --follow --format json',
   ];
 
+  static override names = { '--service': 'service' } as const;
   static override flags = {
     since: Flags.string({
       description:

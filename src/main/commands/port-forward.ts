@@ -25,6 +25,7 @@ export class PortForwardCommand extends ClientCommand {
     '<%= config.bin %> port-forward shop_db 5432',
     '<%= config.bin %> port-forward web.2 8080:80',
   ];
+  static override names = { target: 'service' } as const;
   static override args = {
     target: argument('Service, slot or task ID'),
     ports: argument('TCP port as [LOCAL:]PORT; with LOCAL 0, a free local port is chosen'),

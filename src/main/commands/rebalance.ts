@@ -46,6 +46,7 @@ export class RebalanceCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --max-moves 2 web',
   ];
 
+  static override names = { '...': 'service' } as const;
   static override strict = false;
   static override flags = {
     'dry-run': Flags.boolean({ description: 'Print the plan and change nothing' }),

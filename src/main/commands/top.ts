@@ -29,6 +29,7 @@ export class TopCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --nodes --format json',
   ];
 
+  static override names = { service: 'service' } as const;
   static override args = {
     service: Args.string({ description: 'Show the tasks of the service with this name or ID' }),
   };

@@ -23,7 +23,7 @@ export type Selected = {
 };
 
 /** Of a removed volume, or of another cluster's. A target that cannot be read may have some. */
-async function hasBackups({ backups }: Cluster, selector: BackupSelector): Promise<boolean> {
+export async function hasBackups({ backups }: Cluster, selector: BackupSelector): Promise<boolean> {
   if (volumeNameProblem(selector.name) !== undefined) return false;
   if ((await backups.ListStates({})).states.some(({ name }) => name === selector.name)) return true;
   const listed = await backups.ListBackups(selector);

@@ -15,6 +15,7 @@ import { warnOn } from '../present/plan.ts';
 import { warnOf } from '../../../shared/client/service-writes.ts';
 
 export abstract class ServiceActionCommand extends ClientCommand {
+  static override names = { '...': 'service' } as const;
   static override strict = false;
   static override flags = {
     ...waitFlags,

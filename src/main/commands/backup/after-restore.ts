@@ -10,6 +10,7 @@ export class BackupAfterRestoreCommand extends ClientCommand {
   static override summary = 'Run or skip an after_restore command that has not succeeded';
   static override description =
     "A restored volume gets no backups until its after_restore command has succeeded. This runs the command of the volume's current settings once.";
+  static override names = { volume: 'volume' } as const;
   static override args = volumeArgument;
   static override flags = {
     skip: Flags.boolean({

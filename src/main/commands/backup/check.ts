@@ -9,6 +9,7 @@ export class BackupCheckCommand extends ClientCommand {
   static override summary = 'Check that the backups of a volume are intact';
   static override description =
     "The leader downloads and verifies all of their data. The volume's next backup waits for it.";
+  static override names = { volume: 'backup' } as const;
   static override args = volumeArgument;
   static override flags = {
     ...targetFlag,

@@ -19,6 +19,7 @@ export class BackupCreateCommand extends ClientCommand {
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
   static override usage = 'backup create [FLAGS] VOLUME...';
+  static override names = { '...': 'volume' } as const;
   static override strict = false;
   static override flags = {
     target: Flags.string({

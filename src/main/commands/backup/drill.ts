@@ -21,6 +21,7 @@ export class BackupDrillCommand extends ClientCommand {
     'the command cancels the drill.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
+  static override names = { volume: 'volume' } as const;
   static override args = volumeArgument;
   static override flags = {
     node: Flags.string({ description: 'Node that runs the drill (default: one with room)' }),

@@ -10,6 +10,7 @@ export class BackupKeyCommand extends ClientCommand {
   static override description =
     'With them, restic reads the backups without Skein. An S3 target also needs its credentials, which are not printed. ' +
     'If the volume has several repositories, the current one is printed last.';
+  static override names = { volume: 'backup' } as const;
   static override args = volumeArgument;
   static override flags = {
     ...targetFlag,

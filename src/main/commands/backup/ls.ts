@@ -12,6 +12,7 @@ export class BackupLsCommand extends ClientCommand {
   static override summary = 'List the backups of a volume or of all volumes, the oldest first';
   static override description =
     'The list is read from the targets. It includes the backups of removed volumes, and of volumes of other clusters, that have the same name.';
+  static override names = { volume: 'backup' } as const;
   static override args = {
     volume: Args.string({
       description: 'Volume name, or NAME@NODE if several volumes have the name (default: all)',

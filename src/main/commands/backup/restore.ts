@@ -54,6 +54,7 @@ export class BackupRestoreCommand extends ClientCommand {
   ];
 
   static override usage = 'backup restore [FLAGS] [VOLUME...]';
+  static override names = { '...': 'backup' } as const;
   static override strict = false;
 
   static override flags = {

@@ -7,6 +7,7 @@ import { findConfig } from '../../../shared/client/lookup.ts';
 export class ConfigInspectCommand extends InspectCommand {
   static override summary = 'Show details of configs';
   static override usage = 'config inspect [FLAGS] CONFIG...';
+  static override names = { '...': 'config' } as const;
   protected override readonly kind = 'config';
 
   protected override async inspect(

@@ -7,6 +7,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 export class ConfigRmCommand extends RemovalCommand {
   static override summary = 'Remove configs that no service uses';
   static override usage = 'config rm [FLAGS] CONFIG...';
+  static override names = { '...': 'config' } as const;
   protected override readonly kind = 'config';
 
   protected override async remove({ control }: Cluster, reference: string): Promise<void> {

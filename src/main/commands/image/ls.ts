@@ -19,6 +19,7 @@ const FILTERS: Readonly<Record<string, (image: ImageRow, value: string) => boole
 export class ImageLsCommand extends ClientCommand {
   static override summary = "List the images in the cluster's store";
   static override description = `Filters: ${Object.keys(FILTERS).join(', ')}.`;
+  static override names = { '--filter': 'filter' } as const;
   static override flags = listFlags;
 
   async run(): Promise<void> {

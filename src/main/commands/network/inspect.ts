@@ -7,6 +7,7 @@ import { findNetwork } from '../../../shared/client/lookup.ts';
 export class NetworkInspectCommand extends InspectCommand {
   static override summary = 'Show details of networks';
   static override usage = 'network inspect [FLAGS] NETWORK...';
+  static override names = { '...': 'network' } as const;
   protected override readonly kind = 'network';
 
   protected override async inspect(

@@ -7,6 +7,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 export class NetworkRmCommand extends RemovalCommand {
   static override summary = 'Remove networks that no service uses';
   static override usage = 'network rm [FLAGS] NETWORK...';
+  static override names = { '...': 'network' } as const;
   protected override readonly kind = 'network';
 
   protected override async remove({ control }: Cluster, reference: string): Promise<void> {

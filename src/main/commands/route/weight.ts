@@ -34,6 +34,7 @@ export class RouteWeightCommand extends ClientCommand {
   static override examples = [
     '<%= config.bin %> <%= command.id %> shop.example.com web=90 web-next=10',
   ];
+  static override names = { '...': 'service=value' } as const;
   static override strict = false;
 
   async run(): Promise<void> {

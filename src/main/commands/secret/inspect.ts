@@ -7,6 +7,7 @@ import { findSecret } from '../../../shared/client/lookup.ts';
 export class SecretInspectCommand extends InspectCommand {
   static override summary = 'Show details of secrets, without their values';
   static override usage = 'secret inspect [FLAGS] SECRET...';
+  static override names = { '...': 'secret' } as const;
   protected override readonly kind = 'secret';
 
   protected override async inspect(

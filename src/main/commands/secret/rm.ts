@@ -7,6 +7,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 export class SecretRmCommand extends RemovalCommand {
   static override summary = 'Remove secrets that no service uses';
   static override usage = 'secret rm [FLAGS] SECRET...';
+  static override names = { '...': 'secret' } as const;
   protected override readonly kind = 'secret';
 
   protected override async remove({ control }: Cluster, reference: string): Promise<void> {

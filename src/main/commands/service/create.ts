@@ -41,6 +41,12 @@ export class ServiceCreateCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --name hello busybox sh -c "while true; do date; sleep 5; done"',
   ];
 
+  static override names = {
+    '--depends-on': 'service',
+    '--network': 'network',
+    '--secret': 'mounted secret',
+    '--config': 'mounted config',
+  } as const;
   static override strict = false;
   static override flags = { ...createFlags, ...waitFlags };
 

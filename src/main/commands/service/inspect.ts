@@ -12,6 +12,7 @@ export class ServiceInspectCommand extends InspectCommand {
   static override summary = 'Show details of services';
   static override usage = 'service inspect [FLAGS] SERVICE...';
   static override examples = ['<%= config.bin %> <%= command.id %> --pretty web'];
+  static override names = { '...': 'service' } as const;
   static override flags = {
     ...prettyFlags,
     defaults: Flags.boolean({

@@ -41,6 +41,7 @@ export class ServiceLogsCommand extends ClientCommand {
     'exist, use "skein logs".';
 
   static override examples = ['<%= config.bin %> <%= command.id %> --follow --tail 10 web'];
+  static override names = { service: 'service' } as const;
   static override args = {
     service: argument('Name or ID of a service, or of a task such as web.1'),
   };

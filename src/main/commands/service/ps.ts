@@ -26,6 +26,7 @@ export class ServicePsCommand extends TasksCommand {
     '<%= config.bin %> <%= command.id %> web',
     '<%= config.bin %> <%= command.id %> --filter desired-state=running web',
   ];
+  static override names = { '...': 'service' } as const;
   static override strict = false;
   static override flags = {
     ...listFlags,

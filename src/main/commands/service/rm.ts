@@ -9,6 +9,7 @@ export class ServiceRmCommand extends RemovalCommand {
   static override summary = 'Remove services and stop their tasks';
   static override usage = 'service rm [FLAGS] SERVICE...';
   static override examples = ['<%= config.bin %> <%= command.id %> web'];
+  static override names = { '...': 'service' } as const;
   protected override readonly kind = 'service';
 
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {

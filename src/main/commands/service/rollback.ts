@@ -15,6 +15,7 @@ export class ServiceRollbackCommand extends ClientCommand {
   static override description =
     'Same as "service update --rollback". A second rollback undoes the first.';
   static override examples = ['<%= config.bin %> <%= command.id %> web'];
+  static override names = { service: 'service' } as const;
   static override args = { service: argument('Name or ID of the service') };
   static override flags = waitFlags;
 

@@ -27,6 +27,7 @@ export class ServiceScaleCommand extends ClientCommand {
   static override summary = 'Set the number of replicas of services';
   static override usage = 'service scale [FLAGS] SERVICE=REPLICAS...';
   static override examples = ['<%= config.bin %> <%= command.id %> web=5 db=1'];
+  static override names = { '...': 'service=value' } as const;
   static override strict = false;
   static override flags = waitFlags;
 

@@ -41,6 +41,21 @@ export class ServiceUpdateCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --rollback web',
   ];
 
+  static override names = {
+    service: 'service',
+    '--depends-on': 'service',
+    '--depends-on-add': 'service',
+    '--depends-on-rm': 'service',
+    '--network': 'network',
+    '--network-add': 'network',
+    '--network-rm': 'network',
+    '--secret': 'mounted secret',
+    '--secret-add': 'mounted secret',
+    '--secret-rm': 'secret',
+    '--config': 'mounted config',
+    '--config-add': 'mounted config',
+    '--config-rm': 'config',
+  } as const;
   static override args = {
     service: argument('Name or ID of the service'),
   };

@@ -12,11 +12,7 @@ export class StackLogsCommand extends LogsCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackLogsCommand);
-    // With a name alone, the command means the same in every directory.
-    const { stack, socket } =
-      args.stack === undefined || flags['compose-file'] !== undefined
-        ? await this.selectStack(flags, args.stack)
-        : { ...(await this.selectCluster()), stack: args.stack };
+    const { stack, socket } = await this.selectListedStack(flags, args.stack);
     await this.showLogs(flags, (show) =>
       withCluster(socket, (cluster) => show(cluster, { stack })),
     );

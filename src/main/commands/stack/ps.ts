@@ -1,8 +1,9 @@
 /** `skein stack ps`. */
-import { argument } from '../../cli/arguments.ts';
+import { stackArgument } from '../../cli/arguments.ts';
 import { listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
+import { projectFlags } from '../../cli/project.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
 import { TASK_FILTERS } from '../../cli/task-filters.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
@@ -12,14 +13,16 @@ export class StackPsCommand extends TasksCommand {
   static override summary = 'List the tasks of a stack';
   static override description = `Filters: ${TASK_FILTERS.join(', ')}.`;
   static override examples = ['<%= config.bin %> <%= command.id %> shop'];
-  static override args = { stack: argument('Name of the stack') };
-  static override flags = listFlags;
+  static override args = { stack: stackArgument };
+  static override flags = { ...listFlags, ...projectFlags };
+  protected override readonly scope = 'later';
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackPsCommand);
     const filters = filtersOf(flags.filter, TASK_FILTERS);
-    await withCluster(flags.socket, async ({ control }) => {
-      const services = await stackServices(control, args.stack);
+    const { stack, socket } = await this.selectListedStack(flags, args.stack);
+    await withCluster(socket, async ({ control }) => {
+      const services = await stackServices(control, stack);
       const serviceIds = services.map(({ id }) => id);
       await this.showTasks(control, flags, { filters, serviceIds, all: true });
       for (const service of services) this.terminal.err(updateNote(service));

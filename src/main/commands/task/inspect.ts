@@ -7,6 +7,7 @@ import { findTask } from '../../../shared/client/lookup.ts';
 export class TaskInspectCommand extends InspectCommand {
   static override summary = 'Show details of tasks';
   static override usage = 'task inspect [FLAGS] TASK...';
+  static override names = { '...': 'service' } as const;
   protected override readonly kind = 'task';
 
   protected override async inspect(

@@ -13,6 +13,7 @@ export class TaskLsCommand extends TasksCommand {
   static override summary = 'List tasks';
   static override description = `Tasks that have been shut down are listed only with --all. Filters: ${KEYS.join(', ')}.`;
   static override examples = ['<%= config.bin %> <%= command.id %> --all --filter service=web'];
+  static override names = { '--filter': 'filter' } as const;
   static override flags = {
     ...listFlags,
     all: Flags.boolean({ char: 'a', description: 'Include tasks that have been shut down' }),

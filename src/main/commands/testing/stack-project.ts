@@ -10,7 +10,10 @@ const config = await Config.load(join(import.meta.dirname, '..', '..', '..', '..
 
 type Name = Extract<
   keyof typeof COMMANDS,
-  `stack:${string}` | 'exec' | 'logs' | 'service:create' | 'service:update'
+  | `${'stack' | 'service' | 'task' | 'volume' | 'network' | 'config'}:${string}`
+  | 'cp'
+  | 'exec'
+  | 'logs'
 >;
 
 export async function openProject(socket?: string) {

@@ -18,6 +18,7 @@ export class VolumeAdoptCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> shop_data worker-2',
     '<%= config.bin %> <%= command.id %> /srv/db worker-2',
   ];
+  static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name or bind mount path, with @NODE if several nodes have one in use'),
     node: argument('Host name or ID of the node that has the data'),

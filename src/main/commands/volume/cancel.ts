@@ -12,6 +12,7 @@ export class VolumeCancelCommand extends ClientCommand {
     'drain, make the node active again.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
+  static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name, or NAME@NODE if several volumes have the name'),
   };

@@ -32,6 +32,7 @@ export class VolumeConfirmCommand extends ClientCommand {
   ];
 
   static override usage = 'volume confirm [FLAGS] [VOLUME...]';
+  static override names = { '...': 'volume' } as const;
   static override strict = false;
   static override flags = {
     all: Flags.boolean({ description: 'Confirm every volume that is unconfirmed' }),

@@ -30,6 +30,7 @@ export class VolumeFailoverCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> shop_data',
   ];
 
+  static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name, or NAME@NODE if several volumes have the name'),
   };

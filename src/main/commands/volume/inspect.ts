@@ -10,6 +10,7 @@ import { VOLUME_COLUMNS, volumeJson } from '../../cli/volume/present.ts';
 export class VolumeInspectCommand extends InspectCommand {
   static override summary = 'Show details of volumes';
   static override usage = 'volume inspect [FLAGS] VOLUME...';
+  static override names = { '...': 'volume' } as const;
   protected override readonly kind = 'volume';
 
   protected override async inspect(

@@ -34,6 +34,7 @@ const splitNote = ({ name, split }: NamedVolume): string | undefined =>
 export class VolumeLsCommand extends ClientCommand {
   static override summary = 'List named volumes and the nodes that have their data';
   static override description = `Filters: ${Object.keys(FILTERS).join(', ')}.`;
+  static override names = { '--filter': 'filter' } as const;
   static override flags = {
     ...listFlags,
     all: Flags.boolean({

@@ -20,6 +20,7 @@ export class VolumeMoveCommand extends ClientCommand {
     'cannot start on the new node, the volume moves back.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data worker-2'];
+  static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name, or NAME@NODE if several volumes have the name'),
     node: Args.string({

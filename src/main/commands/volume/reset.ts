@@ -12,6 +12,7 @@ export class VolumeResetCommand extends ClientCommand {
     '"skein volume adopt" returns to the old data if its node comes back.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
+  static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name, or NAME@NODE if several volumes have the name'),
   };

@@ -61,6 +61,7 @@ export class VolumeRevertCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> shop_data.skein-k3v9x0q2m7ab-old',
   ];
 
+  static override names = { data: 'volume' } as const;
   static override args = {
     data: argument('Name from "skein volume ls --all", or the name of a volume that has only one'),
   };

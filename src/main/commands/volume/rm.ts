@@ -20,6 +20,7 @@ export class VolumeRmCommand extends ClientCommand {
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
 
   static override usage = 'volume rm [FLAGS] VOLUME...';
+  static override names = { '...': 'volume' } as const;
   static override strict = false;
   static override flags = yesFlag;
 

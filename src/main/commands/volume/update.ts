@@ -53,6 +53,7 @@ export class VolumeUpdateCommand extends ClientCommand {
     '<%= config.bin %> <%= command.id %> --failover auto --failover-after 2m shop_data',
     '<%= config.bin %> <%= command.id %> --backup-to vault --backup-schedule "0 3 * * *" shop_data',
   ];
+  static override names = { '...': 'volume', '--backup-service': 'service' } as const;
   static override strict = false;
   static override flags = {
     mode: Flags.string({

@@ -12,7 +12,7 @@ import { withDirectKeys } from './direct-keys.ts';
 import { asDockerWrites } from './docker-form.ts';
 import { Files } from './files.ts';
 import { lowered } from './lowering.ts';
-import { STACK_LABEL } from './objects.ts';
+import { nameInCluster, STACK_LABEL } from './objects.ts';
 import { activeProfiles, withProfiles } from './profiles.ts';
 import { Project, type ProjectOptions, type Source } from './project.ts';
 import { PROJECT_NAME, projectName } from './project-name.ts';
@@ -165,8 +165,10 @@ export type ProjectSummary = {
   readonly stack: string;
   /** `x-skein.context`. */
   readonly context: string | undefined;
-  /** Their names in the files, in any profile. */
-  readonly services: readonly string[];
+  /** The objects' names in the cluster, by their keys in the files, in any profile. */
+  readonly names: Readonly<
+    Record<'services' | 'networks' | 'volumes' | 'secrets' | 'configs', ReadonlyMap<string, string>>
+  >;
 };
 
 /**
@@ -185,11 +187,19 @@ export function readSummary(sources: Sources, around: FileContext): ProjectSumma
     ...diagnostics.problems,
   ];
   if (problems.length > 0) throw new ConfigError(problems);
-  return {
-    stack,
-    context,
-    services: [...entriesOf(entriesOf(tree).get('services')?.value).keys()],
+  const namesOf = (section: string): readonly (readonly [string, string])[] =>
+    Array.from(entriesOf(entriesOf(tree).get(section)?.value), ([key, { value }]) => [
+      key,
+      nameInCluster(section === 'services' ? undefined : value, key, stack),
+    ]);
+  const names = {
+    services: new Map(namesOf('services')),
+    networks: new Map([['default', `${stack}_default`], ...namesOf('networks')]),
+    volumes: new Map(namesOf('volumes')),
+    secrets: new Map(namesOf('secrets')),
+    configs: new Map(namesOf('configs')),
   };
+  return { stack, context, names };
 }
 
 /** An empty value is an error: an unset variable must not select the current context. */
