@@ -1,12 +1,12 @@
 /** Counts a service's running and desired tasks from rows, without decoding them. */
-import { engineOutageOf } from '../../shared/model/engine-outage.ts';
+import { isNodeDown, isUp } from '../../shared/model/task-condition.ts';
 import type {
   ListServiceStatusesRequest,
   ListServiceStatusesResponse,
   ListServiceStatusesResponseServiceStatus,
 } from '../../shared/wire/gen/control.ts';
-import type { Service } from '../../shared/wire/gen/objects.ts';
-import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
+import type { Node, Service } from '../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { SlotKey } from '../leader/services/core/ledger.ts';
 import { restartOf } from '../leader/services/core/restart.ts';
 import { type Rules, rulesOf } from '../leader/services/core/rules.ts';
@@ -15,7 +15,7 @@ import { endedByItself, hasEnded, isWanted, newestFirst } from '../leader/servic
 import type { Handlers } from '../rpc/service.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
-import { isPaused, wasInterrupted } from '../../shared/model/task-cause.ts';
+import { wasInterrupted } from '../../shared/model/task-cause.ts';
 
 type ServiceStatus = ListServiceStatusesResponseServiceStatus;
 
@@ -48,26 +48,21 @@ async function statuses(
   return { statuses: counted };
 }
 
-/** Whether a task is known to run. That is not known while its node, or the node's engine, is down. */
-export function runningTest(view: View): (task: TaskRow) => boolean {
-  const down = new Map<string, boolean>();
-  const isDown = (nodeId: string): boolean => {
-    const known = down.get(nodeId);
-    if (known !== undefined) return known;
-    const node = view.nodes.get(nodeId);
-    const isNow =
-      node?.status.state === NodeStatusState.DOWN ||
-      engineOutageOf(node?.description) !== undefined;
-    down.set(nodeId, isNow);
-    return isNow;
+/** Returns a task's node only if it is down, so that each node of a large service is judged once. */
+export function downNodes(view: View): (task: TaskRow) => Node | undefined {
+  const known = new Map<string, Node | undefined>();
+  const read = (id: string): Node | undefined => {
+    const node = view.nodes.get(id);
+    return isNodeDown(node) ? node : undefined;
   };
-  return (task) => task.state === TaskState.RUNNING && !isDown(task.nodeId) && !isPaused(task);
+  return ({ nodeId }) => known.getOrInsertComputed(nodeId, read);
 }
 
 function status(view: View, serviceId: string): ServiceStatus {
   const service = view.services.get(serviceId);
   const tasks = view.tasks.byService(serviceId);
-  const runningTasks = count(tasks, runningTest(view));
+  const nodeOf = downNodes(view);
+  const runningTasks = count(tasks, (task) => isUp(task, nodeOf(task)));
   return { serviceId, runningTasks, ...desiredAndCompleted(view, service, tasks) };
 }
 

@@ -105,6 +105,10 @@ export class NodeEdge {
     if (this.#tasks.gone(taskIds)) this.#sendTargets();
   }
 
+  setSidelined(taskIds: readonly string[]): void {
+    if (this.#tasks.setSidelined(taskIds)) this.#sendTargets();
+  }
+
   mayHaveRequests(taskId: string): boolean {
     return this.#tasks.mayHaveRequests(taskId);
   }

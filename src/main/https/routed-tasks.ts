@@ -11,6 +11,14 @@ export class RoutedTasks {
   /** A route can be removed before its requests have ended. */
   readonly #everRouted = new Set<string>();
   #services = new Map<string, EdgeService>();
+  #sidelined: ReadonlySet<string> = new Set();
+
+  /** Paused tasks whose services have others that serve. Returns whether the targets have changed. */
+  setSidelined(taskIds: readonly string[]): boolean {
+    const before = this.#sidelined;
+    this.#sidelined = new Set(taskIds);
+    return !before.symmetricDifference(this.#sidelined).isDisjointFrom(this.#running);
+  }
 
   setServices(services: readonly EdgeService[]): void {
     this.#services = new Map(services.map((service) => [service.id, service]));
@@ -54,6 +62,7 @@ export class RoutedTasks {
     return [...this.#running.values()].flatMap((task) => {
       const service = this.#services.get(task.serviceId);
       if (service === undefined || this.#draining.has(task.taskId)) return [];
+      if (this.#sidelined.has(task.taskId)) return [];
       this.#everRouted.add(task.taskId);
       const old = service.oldPorts.filter(({ taskIds }) => taskIds.includes(task.taskId));
       return service.ports.flatMap(({ target }) => {

@@ -32,7 +32,7 @@ async function answerOf(port: number, host = '127.0.0.1'): Promise<string> {
   return String(data);
 }
 
-test('ports are served again by the successor of a thread that was killed', async (t) => {
+test('[MSH40] ports are served again by the successor of a thread that was killed, without sidelined tasks', async (t) => {
   const task = createServer((socket) => void socket.end('here'));
   task.listen(0, '127.0.0.1');
   t.after(() => task.close());
@@ -67,10 +67,20 @@ test('ports are served again by the successor of a thread that was killed', asyn
   await until('the port is served', TIMEOUT_MS, isServed);
   assert.equal(await answerOf(published), 'here');
 
+  const paused = createServer((socket) => void socket.end('paused'));
+  const pausedPort = await freePort();
+  await once(paused.listen(pausedPort, '127.0.0.1'), 'listening');
+  t.after(() => paused.close());
+  thread.setSidelined(['p']);
+  thread.open([{ taskId: 'p', serviceId: 's', ports: [{ ...local, port: pausedPort }] }]);
+  const answers = async () => new Set([await answerOf(published), await answerOf(published)]);
+
   reported = [];
   await thread.kill();
   await until('it is served again', TIMEOUT_MS, isServed);
-  assert.equal(await answerOf(published), 'here');
+  assert.deepEqual(await answers(), new Set(['here']));
+  thread.setSidelined([]);
+  await until('the task is used again', TIMEOUT_MS, async () => (await answers()).has('paused'));
   await thread.drain(['t'], 0);
   assert.ok(thread.isOpen('t'), 'it may have connections still');
   thread.gone(['t']);

@@ -33,6 +33,7 @@ import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel } from '../rpc/client.ts';
 import { DRAIN_LABEL } from '../../shared/model/port-options.ts';
 import { parseTimerMs } from '../../shared/model/quantities.ts';
+import { isBackend } from '../../shared/model/task-condition.ts';
 import { hostAddressPlugins, publicAddressPlugins } from './host-addresses.ts';
 
 /** How a node serves published ports. */
@@ -77,7 +78,7 @@ export class NodeMesh {
   /** Set before `stop`, unless the node has failed. */
   stopReason: MeshStop | undefined;
   /** Tasks also finish its requests before they stop. */
-  edge: Pick<NodeEdge, 'mayHaveRequests' | 'drain'> | undefined;
+  edge: Pick<NodeEdge, 'mayHaveRequests' | 'drain' | 'setSidelined'> | undefined;
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
@@ -138,8 +139,7 @@ export class NodeMesh {
         if (state < TaskState.STARTING || state > TaskState.RUNNING || places.length === 0)
           return [];
         for (const gate of gatesOf(task)) gates.set(gate.networkId, gate);
-        const isHealthy = state === TaskState.RUNNING && task.desiredState <= TaskState.RUNNING;
-        return { taskId: task.id, places, isHealthy };
+        return { taskId: task.id, places, isHealthy: isBackend(task) };
       },
     );
     if (tasks.length === 0) return;
@@ -243,6 +243,11 @@ export class NodeMesh {
     if (now.length > 0) controllers.remove(now);
   }
 
+  #setSidelined(taskIds: readonly string[]): void {
+    this.#thread.setSidelined(taskIds);
+    this.edge?.setSidelined(taskIds);
+  }
+
   #isReached(taskId: string): boolean {
     return this.#thread.isOpen(taskId) || this.edge?.mayHaveRequests(taskId) === true;
   }
@@ -304,9 +309,14 @@ export class NodeMesh {
         pauseMs: REPORT_PERIOD_MS,
       });
       try {
-        for await (const changes of routes.Watch({}, { signal })) this.#thread.routes(changes);
+        for await (const changes of routes.Watch({}, { signal })) {
+          this.#thread.routes(changes);
+          if (changes.sidelined !== undefined) this.#setSidelined(changes.sidelined.taskIds);
+        }
       } finally {
         this.#thread.setSourcesCurrent(false);
+        // Without a leader, nobody would say that the pause has ended or that the other tasks have failed.
+        this.#setSidelined([]);
       }
     });
     if (outcome === 'unsupported') this.#thread.noRoutes();

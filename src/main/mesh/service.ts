@@ -20,6 +20,7 @@ import { PathReports } from './core/path-reports.ts';
 import { PortIndex } from './core/port-index.ts';
 import { type Known, MachineIndex } from './core/machines.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
+import { SidelinedTasks } from './core/sidelined.ts';
 import { VirtualIpIndex } from './core/virtual-ip-index.ts';
 import { hasFailedOver, withFailedOverTasks } from './failed-over.ts';
 import { NetworkSync, type SyncedStream } from './network-sync.ts';
@@ -76,8 +77,9 @@ export class MeshService {
 
   start(): void {
     const store = this.#store;
+    const sidelined = store.view((view) => new SidelinedTasks(view));
     const { routes, neighbours, machines, virtualIps } = (this.#indexes = store.view((view) => ({
-      routes: new PortIndex(view),
+      routes: new PortIndex(view, sidelined.tasks),
       neighbours: new NeighbourIndex(view),
       machines: new MachineIndex(view, hasFailedOver),
       virtualIps: new VirtualIpIndex(view, hasFailedOver),
@@ -85,8 +87,10 @@ export class MeshService {
     const unwatch = store.watch(({ changes }) =>
       store.view((view) => {
         if (routes.commit(changes, view)) this.#routes.wakeAll();
-        if (neighbours.commit(changes)) this.#neighbours.wakeAll();
-        const all = withFailedOverTasks(changes, view);
+        const withSidelined = sidelined.commit(changes, view);
+        if (routes.setSidelined(sidelined.tasks)) this.#routes.wakeAll();
+        if (neighbours.commit(withSidelined)) this.#neighbours.wakeAll();
+        const all = withFailedOverTasks(withSidelined, view);
         if (machines.commit(all, view)) this.#networks.wakeAll();
         if (virtualIps.commit(all, view)) this.#networks.wakeAll();
       }),

@@ -66,6 +66,7 @@ export class MeshThread {
   readonly #probed = Promise.withResolvers<void>();
   readonly #listening = Promise.withResolvers<void>();
   #nftables = { canServeVirtualIps: false, problem: '' };
+  #sidelined: ReadonlySet<string> = new Set();
   #port = 0;
   #areSourcesCurrent = false;
 
@@ -177,7 +178,24 @@ export class MeshThread {
 
   named(tasks: readonly NamedTask[]): void {
     for (const task of tasks) this.#named.set(task.taskId, task);
-    this.#send({ t: 'names', tasks });
+    this.#send(this.#namesMessage(tasks));
+  }
+
+  /** These tasks get no new connections, and names do not resolve to them, until the next call. */
+  setSidelined(taskIds: readonly string[]): void {
+    const before = this.#sidelined;
+    this.#sidelined = new Set(taskIds);
+    const flipped = [...before.symmetricDifference(this.#sidelined)];
+    if (flipped.length === 0) return;
+    this.#send({ t: 'sidelined', taskIds });
+    const own = flipped.flatMap((id) => this.#named.get(id) ?? []);
+    if (own.length > 0) this.#send(this.#namesMessage(own));
+  }
+
+  #namesMessage(tasks: readonly NamedTask[]): ToMesh {
+    const shown = (task: NamedTask): NamedTask =>
+      this.#sidelined.has(task.taskId) ? { ...task, isHealthy: false } : task;
+    return { t: 'names', tasks: tasks.map(shown) };
   }
 
   restoreGates(gates: readonly Gate[]): void {
@@ -228,10 +246,11 @@ export class MeshThread {
     lane.send({ t: 'portSource', source: portSource });
     if (routes.isLoaded) lane.send({ t: 'routes', message: routes.complete() });
     lane.send({ t: 'sourcesCurrent', isCurrent: this.#areSourcesCurrent });
+    lane.send({ t: 'sidelined', taskIds: [...this.#sidelined] });
     lane.send({ t: 'open', tasks: [...this.#open.values()] });
     for (const message of this.gateway.restart()) lane.send(message);
     lane.send(this.peers.restart());
-    lane.send({ t: 'names', tasks: [...this.#named.values()] });
+    lane.send(this.#namesMessage([...this.#named.values()]));
     lane.send({ t: 'neighbours', tasks: neighbours.map(neighbour) });
     lane.send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
     const used = new Set([...this.#named.values()].flatMap(networksOf));

@@ -3,13 +3,14 @@ import { X509Certificate } from 'node:crypto';
 import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
 import { PROBLEM_CODES } from '../../shared/model/problems.ts';
+import { isUp } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Node, Service } from '../../shared/wire/gen/objects.ts';
 import type { Problem } from '../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
-import { desiredAndCompleted, runningTest } from '../control/service-statuses.ts';
+import { desiredAndCompleted, downNodes } from '../control/service-statuses.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import type { Samples } from './families.ts';
@@ -23,11 +24,11 @@ export const servicesOf = (view: View, stack: string): Service[] =>
 
 function addService(samples: Samples, service: Service, view: View): void {
   const tasks = view.tasks.byService(service.id);
-  const isRunning = runningTest(view);
+  const nodeOf = downNodes(view);
   const counts = { pending: 0, starting: 0, running: 0, unknown: 0 };
   for (const task of tasks) {
     const { state } = task;
-    if (isRunning(task)) counts.running += 1;
+    if (isUp(task, nodeOf(task))) counts.running += 1;
     else if (state > TaskState.RUNNING || task.desiredState > TaskState.COMPLETE) continue;
     else if (state === TaskState.RUNNING) counts.unknown += 1;
     else if (state < TaskState.ASSIGNED) counts.pending += 1;

@@ -8,6 +8,7 @@ import { jobTest, RELEASES, SKIPPED_JOBS_LABEL } from '../../shared/model/releas
 import { isRun } from '../../shared/model/runs.ts';
 import { specReferences } from '../../shared/model/spec-references.ts';
 import { startedSpec } from '../../shared/model/stopped.ts';
+import { isServing } from '../../shared/model/task-condition.ts';
 import { containerOf, withContainer, withTask } from '../../shared/spec/edit.ts';
 import { ofStack } from '../../shared/stack/labels.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
@@ -74,7 +75,7 @@ export const isRunning = (view: View, stack: string): boolean =>
     const completed = tasks.filter(({ state }) => state === TaskState.COMPLETE);
     const replicas = spec.mode?.case === 'replicated' ? spec.mode.value.replicas : 0n;
     return (
-      wanted.every(({ state }) => state === TaskState.RUNNING) &&
+      wanted.every((task) => isServing(task, view.nodes.get(task.nodeId))) &&
       wanted.length + completed.length >= replicas
     );
   });

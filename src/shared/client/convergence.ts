@@ -19,7 +19,8 @@ import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
-import { awaitsService, isPaused, taskCause, wasInterrupted } from '../model/task-cause.ts';
+import { awaitsService, taskCause, wasInterrupted } from '../model/task-cause.ts';
+import { isServing, isUp, taskCondition } from '../model/task-condition.ts';
 
 /** A snapshot of a service. */
 export type Observation = {
@@ -32,7 +33,7 @@ export type Observation = {
   readonly upToDate: ReadonlySet<string>;
   /** Nodes that are paused: a global service's tasks there stay as they are. */
   readonly pausedNodes: ReadonlySet<string>;
-  /** The status messages of nodes that are down, by id. Tasks that are kept there do not count as running. */
+  /** Why nodes, or their Docker Engines, are down, by id. Tasks that are kept there do not count as running. */
   readonly downNodes: ReadonlyMap<string, string>;
   /** Without it, tasks are diagnosed from their status alone. */
   readonly diagnose?: TaskDiagnoser;
@@ -170,7 +171,7 @@ export class Convergence {
       const error = state === TaskState.PENDING ? (diagnose(task)?.message ?? '') : err;
       const before = this.#states.get(task.id);
       this.#states.set(task.id, { state, error });
-      const waits = state < TaskState.RUNNING || (isLive(task) && isPaused(task.status));
+      const waits = state < TaskState.RUNNING || taskCondition(task, undefined) === 'impaired';
       const isOld = before === undefined && isFirst && !waits;
       const hasNewReason = waits && error !== '' && error !== before?.error;
       if (isOld || (before?.state === state && !hasNewReason)) continue;
@@ -209,9 +210,8 @@ export class Convergence {
     const { maxAttempts = 0, window } = service.spec.task.restart ?? {};
     if (isJob(service) && maxAttempts > 0 && durationMs(window) === 0) return false;
     const isFine = (task: Task): boolean =>
-      isMeantToRun(task) &&
-      (task.status.state === TaskState.RUNNING ||
-        (isJob(service) && task.status.state === TaskState.COMPLETE));
+      isServing(task, undefined) ||
+      (isMeantToRun(task) && isJob(service) && task.status.state === TaskState.COMPLETE);
     const fine = new Set(current.filter(isFine).map(slotsOf(service)));
     // Another attempt would take just as long.
     const late = new Set(
@@ -292,10 +292,7 @@ function counted(seen: Observation, current: readonly Task[]): Count {
     return { ready, wanted, complete: seen.desiredTasks === 0, isFinal: ready > 0 };
   }
   const live = current.filter(isLive);
-  const running = live.filter(
-    ({ status, nodeId }) =>
-      status.state === TaskState.RUNNING && !seen.downNodes.has(nodeId) && !isPaused(status),
-  ).length;
+  const running = live.filter((task) => serves(task, seen)).length;
   const done = completedSlots(seen.service, current).size;
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
   const isKept = (task: Task): boolean =>
@@ -315,10 +312,11 @@ function counted(seen: Observation, current: readonly Task[]): Count {
   };
 }
 
-function runningOlder({ tasks, upToDate }: Observation): number {
-  const isOlder = (task: Task): boolean => isMeantToRun(task) && !upToDate.has(task.id);
-  return tasks.filter((task) => isOlder(task) && task.status.state === TaskState.RUNNING).length;
-}
+const serves = (task: Task, { downNodes }: Observation): boolean =>
+  isServing(task, undefined) && !downNodes.has(task.nodeId);
+
+const runningOlder = (seen: Observation): number =>
+  seen.tasks.filter((task) => !seen.upToDate.has(task.id) && serves(task, seen)).length;
 
 /** Whether a service is neither a job nor a server, and does not restart a task that exits successfully. */
 export function isOneOff(service: Service): boolean {
@@ -372,8 +370,7 @@ function newestWithError(current: readonly Task[]): Task | undefined {
   let newest: Task | undefined;
   for (const task of current) {
     const { state, err } = task.status;
-    const runs = state === TaskState.RUNNING && !isPaused(task.status);
-    if (err === '' || runs || state === TaskState.COMPLETE) continue;
+    if (err === '' || isUp(task, undefined) || state === TaskState.COMPLETE) continue;
     const at = millisOf(task.status.timestamp);
     if (newest === undefined || at >= millisOf(newest.status.timestamp)) newest = task;
   }

@@ -2,9 +2,10 @@
 import { RUNTIME_PLUGIN } from '../model/plugins.ts';
 import { nftablesErrorOf, servesVirtualIps, TUNNEL_PLUGIN } from '../model/engines.ts';
 import { isPredefined } from '../model/named-places.ts';
+import { isUp } from '../model/task-condition.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';
 import { EndpointSpecResolutionMode, NodeSpecAvailability } from '../wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import { NodeStatusState } from '../wire/gen/types.ts';
 import type { Control } from './cluster.ts';
 import { type Diagnosis, nodeNames, serviceObject, skeinCommand } from './diagnosis.ts';
 import type { TaskRow } from './lists.ts';
@@ -39,7 +40,7 @@ function messageFor(nodes: readonly Node[]): string {
 /** For a service with running tasks on such nodes: it is the client's node that serves a virtual IP. */
 export function diagnoseVirtualIps(service: Service, rows: readonly TaskRow[]): Diagnosis[] {
   const nodes = rows
-    .filter(({ task }) => task.serviceId === service.id && task.status.state === TaskState.RUNNING)
+    .filter(({ task, node }) => task.serviceId === service.id && isUp(task, node))
     .filter(({ task }) =>
       task.networks.some((one) => one.network?.spec.ingress === false && !isPredefined(one)),
     )

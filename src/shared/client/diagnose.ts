@@ -1,4 +1,5 @@
 /** Everything that is wrong with services now. The `diagnose-*` modules and `published-ports.ts` have the rules. */
+import { isServing, isUp } from '../model/task-condition.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
@@ -41,7 +42,7 @@ export function diagnoseReach(
   mesh: PortMesh,
 ): readonly Diagnosis[] {
   const running = rows.filter(
-    ({ task }) => task.serviceId === service.id && task.status.state === TaskState.RUNNING,
+    ({ task, node }) => task.serviceId === service.id && isUp(task, node),
   );
   if (running.length === 0) return [];
   return [
@@ -57,7 +58,7 @@ function ofSlots(rows: readonly TaskRow[]): readonly Diagnosis[] {
   return [...Map.groupBy(present, ({ task }) => slotName(task)).values()].flatMap((slot) => {
     const wanted = slot.filter(({ task }) => !isOver(task));
     const current = wanted.find(({ diagnosis }) => diagnosis !== undefined);
-    if (wanted.some(({ task }) => task.status.state === TaskState.RUNNING)) {
+    if (wanted.some(({ task, node }) => isServing(task, node))) {
       return current?.diagnosis ?? [];
     }
     return (current ?? slot.find(({ task }) => isOver(task)))?.diagnosis ?? [];

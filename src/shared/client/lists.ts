@@ -1,6 +1,7 @@
 /** Services and tasks, with what a list shows beside them. */
 import { byAlphabet } from '../kit/alphabet.ts';
 import { needsOf } from '../model/depends-on.ts';
+import { isServing } from '../model/task-condition.ts';
 import { BRIEF } from '../rpc/brief.ts';
 import type {
   ListServiceStatusesResponseServiceStatus as Status,
@@ -84,7 +85,7 @@ const mayBeDone = (service: Service, status: Status | undefined): boolean =>
 const isWaiting = ({ status }: Task): boolean =>
   status.state === TaskState.READY && status.err !== '';
 
-const isRunning = (task: Task): boolean => task.status.state === TaskState.RUNNING && !isOver(task);
+const isRunning = (task: Task): boolean => isServing(task, undefined);
 
 type Filters = Init<ListTasksRequestFilters>;
 

@@ -1,7 +1,10 @@
 /** Reads what `Convergence` needs to judge services. */
+import { engineOutageOf, outageMessage } from '../model/engine-outage.ts';
+import { isNodeDown, isUp } from '../model/task-condition.ts';
 import { BRIEF } from '../rpc/brief.ts';
+import type { Node } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
+import { NodeStatusState } from '../wire/gen/types.ts';
 import type { Control } from './cluster.ts';
 import type { Observation } from './convergence.ts';
 import { isUnplaced, taskDiagnoser } from './diagnose-task.ts';
@@ -21,6 +24,11 @@ export async function* observeServices(
   }
 }
 
+function whyDown({ status, description }: Node): string {
+  const outage = status.state === NodeStatusState.DOWN ? undefined : engineOutageOf(description);
+  return outage === undefined ? status.message : outageMessage(outage);
+}
+
 async function observeBatch(
   control: Control,
   ids: readonly string[],
@@ -35,15 +43,13 @@ async function observeBatch(
   const isAnyGlobal = services.some(({ spec }) => spec.mode?.case === 'global');
   // The statuses leave out tasks on nodes that are down, so the nodes are listed only if some may be.
   const counted = statuses.reduce((sum, { runningTasks }) => sum + runningTasks, 0);
-  const mayBeDown =
-    tasks.filter(({ status }) => status.state === TaskState.RUNNING).length > counted;
+  const mayBeDown = tasks.filter((task) => isUp(task, undefined)).length > counted;
   const needsNodes = isAnyGlobal || mayBeDown || tasks.some(isUnplaced);
   const { nodes } = needsNodes ? await control.ListNodes({}) : { nodes: [] };
   const diagnose = await taskDiagnoser(control, tasks, nodes);
   const paused = nodes.filter(({ spec }) => spec.availability === NodeSpecAvailability.PAUSE);
   const pausedNodes = new Set(paused.map(({ id }) => id));
-  const down = nodes.filter(({ status }) => status.state === NodeStatusState.DOWN);
-  const downNodes = new Map(down.map(({ id, status }) => [id, status.message]));
+  const downNodes = new Map(nodes.filter(isNodeDown).map((node) => [node.id, whyDown(node)]));
   const upToDate = new Set(current.tasks.map((task) => task.id));
   const tasksOf = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const statusOf = new Map(statuses.map((status) => [status.serviceId, status]));

@@ -121,6 +121,8 @@ export type ToMesh =
   | { readonly t: 'routes'; readonly message: Uint8Array }
   /** Whether a leader is keeping the allowed sources up to date. */
   | { readonly t: 'sourcesCurrent'; readonly isCurrent: boolean }
+  /** Replaces the list of paused tasks that get no new connections. */
+  | { readonly t: 'sidelined'; readonly taskIds: readonly string[] }
   /** These tasks run, and are healthy. */
   | { readonly t: 'open'; readonly tasks: readonly OpenTask[] }
   /** The lane ends next. Requests in progress then get time to finish. */

@@ -1,10 +1,11 @@
 /**
  * The one definition of whether a task serves. Traffic tables and verdicts read it, and do not compare a task's state
- * themselves. Pure, and allocates nothing.
+ * themselves. Pure. Judging one task allocates nothing.
  */
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
 import { isOutagePlugin } from './engine-outage.ts';
+import { isGivenUp } from './node-status.ts';
 import { isPaused } from './task-cause.ts';
 
 export type TaskCondition =
@@ -71,4 +72,32 @@ export function trafficClass(task: TaskLike): TrafficClass {
   if (task.desiredState === TaskState.SHUTDOWN) return 'stopping';
   if (task.desiredState !== TaskState.RUNNING) return 'none';
   return isPaused(status) ? 'paused' : 'serving';
+}
+
+/** Whether a task gets traffic, unless the leader has sidelined it. For code that does not know the other tasks. */
+export function isBackend(task: TaskLike): boolean {
+  const kind = trafficClass(task);
+  return kind === 'serving' || kind === 'paused';
+}
+
+type PlacedTask = TaskLike & { readonly serviceId: string; readonly nodeId: string };
+
+/** The part of the store's view that `getsTraffic` reads. */
+type Siblings = {
+  readonly tasks: { byService(serviceId: string): readonly PlacedTask[] };
+  readonly nodes: { get(id: string): Node | undefined };
+};
+
+/** Whether a wanted task gets new connections. Only a paused task makes it read the service's other tasks. */
+export function getsTraffic(task: PlacedTask, view: Siblings): boolean {
+  const kind = trafficClass(task);
+  return kind === 'serving' || (kind === 'paused' && !hasServingTask(task.serviceId, view));
+}
+
+function hasServingTask(serviceId: string, view: Siblings): boolean {
+  for (const task of view.tasks.byService(serviceId)) {
+    const node = trafficClass(task) === 'serving' ? view.nodes.get(task.nodeId) : undefined;
+    if (node !== undefined && !isGivenUp(node)) return true;
+  }
+  return false;
 }

@@ -214,10 +214,12 @@ export class Mesh {
         for (const task of message.tasks) this.#backends.open(task);
         this.#changed();
         break;
+      case 'sidelined':
+        this.#backends.sidelined = new Set(message.taskIds);
+        this.#changed();
+        break;
       case 'names':
-        for (const task of message.tasks) this.#names.update(task);
-        this.#virtualIps.setTasks(message.tasks);
-        this.#nameServer.changed();
+        this.#nameTasks(message.tasks);
         break;
       case 'restoredGates':
         this.#restoreGates(message.gates).catch((error: unknown) => {
@@ -258,6 +260,12 @@ export class Mesh {
         this.#forgetTasks(message.taskIds);
         break;
     }
+  }
+
+  #nameTasks(tasks: readonly NamedTask[]): void {
+    for (const task of tasks) this.#names.update(task);
+    this.#virtualIps.setTasks(tasks);
+    this.#nameServer.changed();
   }
 
   #forgetTasks(taskIds: readonly string[]): void {

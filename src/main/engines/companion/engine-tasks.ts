@@ -1,8 +1,9 @@
 /** Applies the leader's list of the engine's tasks to the records and to the mesh. */
 import type { PublishedTask } from '../../../shared/lanes/companion.ts';
+import { isBackend } from '../../../shared/model/task-condition.ts';
 import type { CompanionUpdate } from '../../../shared/wire/gen/companions.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
-import { PortConfigPublishMode, TaskState } from '../../../shared/wire/gen/types.ts';
+import { PortConfigPublishMode } from '../../../shared/wire/gen/types.ts';
 import type { EnginePulls } from '../../images/pulled/engine-pulls.ts';
 import type { AssignedTasks } from '../../telemetry/assigned-tasks.ts';
 import type { Telemetry } from '../../telemetry/thread.ts';
@@ -48,15 +49,14 @@ export class EngineTasks {
 
   #put(task: Task): void {
     const { assigned } = this.#consumers;
-    const { id: taskId, serviceId, status, desiredState, endpoint } = task;
+    const { id: taskId, serviceId, status, endpoint } = task;
     this.#known.add(taskId);
     this.#consumers.pulls?.update(task);
     assigned.update(taskId, status, () => Task.encode(task));
     const ports = (endpoint?.ports ?? [])
       .filter(({ publishMode }) => publishMode === PortConfigPublishMode.INGRESS)
       .map(({ targetPort: target, protocol }) => ({ target, protocol }));
-    const isHealthy = status.state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
-    if (isHealthy) this.#healthy.set(taskId, { taskId, serviceId, ports });
+    if (isBackend(task)) this.#healthy.set(taskId, { taskId, serviceId, ports });
     else this.#healthy.delete(taskId);
     this.#offer(taskId);
   }

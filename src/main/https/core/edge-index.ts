@@ -11,10 +11,11 @@ import type {
   EdgeTasks,
 } from '../../../shared/wire/gen/edge.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import { PortConfigProtocol, TaskState, NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import type { View } from '../../store/view.ts';
+import { PortConfigProtocol, NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import type { TaskRow, View } from '../../store/view.ts';
 import { routePorts } from '../../../shared/model/port-options.ts';
 import { routeAuthTargets } from '../../../shared/model/route-access.ts';
+import { getsTraffic, trafficClass } from '../../../shared/model/task-condition.ts';
 import { oldPortsOf } from './old-ports.ts';
 
 /** In a fixed order, so that the same state makes the same message. */
@@ -55,20 +56,19 @@ function edgeService(service: Service, targets: readonly number[]): EdgeService 
   };
 }
 
-function runningTasks(serviceId: string, desired: TaskState, view: View): EdgeTasks[] {
+function countByNode(rows: readonly TaskRow[]): EdgeTasks[] {
   const counts = new Map<string, number>();
-  for (const { state, desiredState, nodeId } of view.tasks.byService(serviceId)) {
-    if (state !== TaskState.RUNNING || desiredState !== desired) continue;
-    counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
-  }
+  for (const { nodeId } of rows) counts.set(nodeId, (counts.get(nodeId) ?? 0) + 1);
   return [...counts].map(([nodeId, count]) => ({ nodeId, count }));
 }
 
 /** Without a healthy task, those that are being replaced count, if their nodes drain them (EDG60). */
 function withTasks(service: EdgeService, view: View): EdgeService {
-  const healthy = runningTasks(service.id, TaskState.RUNNING, view);
+  const rows = view.tasks.byService(service.id);
+  const healthy = countByNode(rows.filter((row) => getsTraffic(row, view)));
   if (healthy.length > 0) return { ...service, tasks: healthy };
-  const tasks = runningTasks(service.id, TaskState.SHUTDOWN, view).filter(({ nodeId }) => {
+  const stopping = rows.filter((row) => trafficClass(row) === 'stopping');
+  const tasks = countByNode(stopping).filter(({ nodeId }) => {
     const node = view.nodes.get(nodeId);
     return node?.status.state === NodeStatusState.READY && meshAddress(node) !== undefined;
   });

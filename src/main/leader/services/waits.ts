@@ -4,6 +4,7 @@
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../shared/model/depends-on.ts';
+import { isServing } from '../../../shared/model/task-condition.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
@@ -62,7 +63,9 @@ export class Waits {
   onTask(row: TaskRow, old: TaskRow | undefined, enqueue: Enqueue): void {
     if (this.#waiting.size === 0) return;
     const isStep =
-      old === undefined || (row.state !== old.state && row.state >= TaskState.STARTING);
+      old === undefined ||
+      (row.state !== old.state && row.state >= TaskState.STARTING) ||
+      isServing(row, undefined) !== isServing(old, undefined);
     if (!isStep && row.desiredState === old.desiredState) return;
     for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));
   }

@@ -19,6 +19,7 @@ import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/
 import { POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import { missingVolumeOf, wasInterrupted } from '../../../shared/model/task-cause.ts';
+import { isServing, taskCondition } from '../../../shared/model/task-condition.ts';
 
 const { MOVE } = VolumeOperationKind;
 
@@ -46,7 +47,7 @@ export function servicesOnTrial(view: View, operation: VolumeOperation): readonl
   const runs = (row: TaskRow, _at: number, rows: readonly TaskRow[]): boolean =>
     isWanted(row) &&
     (isRetry ||
-      row.state === TaskState.RUNNING ||
+      isServing(row, undefined) ||
       (row.state === TaskState.STARTING &&
         !rows.some(({ nodeId, state }) => nodeId === row.nodeId && state === TaskState.FAILED)));
   const services = slotsOfAll(view, members)
@@ -61,7 +62,10 @@ type Verdict = 'started' | 'open' | { readonly error: string };
 /** @param rows the tasks of one slot, the newest first */
 function verdictOf(rows: readonly TaskRow[], sinceMs: number, nowMs: number): Verdict {
   const current = rows.find((row) => isWanted(row) && !hasEnded(row));
-  if (current?.state === TaskState.RUNNING)
+  // A paused task has proved nothing, and is no reason to move back either.
+  const condition = current && taskCondition(current, undefined);
+  if (condition === 'impaired') return 'open';
+  if (current !== undefined && condition === 'serving')
     return nowMs - lastReportMs(current) >= STARTED_MS ? 'started' : 'open';
   const failures = rows.filter(
     (row) =>

@@ -9,6 +9,7 @@ import { tunnelAddress, wireGuardKey } from '../../../shared/model/engines.ts';
 import { namedAttachments, reportedIdentity } from '../../../shared/model/named-places.ts';
 import { isEncrypted } from '../../../shared/model/networks.ts';
 import { isUnresponsive } from '../../../shared/model/node-status.ts';
+import { getsTraffic } from '../../../shared/model/task-condition.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NetworkChanges, type NeighbourTask } from '../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -206,8 +207,8 @@ export class MachineIndex {
   #task(endpoint: Endpoint, row: TaskRow, view: View, isGone = false): void {
     const { id, state, desiredState } = row;
     const isThere = !isGone && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
-    const isWanted = desiredState === TaskState.RUNNING && !this.#withdrawn.has(id);
-    const healthy = state === TaskState.RUNNING && isWanted && !endpoint.isUnresponsive;
+    const healthy =
+      isThere && !this.#withdrawn.has(id) && !endpoint.isUnresponsive && getsTraffic(row, view);
     const networks = this.#networks.get(endpoint.host) ?? new Set<string>();
     const known = [...networks].filter((network) => this.#site(network, endpoint).tasks.has(id));
     if (!isThere) {

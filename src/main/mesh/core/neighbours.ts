@@ -4,6 +4,7 @@
  */
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { namedAttachments, reportedIdentity } from '../../../shared/model/named-places.ts';
+import { getsTraffic } from '../../../shared/model/task-condition.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { type NeighbourTask, Neighbours } from '../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -35,7 +36,7 @@ export class NeighbourIndex {
   /** The encoded tasks of a node's neighbours. */
   tasksFor(nodeId: string, view: View): Uint8Array {
     const rows = this.#beside(nodeId).flatMap((id) => view.tasks.byNode(id));
-    const tasks = rows.filter(isThere).map((row) => reported(row, view.nodes.get(row.nodeId)));
+    const tasks = rows.filter(isThere).map((row) => reported(row, view));
     return Neighbours.encode(Neighbours.create({ tasks }));
   }
 
@@ -68,15 +69,13 @@ export class NeighbourIndex {
 const isThere = ({ attached, state }: TaskRow): boolean =>
   attached && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
 
-function reported(row: TaskRow, node: Node | undefined): NeighbourTask {
-  const { id, state, desiredState } = row;
-  const healthy = state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
+function reported(row: TaskRow, view: View): NeighbourTask {
   const task = row.toTask();
   return {
-    id,
-    healthy,
+    id: row.id,
+    healthy: getsTraffic(row, view),
     lastResort: false,
     abandoned: false,
-    places: namedAttachments(task, reportedIdentity(task, node)),
+    places: namedAttachments(task, reportedIdentity(task, view.nodes.get(row.nodeId))),
   };
 }

@@ -8,6 +8,7 @@ import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { companionAddress, engineAddress, meshAddress } from '../../../shared/model/engines.ts';
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { routePorts } from '../../../shared/model/port-options.ts';
+import { isBackend } from '../../../shared/model/task-condition.ts';
 import type { Cluster, Node, Service } from '../../../shared/wire/gen/objects.ts';
 import {
   RouteChanges,
@@ -15,9 +16,9 @@ import {
   type RoutePort,
   type RouteService,
 } from '../../../shared/wire/gen/routes.ts';
-import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
+import { type SidelinedTask, SidelinedTasks } from './sidelined.ts';
 import { SourceIndex } from './source-index.ts';
 
 /** An entry without a `value` is a tombstone. */
@@ -27,15 +28,9 @@ type Entry<T> = { readonly edition: number; readonly value: T | undefined };
 type Published = {
   readonly name: string;
   readonly ports: readonly RoutePort[];
-  /** Healthy tasks by node. */
+  /** Healthy tasks by node, including those that are sidelined. */
   readonly tasks: Map<string, number>;
 };
-
-type Healthy = Pick<TaskRow, 'state' | 'desiredState' | 'nodeId'>;
-
-/** Whether a task accepts new connections: RUNNING implies healthy, and it must not be shutting down. */
-const isHealthy = ({ state, desiredState }: Healthy): boolean =>
-  state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
 
 /** How many tombstones are kept for nodes that have not received them yet. */
 const GONE_MAX = 1000;
@@ -59,7 +54,10 @@ export class PortIndex {
   /** The encoded updates to the current edition, by the edition that they start from. */
   #made = new Map<number, Uint8Array | undefined>();
 
-  constructor(view: View) {
+  #sidelined: { readonly edition: number; readonly tasks: readonly SidelinedTask[] };
+
+  constructor(view: View, sidelined: readonly SidelinedTask[] = new SidelinedTasks(view).tasks) {
+    this.#sidelined = { edition: sidelined.length > 0 ? this.#edition : 0, tasks: sidelined };
     for (const service of view.services.all()) this.#service(service, view);
     for (const cluster of view.clusters.all()) this.#cluster(cluster, view);
   }
@@ -92,6 +90,18 @@ export class PortIndex {
     return this.#edition !== before;
   }
 
+  /** Nodes get the whole list, for their own tasks. Returns whether it has changed. */
+  setSidelined(tasks: readonly SidelinedTask[]): boolean {
+    const before = this.#sidelined.tasks;
+    if (tasks === before) return false;
+    this.#sidelined = { edition: this.#news(), tasks };
+    for (const { serviceId } of [...before, ...tasks]) {
+      const service = this.#services.get(serviceId);
+      if (service !== undefined) this.#settle(serviceId, service);
+    }
+    return true;
+  }
+
   /** The port is 0 for a node without a companion. Returns whether any route has changed. */
   setCompanionPort(nodeId: string, port: number, view: View): boolean {
     const before = this.#edition;
@@ -118,17 +128,19 @@ export class PortIndex {
     const revoked = newer(this.#revoked, since);
     const sources = newer(this.#sourceNews, since);
     const isNothing = [nodes, services, revoked, sources].every(({ all }) => all.length === 0);
-    if (isNothing && !complete) return undefined;
+    const { edition, tasks: sidelined } = this.#sidelined;
+    if (isNothing && !complete && edition <= since) return undefined;
     return RouteChanges.encode(
       RouteChanges.create({
         complete,
         nodes: nodes.there.map(([, node]) => node),
         removedNodes: complete ? [] : nodes.gone,
-        services: services.there.map(([id, service]) => routeOf(id, service)),
+        services: services.there.map(([id, service]) => routeOf(id, service, sidelined)),
         removedServices: complete ? [] : services.gone,
         barredNodes: revoked.all,
         sources: sources.there.map(([source]) => source),
         removedSources: complete ? [] : sources.gone,
+        ...(edition > since && { sidelined: { taskIds: sidelined.map(({ id }) => id) } }),
       }),
     );
   }
@@ -183,8 +195,8 @@ export class PortIndex {
     this.#settle(id, undefined);
   }
 
-  #count({ tasks }: Published, task: Healthy, by: 1 | -1, view: View): void {
-    if (!isHealthy(task)) return;
+  #count({ tasks }: Published, task: TaskRow, by: 1 | -1, view: View): void {
+    if (!isBackend(task)) return;
     const count = (tasks.get(task.nodeId) ?? 0) + by;
     if (count > 0) tasks.set(task.nodeId, count);
     else tasks.delete(task.nodeId);
@@ -224,12 +236,18 @@ function newer<T>(
   return found;
 }
 
-const routeOf = (id: string, { name, ports, tasks }: Published): RouteService => ({
-  id,
-  name,
-  ports,
-  tasks: [...tasks].map(([nodeId, count]) => ({ nodeId, count })),
-});
+function routeOf(
+  id: string,
+  { name, ports, tasks }: Published,
+  sidelined: readonly SidelinedTask[],
+): RouteService {
+  const own = sidelined.filter(({ serviceId }) => serviceId === id);
+  const counts = [...tasks].map(([nodeId, count]) => ({
+    nodeId,
+    count: own.reduce((left, task) => left - Number(task.nodeId === nodeId), count),
+  }));
+  return { id, name, ports, tasks: counts.filter(({ count }) => count > 0) };
+}
 
 /** A node's addresses. Undefined if it is down, unless it is held: other nodes may still reach it then. */
 function routeNode(node: Node, companionPort: number): RouteNode | undefined {

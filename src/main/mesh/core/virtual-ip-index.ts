@@ -6,6 +6,7 @@
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { servesVirtualIps } from '../../../shared/model/engines.ts';
 import { namedAttachments } from '../../../shared/model/named-places.ts';
+import { getsTraffic } from '../../../shared/model/task-condition.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import {
   NeighbourPlace,
@@ -109,7 +110,7 @@ export class VirtualIpIndex {
   #task(host: string, row: TaskRow, view: View, isRemoved = false): void {
     const { id, state, desiredState } = row;
     const isThere = !isRemoved && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
-    const healthy = state === TaskState.RUNNING && desiredState === TaskState.RUNNING;
+    const healthy = isThere && getsTraffic(row, view);
     const abandoned = isThere && desiredState > TaskState.RUNNING && this.#hasFailedOver(row, view);
     const sites = this.#sites.getOrInsertComputed(host, () => new Map());
     let isKnown = false;

@@ -18,6 +18,7 @@ import {
 import type { TaskRow } from '../../store/view.ts';
 import { isDown } from '../nodes.ts';
 import { taskCause, wasInterrupted } from '../../../shared/model/task-cause.ts';
+import { isServing } from '../../../shared/model/task-condition.ts';
 
 /** How long a task may wait before that is a problem. */
 const GRACE_MS = {
@@ -137,7 +138,7 @@ type Wait = { readonly finding: Finding; readonly dueMs: number };
 /** What the slot's task waits for, and when that becomes a problem. */
 function waitOf(slot: Attempts): Wait | undefined {
   const { head, attempts, rows, nodeOf, previous } = slot;
-  if (head.state === TaskState.RUNNING && head.err === '') return undefined;
+  if (serves(head) && head.err === '') return undefined;
   const [, before] = attempts;
   const isLeftBehind = before !== undefined && !hasEnded(before) && isDown(nodeOf(before));
   const wait = (code: ProblemCode, sinceMs: number, graceMs: number): Wait => ({
@@ -160,7 +161,7 @@ function waitOf(slot: Attempts): Wait | undefined {
   return wait('waiting', Math.max(head.createdAtMs, lastReportMs(head)), graceMs);
 }
 
-const serves = (row: TaskRow): boolean => isLive(row) && row.state === TaskState.RUNNING;
+const serves = (row: TaskRow): boolean => isServing(row, undefined);
 
 function graceOf({ head, rows, nodeOf }: Attempts): number {
   if (head.err === '' || !wasPlaced(head)) return GRACE_MS.slow;

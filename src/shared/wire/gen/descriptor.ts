@@ -2801,7 +2801,9 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['barred_nodes', 'barredNodes', 6, 'string', 'repeated'],
     ['sources', 'sources', 7, 'string', 'repeated'],
     ['removed_sources', 'removedSources', 8, 'string', 'repeated'],
+    ['sidelined', 'sidelined', 40, 'skein.v1.SidelinedTasks', 'optional'],
   ],
+  'skein.v1.SidelinedTasks': [['task_ids', 'taskIds', 1, 'string', 'repeated']],
   'skein.v1.RouteNode': [
     ['id', 'id', 1, 'string', 'optional'],
     ['peer', 'peer', 2, 'string', 'optional'],

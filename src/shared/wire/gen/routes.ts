@@ -40,9 +40,10 @@ export type RouteChanges = {
   readonly barredNodes: readonly string[];
   readonly sources: readonly string[];
   readonly removedSources: readonly string[];
+  readonly sidelined: SidelinedTasks | undefined;
 };
 
-const KNOWN_RouteChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_RouteChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 40]);
 export const RouteChanges: Codec<RouteChanges> = {
   name: 'skein.v1.RouteChanges',
   create(init: Init<RouteChanges> = {}): RouteChanges {
@@ -55,12 +56,19 @@ export const RouteChanges: Codec<RouteChanges> = {
       barredNodes: [...(init.barredNodes ?? [])],
       sources: [...(init.sources ?? [])],
       removedSources: [...(init.removedSources ?? [])],
+      sidelined: init.sidelined === undefined ? undefined : SidelinedTasks.create(init.sidelined),
     };
   },
   encode: (message) => encodeWith(RouteChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.RouteChanges', RouteChanges.read, bytes),
   write(w: Writer, m: RouteChanges): void {
     let mark = 0;
+    if (m.sidelined !== undefined) {
+      mark = w.length;
+      SidelinedTasks.write(w, m.sidelined);
+      w.close(mark);
+      w.varint(322);
+    }
     for (let i = m.removedSources.length - 1; i >= 0; i -= 1) {
       w.string(m.removedSources[i]!);
       w.varint(66);
@@ -108,6 +116,7 @@ export const RouteChanges: Codec<RouteChanges> = {
     const _barredNodes: string[] = [];
     const _sources: string[] = [];
     const _removedSources: string[] = [];
+    let _sidelined: SidelinedTasks | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -137,6 +146,10 @@ export const RouteChanges: Codec<RouteChanges> = {
         case 66:
           _removedSources.push(r.string());
           break;
+        case 322:
+          _sidelined = SidelinedTasks.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_RouteChanges);
       }
@@ -150,6 +163,45 @@ export const RouteChanges: Codec<RouteChanges> = {
       barredNodes: _barredNodes,
       sources: _sources,
       removedSources: _removedSources,
+      sidelined: _sidelined,
+    };
+  },
+};
+
+export type SidelinedTasks = {
+  readonly taskIds: readonly string[];
+};
+
+const KNOWN_SidelinedTasks: ReadonlySet<number> = new Set([1]);
+export const SidelinedTasks: Codec<SidelinedTasks> = {
+  name: 'skein.v1.SidelinedTasks',
+  create(init: Init<SidelinedTasks> = {}): SidelinedTasks {
+    return {
+      taskIds: [...(init.taskIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(SidelinedTasks.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SidelinedTasks', SidelinedTasks.read, bytes),
+  write(w: Writer, m: SidelinedTasks): void {
+    for (let i = m.taskIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.taskIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SidelinedTasks {
+    const _taskIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _taskIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_SidelinedTasks);
+      }
+    }
+    return {
+      taskIds: _taskIds,
     };
   },
 };

@@ -5,6 +5,7 @@ import { requireFeature } from '../../../../shared/client/features.ts';
 import { constraintTest } from '../../../../shared/model/constraints.ts';
 import { isAvailable } from '../../../../shared/model/node-status.ts';
 import { isRun } from '../../../../shared/model/runs.ts';
+import { isServing } from '../../../../shared/model/task-condition.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,
@@ -47,8 +48,9 @@ export async function readFacts(cluster: Cluster) {
     cluster.dns.ListHosts({}),
   ]);
   const hosts = new Hosts(nodes);
+  const nodesById = new Map(nodes.map((node) => [node.id, node]));
   const running = tasks.filter(
-    ({ status, nodeId }) => status.state === TaskState.RUNNING && hosts.isUp(nodeId),
+    (task) => nodesById.has(task.nodeId) && isServing(task, nodesById.get(task.nodeId)),
   );
   const byService = Map.groupBy(running, ({ serviceId }) => serviceId);
   return {

@@ -1,4 +1,5 @@
 /** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
+import { isServing } from '../../../../shared/model/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
@@ -28,7 +29,7 @@ function startedFrom({ spec: { task } }: Service): TaskState {
 }
 
 export class Progress {
-  /** Whether a task is running, and healthy if it has a health check. */
+  /** Whether a task serves. */
   runs = false;
   /** Whether a task was started, healthy or not. */
   hasStarted = false;
@@ -59,7 +60,8 @@ export class Progress {
     else if (isNewest && !this.#rules.isJob) this.#done.delete(slot);
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
-    if (row.state === TaskState.RUNNING) this.runs = true;
+    // Without the node: a task that is kept on an unreachable node still gets traffic.
+    if (isServing(row, undefined)) this.runs = true;
     if (row.state >= this.#startedFrom) this.hasStarted = true;
   }
 

@@ -41,6 +41,8 @@ type Known = OpenTask & { readonly isDraining: boolean };
 export class Backends {
   readonly routes = new RouteTable();
   source: PortSource = 'routes';
+  /** Paused tasks whose services have others that serve (MSH40). */
+  sidelined: ReadonlySet<string> = new Set();
   readonly #nodeId: () => string;
   readonly #tasks = new Map<string, Known>();
   readonly #byService = new Map<string, Set<string>>();
@@ -120,7 +122,7 @@ export class Backends {
   here({ serviceId, protocol, target }: Destination): readonly Backend[] {
     return [...(this.#byService.get(serviceId) ?? [])].flatMap((taskId): Backend[] => {
       const task = this.#tasks.get(taskId);
-      if (task === undefined || task.isDraining) return [];
+      if (task === undefined || task.isDraining || this.sidelined.has(taskId)) return [];
       const port = task.ports.find((p) => p.target === target && p.protocol === protocol);
       return port === undefined
         ? []

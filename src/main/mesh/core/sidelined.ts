@@ -1,0 +1,73 @@
+/**
+ * Tracks the paused tasks that get no traffic because another task of their service serves. While no task is paused,
+ * the cost is one check per change. Pure.
+ */
+import { routeLabels } from '../../../shared/model/http-routes.ts';
+import { getsTraffic, trafficClass } from '../../../shared/model/task-condition.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import type { Change } from '../../store/transaction.ts';
+import type { TaskRow, View } from '../../store/view.ts';
+
+export type SidelinedTask = Pick<TaskRow, 'id' | 'serviceId' | 'nodeId'>;
+
+/** A new leader does not read the tasks of other services, which can be millions. */
+const isReachable = ({ spec, endpoint }: Service): boolean =>
+  spec.task.networks.length + spec.networks.length + (endpoint?.ports.length ?? 0) > 0 ||
+  routeLabels(spec.annotations.labels).length > 0;
+
+export class SidelinedTasks {
+  readonly #paused = new Set<string>();
+  #tasks: readonly SidelinedTask[] = [];
+
+  constructor(view: View) {
+    for (const { id } of [...view.services.all()].filter(isReachable)) {
+      for (const row of view.tasks.byService(id))
+        if (trafficClass(row) === 'paused') this.#paused.add(row.id);
+    }
+    this.#judge(view);
+  }
+
+  /** The same array until its contents change. */
+  get tasks(): readonly SidelinedTask[] {
+    return this.#tasks;
+  }
+
+  /** Applies a commit. Returns its changes, and one more for each task that has lost or regained its traffic. */
+  commit(changes: readonly Change[], view: View): readonly Change[] {
+    for (const { kind, action, object } of changes) {
+      if (kind !== 'task') continue;
+      if (action !== 'remove' && trafficClass(object) === 'paused') this.#paused.add(object.id);
+      else if (this.#paused.size > 0) this.#paused.delete(object.id);
+    }
+    if (this.#paused.size + this.#tasks.length === 0) return changes;
+    const touched = new Set(
+      changes.map(({ kind, object }) => (kind === 'task' ? object.serviceId : kind)),
+    );
+    const flipped = this.#judge(view, touched.has('node') ? undefined : touched).flatMap(
+      (id): Change | [] => {
+        const row = view.tasks.get(id);
+        return row === undefined ? [] : { kind: 'task', action: 'update', object: row, old: row };
+      },
+    );
+    return flipped.length === 0 ? changes : [...changes, ...flipped];
+  }
+
+  /** Returns the IDs of the tasks that have joined or left the list. */
+  #judge(view: View, serviceIds?: ReadonlySet<string>): readonly string[] {
+    const before = new Set(this.#tasks.map(({ id }) => id));
+    const verdicts = new Map<string, boolean>();
+    const now = [...this.#paused].flatMap((id): SidelinedTask | [] => {
+      const row = view.tasks.get(id);
+      if (row === undefined) return [];
+      const { serviceId, nodeId } = row;
+      const isSidelined =
+        serviceIds?.has(serviceId) === false
+          ? before.has(id)
+          : verdicts.getOrInsertComputed(serviceId, () => !getsTraffic(row, view));
+      return isSidelined ? { id, serviceId, nodeId } : [];
+    });
+    const flipped = [...before.symmetricDifference(new Set(now.map(({ id }) => id)))];
+    if (flipped.length > 0) this.#tasks = now;
+    return flipped;
+  }
+}
