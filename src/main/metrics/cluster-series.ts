@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
 import { PROBLEM_CODES } from '../../shared/model/problems.ts';
-import { isUp } from '../../shared/model/task-condition.ts';
+import { isUp, taskCondition } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Node, Service } from '../../shared/wire/gen/objects.ts';
@@ -27,11 +27,12 @@ function addService(samples: Samples, service: Service, view: View): void {
   const nodeOf = downNodes(view);
   const counts = { pending: 0, starting: 0, running: 0, unknown: 0 };
   for (const task of tasks) {
-    const { state } = task;
+    // Without the node, so that a task that has not run yet counts as starting.
+    const condition = taskCondition(task, undefined);
     if (isUp(task, nodeOf(task))) counts.running += 1;
-    else if (state > TaskState.RUNNING || task.desiredState > TaskState.COMPLETE) continue;
-    else if (state === TaskState.RUNNING) counts.unknown += 1;
-    else if (state < TaskState.ASSIGNED) counts.pending += 1;
+    else if (condition === 'serving' || condition === 'impaired') counts.unknown += 1;
+    else if (condition !== 'starting') continue;
+    else if (task.state < TaskState.ASSIGNED) counts.pending += 1;
     else counts.starting += 1;
   }
   const labels = [service.spec.annotations.name, stackOf(service) ?? ''] as const;

@@ -1,18 +1,16 @@
 /** What entry nodes report to the leader: listeners that cannot be opened or are overloaded, and routes that reach no task. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { ANY_ROUTE, LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import { isBackend } from '../../shared/model/task-condition.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { EdgeListener, EdgeOutage, EntryNode } from '../../shared/wire/gen/edge.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
 import { ask } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import { aboutService } from './services/describe.ts';
 import type { Found, ProblemSource } from './source.ts';
 import { accessProblems, maintenanceProblems } from './route-access.ts';
-
-const { RUNNING } = TaskState;
 
 type Context = Pick<ProblemsContext, 'store' | 'call'>;
 
@@ -78,10 +76,7 @@ function outageProblems(view: View, nodes: readonly EntryNode[]): Found[] {
     const service = view.services.get(serviceId);
     const node = first && view.nodes.get(first.nodeId);
     if (service === undefined || first === undefined || node === undefined) return [];
-    const isRunning = view.tasks
-      .byService(serviceId)
-      .some(({ state, desiredState }) => state === RUNNING && desiredState === RUNNING);
-    if (!isRunning) return [];
+    if (!view.tasks.byService(serviceId).some(isBackend)) return [];
     return {
       ...aboutService(service),
       code: 'route-unreachable',

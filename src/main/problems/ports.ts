@@ -6,12 +6,13 @@ import {
   diagnoseRefusals,
 } from '../../shared/client/published-ports.ts';
 import { isEngineNode } from '../../shared/model/engines.ts';
+import { isBackend, trafficClass } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { NodePorts } from '../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { NodeStatusState, PortConfigPublishMode, TaskState } from '../../shared/wire/gen/types.ts';
+import { NodeStatusState, PortConfigPublishMode } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
 import { ask } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
@@ -90,14 +91,10 @@ export class Ports implements ProblemSource {
 
 /** A service without a running task has no use for its ports. */
 function problemsOf(service: Service, mesh: PortMesh, view: View): readonly Found[] {
-  const running = (): number =>
-    view.tasks
-      .byService(service.id)
-      .filter((row) => row.state === TaskState.RUNNING && row.desiredState === TaskState.RUNNING)
-      .length;
+  const running = (): number => view.tasks.byService(service.id).filter(isBackend).length;
   const diagnoses = [...diagnosePorts(service, mesh), ...diagnoseRefusals(service, mesh, running)];
   if (diagnoses.length === 0) return [];
-  const tasks = view.tasks.byService(service.id).filter((row) => row.state === TaskState.RUNNING);
+  const tasks = view.tasks.byService(service.id).filter((row) => trafficClass(row) !== 'none');
   return CODES.flatMap((code): Found[] => {
     const own = diagnoses.filter((each) => each.code === code);
     if (own[0] === undefined || tasks.length === 0) return [];
