@@ -111,6 +111,7 @@ export {
   type RebalanceOptions,
 } from '../shared/client/rebalance.ts';
 export { listProblems, type ProblemOptions, watchProblems } from '../shared/client/problems.ts';
+export { type RouteBaseline, withRouteBaselines } from '../shared/client/route-baseline.ts';
 export { followRollout, type RolloutEvent, type RolloutOptions } from '../shared/client/rollout.ts';
 export { stackServices } from '../shared/client/stacks.ts';
 export { waitUntilStopped } from '../shared/client/stop-wait.ts';

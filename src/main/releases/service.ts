@@ -136,6 +136,9 @@ export async function begin(
         .slice(0, RELEASES.changedMax)
         .map((name) => clipped(name, NAME_LENGTH_MAX)),
       restores,
+      answered: request.answered
+        .filter(({ serviceId, route }) => serviceId.length + route.length <= NAME_LENGTH_MAX)
+        .slice(0, RELEASES.changedMax),
       outcome: 'deploying',
     };
     return put(context, tx, StoredRelease.create({ lockId, release }));

@@ -7,36 +7,40 @@ import type { Cluster } from './cluster.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 import { isGone } from './outage.ts';
 
+/** `check` is absent if the request could not be made. */
+export type RouteFinding = { readonly diagnosis: Diagnosis; readonly check?: RouteCheck };
+
 const isUnreachable = ({ status, error }: RouteCheck): boolean =>
   error !== '' && (status === 502 || status === 503);
 
-/** Only `route-unreachable` is a failure. An application may be slow, or have its reasons for an error. */
+/** One finding for each route that answers 5xx, those that reach no task first. */
 export async function diagnoseRoutes(
   { edge }: Pick<Cluster, 'edge'>,
   service: Service,
   signal?: AbortSignal,
-): Promise<Diagnosis | undefined> {
-  if (awaitedPorts(service.spec.annotations.labels).length === 0) return undefined;
+): Promise<readonly RouteFinding[]> {
+  if (awaitedPorts(service.spec.annotations.labels).length === 0) return [];
   const object = serviceObject(service);
-  const doubt = {
-    code: 'route-unconfirmed',
-    object,
-    command: skeinCommand('logs', object.name),
-  } as const;
+  const command = skeinCommand('logs', object.name);
   try {
     const { checks, node } = await edge.ListRouteChecks(
       { serviceId: service.id },
       signal && { signal },
     );
-    const check = checks.find(isUnreachable) ?? checks.find(({ status }) => status >= 500);
-    if (check === undefined) return undefined;
-    const from =
-      check.error === '' ? 'the application' : `the proxy on node ${node}: ${check.error}`;
-    const message = `a request for ${check.route} got ${check.status} from ${from}`;
-    return { ...doubt, message, ...(isUnreachable(check) && { code: 'route-unreachable' }) };
+    return checks
+      .filter(({ status }) => status >= 500)
+      .toSorted((a, b) => Number(isUnreachable(b)) - Number(isUnreachable(a)))
+      .map((check) => {
+        const from =
+          check.error === '' ? 'the application' : `the proxy on node ${node}: ${check.error}`;
+        const message = `a request for ${check.route} got ${check.status} from ${from}`;
+        const code = isUnreachable(check) ? 'route-unreachable' : 'route-unconfirmed';
+        return { check, diagnosis: { code, object, message, command } };
+      });
   } catch (error) {
     if (isGone(error) || !(error instanceof RpcError) || signal?.aborted === true) throw error;
-    if (error.code === Code.UNIMPLEMENTED) return undefined;
-    return { ...doubt, message: `cannot check its routes: ${error.message}` };
+    if (error.code === Code.UNIMPLEMENTED) return [];
+    const message = `cannot check its routes: ${error.message}`;
+    return [{ diagnosis: { code: 'route-unconfirmed', object, message, command } }];
   }
 }

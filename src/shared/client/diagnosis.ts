@@ -30,6 +30,7 @@ export const DIAGNOSIS_CODES = [
   'port-at-limit',
   'route-unreachable',
   'route-unconfirmed',
+  'route-errors',
   'network-split',
   'no-virtual-ips',
 ] as const;

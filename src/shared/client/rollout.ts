@@ -2,7 +2,12 @@
 import { TaskState } from '../wire/gen/types.ts';
 import { Changes, POLL_MS } from './changes.ts';
 import type { Cluster } from './cluster.ts';
-import { Convergence, CONVERGENCE_DEFAULTS, type Judgement } from './convergence.ts';
+import {
+  Convergence,
+  CONVERGENCE_DEFAULTS,
+  type Judgement,
+  type Observation,
+} from './convergence.ts';
 import { diagnoseEmptyGlobal } from './diagnose-placement.ts';
 import { type DiagnosedObject, type Diagnosis, taskObject } from './diagnosis.ts';
 import { ClientError } from './errors.ts';
@@ -11,10 +16,9 @@ import { observeServices } from './observe.ts';
 import { isGone, Outage } from './outage.ts';
 import { blockedBy, failureOf, unlessSuperseded } from './rollout-failure.ts';
 import { unlessUnanswered } from './unanswered.ts';
-import { diagnoseRoutes } from './diagnose-routes.ts';
-import { rollBackRoutes } from './route-rollback.ts';
+import type { RouteBaseline } from './route-baseline.ts';
+import { RouteVerdict } from './route-verdict.ts';
 import { FailedTasks } from './failed-tasks.ts';
-import type { Service } from '../wire/gen/objects.ts';
 
 export type RolloutTarget = {
   readonly id: string;
@@ -25,6 +29,8 @@ export type RolloutTarget = {
   readonly followsRun?: boolean;
   /** The `specDigest` that was deployed. The rollout fails if the service converges to another. */
   readonly digest?: string;
+  /** From `withRouteBaselines`. Without it, an application's 5xx is only a warning. */
+  readonly baseline?: RouteBaseline;
 };
 
 export type RolloutOptions = {
@@ -32,7 +38,7 @@ export type RolloutOptions = {
   readonly timeoutMs?: number;
   /** Holds back `converged` events until the other services have ended, and judges those services again then. */
   readonly rechecks?: boolean;
-  /** Applies the failure action `rollback` if a route's new port does not respond, and no task was replaced. */
+  /** Applies the failure action `rollback` to a service whose routes have stopped answering, and waits for that. */
   readonly rollsBackRoutes?: boolean;
   readonly signal?: AbortSignal;
 };
@@ -101,7 +107,8 @@ type Followed = {
   reported?: { readonly taskId: string; readonly text: string };
   readonly failures: FailedTasks;
   /** As last seen. */
-  stored?: Service;
+  seen?: Observation;
+  readonly routes: RouteVerdict;
   /** What is doubtful about it, even if it converges. */
   warning?: Diagnosis | undefined;
 };
@@ -177,7 +184,14 @@ class Rollout {
   #follow(service: RolloutTarget, isTarget: boolean): void {
     const { acceptsRollback = false, followsRun = false } = service;
     const convergence = new Convergence({ ...CONVERGENCE_DEFAULTS, acceptsRollback, followsRun });
-    this.#open.set(service.id, { service, isTarget, convergence, failures: new FailedTasks() });
+    const routes = new RouteVerdict(this.#cluster, {
+      baseline: service.baseline,
+      rollsBack: this.#rollsBackRoutes,
+      acceptsRollback,
+      signal: this.#signal,
+    });
+    const failures = new FailedTasks();
+    this.#open.set(service.id, { service, isTarget, convergence, routes, failures });
     this.#known.add(keyOf(service.name));
   }
 
@@ -191,9 +205,10 @@ class Rollout {
       if (followed === undefined) continue;
       if (seen !== undefined) {
         const judgement = followed.convergence.observe(seen, clock.nowMs());
-        const progress = unlessSuperseded(judgement, seen.service, followed.service.digest);
+        const digest = followed.routes.undone ? undefined : followed.service.digest;
+        const progress = unlessSuperseded(judgement, seen.service, digest);
         followed.warning = diagnoseEmptyGlobal(seen.service, seen.tasks);
-        followed.stored = seen.service;
+        followed.seen = seen;
         followed.failures.observe(seen.tasks);
         judged.push([followed, progress]);
         if (followed.isTarget) yield { type: 'progress', service: followed.service, progress };
@@ -203,11 +218,12 @@ class Rollout {
       } else this.#open.delete(id);
     }
     const isLate = clock.nowMs() >= this.#deadlineMs;
-    const { ended, waiting } = this.#withDependents(judged);
-    const over = await this.#withRoutes(
-      isLate ? [...ended, ...waiting] : this.#withoutEarly(ended, waiting),
-    );
-    yield* this.#outputs([...over, ...(isLate ? [] : waiting.filter(hasFirstFailure))]);
+    const wasWaiting = judged.some(isWaiting);
+    const areLast = isLate || this.#early === undefined || !wasWaiting;
+    const { ended, waiting } = this.#withDependents(await this.#withRoutes(judged, areLast));
+    const waits = wasWaiting || waiting.some(isWaiting);
+    const over = isLate ? [...ended, ...waiting] : waits ? this.#withoutEarly(ended) : ended;
+    yield* this.#outputs([...over, ...(isLate ? [] : waiting.filter(hasNewFailure))]);
     for (const each of over) yield* this.#end(each);
     if (isLate) return 0;
     if (await this.#followDependencies(waiting)) return 0;
@@ -215,8 +231,8 @@ class Rollout {
   }
 
   /** Sets aside the converged services while others are waited for: their tasks may still fail meanwhile. */
-  #withoutEarly(ended: readonly Judged[], waiting: readonly Judged[]): readonly Judged[] {
-    if (this.#early === undefined || !waiting.some(([{ isTarget }]) => isTarget)) return ended;
+  #withoutEarly(ended: readonly Judged[]): readonly Judged[] {
+    if (this.#early === undefined) return ended;
     for (const [followed, { outcome }] of ended) {
       if (!followed.isTarget || outcome !== 'converged') continue;
       this.#open.delete(followed.service.id);
@@ -225,24 +241,17 @@ class Rollout {
     return ended.filter(([{ service }]) => this.#open.has(service.id));
   }
 
-  /** A converged service fails if the proxy gets no response from it. */
-  #withRoutes(judged: readonly Judged[]): Promise<Judged[]> {
+  /** @param isLast whether the wait for a converged service ends now */
+  #withRoutes(judged: readonly Judged[], isLast: boolean): Promise<Judged[]> {
+    const changing = judged.filter(
+      ([, { outcome, ready, wanted, older }]) =>
+        outcome === 'waiting' && (ready < wanted || older > 0),
+    );
     const checked = judged.map(async (each): Promise<Judged> => {
       const [followed, judgement] = each;
-      const serves = followed.isTarget && judgement.outcome === 'converged' && judgement.ready > 0;
-      if (!serves || followed.stored === undefined) return each;
-      const diagnosis = await diagnoseRoutes(this.#cluster, followed.stored, this.#signal);
-      followed.warning ??= diagnosis;
-      if (diagnosis?.code !== 'route-unreachable') return each;
-      const failed: Judgement = {
-        ...judgement,
-        outcome: 'failed',
-        problem: diagnosis.message,
-        diagnosis,
-      };
-      if (!this.#rollsBackRoutes || followed.service.acceptsRollback === true)
-        return [followed, failed];
-      return [followed, await rollBackRoutes(this.#cluster, followed.stored, failed)];
+      if (!followed.isTarget || followed.seen === undefined) return each;
+      const moment = { isLast, othersChange: changing.some((other) => other !== each) };
+      return [followed, await followed.routes.judge(followed.seen, judgement, moment)];
     });
     return Promise.all(checked);
   }
@@ -313,7 +322,7 @@ class Rollout {
 
   *#end([followed, judgement]: Judged): Generator<RolloutEvent, void> {
     const { service, isTarget, failures } = followed;
-    const warning = joined(followed.warning, failures.warning);
+    const warning = joined(followed.warning ?? followed.routes.warning, failures.warning);
     this.#open.delete(service.id);
     if (!isTarget) return;
     const error = failureOf(service.name, judgement);
@@ -326,5 +335,10 @@ class Rollout {
 const joined = (a: Diagnosis | undefined, b: Diagnosis | undefined): Diagnosis | undefined =>
   a && b ? { ...a, message: `${a.message}; ${b.message}` } : (a ?? b);
 
-const hasFirstFailure = ([{ reported }, { transitions }]: Judged): boolean =>
-  reported === undefined && transitions.some(({ state }) => state === TaskState.FAILED);
+const isWaiting = ([{ isTarget }, { outcome }]: Judged): boolean =>
+  isTarget && outcome === 'waiting';
+
+/** The log of a task that answered with errors is read before its rollback removes it. */
+const hasNewFailure = ([{ reported, routes }, { transitions }]: Judged): boolean =>
+  routes.undone !== undefined ||
+  (reported === undefined && transitions.some(({ state }) => state === TaskState.FAILED));

@@ -93,6 +93,11 @@ export class Destinations {
     return (this.#tiers(serviceId, port)?.best.backends.length ?? 0) > 0;
   }
 
+  /** Another node is listed once for each of its tasks. */
+  all({ serviceId, port }: TaskRequest): readonly Backend[] {
+    return this.#tiers(serviceId, port)?.best.backends ?? [];
+  }
+
   next(request: TaskRequest, tried?: ReadonlySet<string>): Backend | undefined {
     const tiers = this.#tiers(request.serviceId, request.port);
     const backend = tiers?.best.next(request, tried);

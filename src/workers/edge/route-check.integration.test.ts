@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { createServer } from 'node:http';
 import { test } from 'node:test';
 import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
@@ -34,3 +35,11 @@ for (const place of PLACES) {
     assert.deepEqual([closed.status, closed.error === ''], [502, false]);
   });
 }
+
+test('[EDG61] one check finds the failing task among several', async () => {
+  await using edge = await TestEdge.start(await testCluster(), { place: 'this node' });
+  const task = (status: number) =>
+    edge.listen(createServer((_request, response) => void response.writeHead(status).end()));
+  edge.targets({ a: await task(200), b: await task(500), c: await task(200) });
+  for (let left = 6; left > 0; left -= 1) assert.equal((await edge.check()).status, 500);
+});

@@ -9,6 +9,9 @@ import type { EdgeRoute, RouteCheck } from '../../shared/wire/gen/edge.ts';
 import { ANSWERS, type ExchangeContext } from './exchange.ts';
 
 const RESPONSE_MS = 10_000;
+/** With the wait for a task and the first response, this stays below the leader's timeout. */
+const OTHERS_MS = 4000;
+const TASKS_CHECKED_MAX = 32;
 
 type Failed = { readonly failure: Failure; readonly reason: string };
 
@@ -78,6 +81,23 @@ async function watchOutage(
   }
 }
 
+/** A 5xx status of any task other than the one that has answered. One that does not answer may just be stopping. */
+async function errorOfOthers(
+  { destinations }: ExchangeContext,
+  request: TaskRequest,
+  answered: Backend,
+): Promise<number | undefined> {
+  const all = destinations.all(request);
+  // A node spreads requests over its tasks only if they arrive together.
+  const isShared = all.indexOf(answered) !== all.lastIndexOf(answered);
+  const others = all.filter((backend) => isShared || backend !== answered);
+  const from = Math.floor(Math.random() * others.length);
+  const chosen = [...others.slice(from), ...others.slice(0, from)].slice(0, TASKS_CHECKED_MAX);
+  const quick = { ...request, timeoutMs: OTHERS_MS };
+  const results = await Promise.all(chosen.map((backend) => statusFrom(backend, quick)));
+  return results.filter((result) => typeof result === 'number').find((status) => status >= 500);
+}
+
 /** Waits and tries again as a client's request would. */
 export async function checkRoute(context: ExchangeContext, route: EdgeRoute): Promise<RouteCheck> {
   const { destinations, limits, outages } = context;
@@ -91,7 +111,8 @@ export async function checkRoute(context: ExchangeContext, route: EdgeRoute): Pr
     const result = await statusFrom(backend, request);
     if (typeof result === 'number') {
       outages.end(request);
-      return { route: routeName(route), status: result, error: '' };
+      const other = result < 500 ? await errorOfOthers(context, request, backend) : undefined;
+      return { route: routeName(route), status: other ?? result, error: '' };
     }
     last = result;
     if (last.failure === 'unsent') destinations.failed(backend);

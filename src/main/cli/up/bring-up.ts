@@ -23,6 +23,7 @@ import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 
@@ -66,7 +67,8 @@ export async function bringUp(
     for (const line of createBindSources(sources, data?.guardedPaths)) warn(`${line}\n`);
   }
   const known = await knownRisks(clients, desired.services);
-  const applied = await apply(clients, plan);
+  const services = await withRouteBaselines(clients, plan.services);
+  const applied = await apply(clients, { ...plan, services });
   terminal.err(summaryOf(applied.changes));
   const missing = [...needs];
   const isWhole = options.desired.owner.label === CLUSTER_LABEL;

@@ -10,11 +10,14 @@ import { diagnoseServices } from '../../../shared/client/diagnose.ts';
 import { DIAGNOSIS_CODES } from '../../../shared/client/diagnosis.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { followRollout, type RolloutEvent } from '../../../shared/client/rollout.ts';
+import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
 import { GRACE_MS } from '../../../shared/client/unanswered.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
+import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
 import { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
 import { Node, type Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { Release } from '../../../shared/wire/gen/releases.ts';
 import { NodeSpecAvailability, type TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
@@ -244,7 +247,7 @@ test('a task that fails while the rollout waits for another service is reported'
   ]);
 });
 
-test("[EDG61] only the proxy's own 502 or 503 fails a rollout", async () => {
+test("[EDG61] without a baseline, only the proxy's own 502 or 503 fails a rollout", async () => {
   await using lab = await setUp();
   const web = await lab.addService('web');
   await lab.addTask(web, RUNNING);
@@ -307,6 +310,117 @@ test('[EDG63] a new port that does not respond is rolled back, if that is the fa
     );
     await assert.rejects(waited, { exitCode, message: /got 503/ });
     assert.equal(stored().spec.annotations.labels['com.skein.route.0'], `shop.test:${kept}`);
+  }
+});
+
+/** A routed service. Its checks get the next of `statuses` for its image, and the last one from then on. */
+async function setUpRouted(
+  statuses: Record<string, number[]>,
+  failureAction: UpdateConfigFailureAction = UpdateConfigFailureAction.ROLLBACK,
+) {
+  const lab = await setUp();
+  const web = await lab.addService('web');
+  const stored = () => lab.store.view((view) => view.services.get(web.id)) ?? assert.fail();
+  const image = () => containerOf(stored().spec).image;
+  /** Plays the leader: the current spec gets the only task. */
+  const replaceTask = async () => {
+    await lab.store.update((tx) => {
+      for (const { id } of tx.tasks.byService(web.id)) tx.tasks.remove(id);
+    });
+    await lab.addTask(stored(), RUNNING);
+  };
+  const update = async (next: string) => {
+    const annotations = { name: 'web', labels: { 'com.skein.route.0': 'shop.test:80' } };
+    await lab.cluster.control.UpdateService({
+      serviceId: web.id,
+      serviceVersion: stored().meta.version,
+      spec: { ...withContainer(web.spec, { image: next }), annotations, update: { failureAction } },
+    });
+    await replaceTask();
+  };
+  const ListRouteChecks = async () => {
+    const left = statuses[image()] ?? [];
+    const status = (left.length > 1 ? left.shift() : left[0]) ?? assert.fail();
+    return { node: 'h2', checks: [{ route: 'shop.test', status, error: '' }] };
+  };
+  const cluster = { ...lab.cluster, edge: { ...lab.cluster.edge, ListRouteChecks } };
+  const follow = async (followed: Parameters<typeof followRollout>[1]) => {
+    const seen: string[] = [];
+    for await (const event of followRollout(cluster, followed, { rollsBackRoutes: true })) {
+      if (event.type === 'task-failed') seen.push(...event.output.lines);
+      else if (event.type === 'failed') seen.push(event.error.code, event.error.message);
+      else if (event.type === 'converged') seen.push(event.warning?.code ?? 'converged');
+      else if (stored().updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED) {
+        await replaceTask();
+        const state = UpdateStatusUpdateState.ROLLBACK_COMPLETED;
+        const updateStatus = UpdateStatus.create({ state });
+        await lab.store.update((tx) => tx.services.update({ ...stored(), updateStatus }));
+        seen.push('old task runs');
+      }
+    }
+    return seen;
+  };
+  await update('old');
+  return { ...lab, cluster, web: targets(web), image, update, follow };
+}
+
+const LOG = 'no such table\n';
+const CAUSE =
+  'a request for shop.test got 500 from the application, repeatedly; it had no such error before this change';
+const UNDONE = [LOG, 'old task runs', 'rolled-back', `service web was rolled back: ${CAUSE}`];
+const KEPT = [LOG, 'failed', `service web runs, but answers with errors: ${CAUSE}`];
+
+test('[EDG64] a lasting 5xx fails a change only if the route answered before it', async () => {
+  const warmUp = Array.from({ length: 15 }, () => 503);
+  const mixed = Array.from({ length: 100 }, (_, at) => (at % 2 === 0 ? 500 : 200));
+  for (const [old, next, expected, image] of [
+    [[200], [500], UNDONE, 'old'],
+    [[404], mixed, UNDONE, 'old'],
+    [[200], [500, 500, 200], ['converged'], 'new'],
+    [[200], [...warmUp, 200], ['converged'], 'new'],
+    [[500], [500], ['route-unconfirmed'], 'new'],
+  ] as const) {
+    await using lab = await setUpRouted({ old: [...old], new: [...next] });
+    const followed = await withRouteBaselines(lab.cluster, lab.web);
+    await lab.update('new');
+    assert.deepEqual([await lab.follow(followed), lab.image()], [expected, image]);
+  }
+});
+
+test('[EDG65] errors undo neither a requested rollback nor a service with another failure action', async () => {
+  const { ROLLBACK, PAUSE } = UpdateConfigFailureAction;
+  for (const [action, isRollback] of [
+    [ROLLBACK, true],
+    [PAUSE, false],
+  ] as const) {
+    await using lab = await setUpRouted({ old: [200], new: [500] }, action);
+    const followed = await withRouteBaselines(lab.cluster, lab.web, { isRollback });
+    await lab.update('new');
+    assert.deepEqual([await lab.follow(followed), lab.image()], [KEPT, 'new']);
+  }
+});
+
+test('[EDG65] a rollback says so if the previous version fails too', async () => {
+  await using lab = await setUpRouted({ old: [200, 500], new: [500] });
+  const followed = await withRouteBaselines(lab.cluster, lab.web);
+  await lab.update('new');
+  assert.match((await lab.follow(followed)).at(-1) ?? '', /after the rollback, .* got 500/);
+});
+
+test('[EDG64] a repeated deploy keeps the baseline of the killed one, and a further change does not', async () => {
+  for (const [next, expected] of [
+    [undefined, UNDONE],
+    ['newer', ['route-unconfirmed']],
+  ] as const) {
+    await using lab = await setUpRouted({ old: [200], new: [500], newer: [500] });
+    const [killed] = await withRouteBaselines(lab.cluster, lab.web);
+    await lab.update('new');
+    const answered = killed?.baseline?.answered ?? [];
+    const releases = [Release.create({ outcome: 'interrupted', answered })];
+    const untouched = lab.web.map((each) => ({ ...each, acceptsRollback: next === undefined }));
+    const followed = await withRouteBaselines(lab.cluster, untouched, { releases });
+    if (next !== undefined) await lab.update(next);
+    assert.deepEqual(await lab.follow(followed), expected);
   }
 });
 

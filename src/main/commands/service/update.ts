@@ -26,6 +26,7 @@ import {
 } from '../../../shared/client/deploy/protection.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
+import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
 import { updateService } from '../../../shared/client/service-writes.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 
@@ -96,6 +97,11 @@ export class ServiceUpdateCommand extends ClientCommand {
       const next = flags.rollback ? (service.previousSpec ?? spec) : spec;
       const known = await knownRisks(cluster, [next]);
       const checkProtection = await protectionCheck(cluster, [next]);
+      const { name } = service.spec.annotations;
+      const target = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
+      const waited = flags.detach
+        ? []
+        : await withRouteBaselines(cluster, [target], { isRollback: flags.rollback });
       await updateService(
         cluster,
         service,
@@ -114,9 +120,7 @@ export class ServiceUpdateCommand extends ClientCommand {
       };
       if (flags.detach) return await noteData();
       const progress = progressOn(this.terminal, flags.quiet);
-      const { name } = service.spec.annotations;
-      const waited = { id, name, acceptsRollback: flags.rollback, followsRun: flags.force };
-      await waitForServices(cluster, [waited], {
+      await waitForServices(cluster, waited, {
         timeoutMs,
         progress,
         rollsBackRoutes: true,

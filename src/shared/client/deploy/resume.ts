@@ -61,8 +61,10 @@ export async function applyResuming(
       (change) =>
         busy.find(({ kind, name }) => kind === change.kind && name === change.name) ?? change,
     ),
-    services: services.map((each) =>
-      changed.has(each.name) ? { ...each, acceptsRollback: false } : each,
-    ),
+    services: services.map((each) => ({
+      ...plan.services.find(({ name }) => name === each.name),
+      ...each,
+      ...(changed.has(each.name) && { acceptsRollback: false }),
+    })),
   };
 }

@@ -3,6 +3,7 @@ import type { DesiredCluster } from '../../stack/cluster-file.ts';
 import type { VolumeProtection } from '../../stack/volume-settings.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Codec } from '../../wire/runtime.ts';
+import type { RouteBaseline } from '../route-baseline.ts';
 
 /** What stack files describe. Services refer to networks, secrets and configs by name. */
 export type DesiredStack = Pick<
@@ -98,6 +99,7 @@ export type PlannedService = Target & {
   readonly acceptsRollback: boolean;
   /** The `specDigest` of its stored spec. A plan has it for the services that it does not touch. */
   readonly digest?: string;
+  readonly baseline?: RouteBaseline;
 };
 
 export type Plan = {

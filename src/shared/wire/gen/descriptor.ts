@@ -2706,6 +2706,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['id', 'id', 2, 'string', 'optional'],
     ['name', 'name', 3, 'string', 'optional'],
   ],
+  'skein.v1.AnsweredRoute': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['spec_version', 'specVersion', 2, 'uint64', 'optional'],
+    ['route', 'route', 3, 'string', 'optional'],
+  ],
   'skein.v1.Release': [
     ['stack', 'stack', 1, 'string', 'optional'],
     ['number', 'number', 2, 'uint32', 'optional'],
@@ -2723,6 +2728,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['restorable', 'restorable', 14, 'bool', 'optional'],
     ['current', 'current', 15, 'bool', 'optional'],
     ['jobs', 'jobs', 16, 'string', 'repeated'],
+    ['answered', 'answered', 50, 'skein.v1.AnsweredRoute', 'repeated'],
   ],
   'skein.v1.ReleaseSpecs': [
     ['services', 'services', 1, 'docker.swarmkit.v1.ServiceSpec', 'repeated'],
@@ -2779,6 +2785,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['message', 'message', 5, 'string', 'optional'],
     ['changed', 'changed', 6, 'string', 'repeated'],
     ['restores', 'restores', 7, 'uint32', 'optional'],
+    ['answered', 'answered', 50, 'skein.v1.AnsweredRoute', 'repeated'],
   ],
   'skein.v1.UpdateReleaseRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],

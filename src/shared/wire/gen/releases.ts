@@ -137,6 +137,66 @@ export const ReleasedPayload: Codec<ReleasedPayload> = {
   },
 };
 
+export type AnsweredRoute = {
+  readonly serviceId: string;
+  readonly specVersion: number;
+  readonly route: string;
+};
+
+const KNOWN_AnsweredRoute: ReadonlySet<number> = new Set([1, 2, 3]);
+export const AnsweredRoute: Codec<AnsweredRoute> = {
+  name: 'skein.v1.AnsweredRoute',
+  create(init: Init<AnsweredRoute> = {}): AnsweredRoute {
+    return {
+      serviceId: init.serviceId ?? '',
+      specVersion: init.specVersion ?? 0,
+      route: init.route ?? '',
+    };
+  },
+  encode: (message) => encodeWith(AnsweredRoute.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AnsweredRoute', AnsweredRoute.read, bytes),
+  write(w: Writer, m: AnsweredRoute): void {
+    if (m.route !== '') {
+      w.string(m.route);
+      w.varint(26);
+    }
+    if (m.specVersion !== 0) {
+      w.varint(m.specVersion);
+      w.varint(16);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): AnsweredRoute {
+    let _serviceId: string = '';
+    let _specVersion: number = 0;
+    let _route: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 16:
+          _specVersion = r.varint();
+          break;
+        case 26:
+          _route = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_AnsweredRoute);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      specVersion: _specVersion,
+      route: _route,
+    };
+  },
+};
+
 export type Release = {
   readonly stack: string;
   readonly number: number;
@@ -154,10 +214,11 @@ export type Release = {
   readonly restorable: boolean;
   readonly current: boolean;
   readonly jobs: readonly string[];
+  readonly answered: readonly AnsweredRoute[];
 };
 
 const KNOWN_Release: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50,
 ]);
 export const Release: Codec<Release> = {
   name: 'skein.v1.Release',
@@ -179,12 +240,19 @@ export const Release: Codec<Release> = {
       restorable: init.restorable ?? false,
       current: init.current ?? false,
       jobs: [...(init.jobs ?? [])],
+      answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
     };
   },
   encode: (message) => encodeWith(Release.write, message),
   decode: (bytes) => decodeWith('skein.v1.Release', Release.read, bytes),
   write(w: Writer, m: Release): void {
     let mark = 0;
+    for (let i = m.answered.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AnsweredRoute.write(w, m.answered[i]!);
+      w.close(mark);
+      w.varint(402);
+    }
     for (let i = m.jobs.length - 1; i >= 0; i -= 1) {
       w.string(m.jobs[i]!);
       w.varint(130);
@@ -272,6 +340,7 @@ export const Release: Codec<Release> = {
     let _restorable: boolean = false;
     let _current: boolean = false;
     const _jobs: string[] = [];
+    const _answered: AnsweredRoute[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -326,6 +395,10 @@ export const Release: Codec<Release> = {
         case 130:
           _jobs.push(r.string());
           break;
+        case 402:
+          _answered.push(AnsweredRoute.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_Release);
       }
@@ -347,6 +420,7 @@ export const Release: Codec<Release> = {
       restorable: _restorable,
       current: _current,
       jobs: _jobs,
+      answered: _answered,
     };
   },
 };
@@ -1006,9 +1080,10 @@ export type BeginReleaseRequest = {
   readonly message: string;
   readonly changed: readonly string[];
   readonly restores: number;
+  readonly answered: readonly AnsweredRoute[];
 };
 
-const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 50]);
 export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
   name: 'skein.v1.BeginReleaseRequest',
   create(init: Init<BeginReleaseRequest> = {}): BeginReleaseRequest {
@@ -1020,11 +1095,19 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       message: init.message ?? '',
       changed: [...(init.changed ?? [])],
       restores: init.restores ?? 0,
+      answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
     };
   },
   encode: (message) => encodeWith(BeginReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.BeginReleaseRequest', BeginReleaseRequest.read, bytes),
   write(w: Writer, m: BeginReleaseRequest): void {
+    let mark = 0;
+    for (let i = m.answered.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AnsweredRoute.write(w, m.answered[i]!);
+      w.close(mark);
+      w.varint(402);
+    }
     if (m.restores !== 0) {
       w.varint(m.restores);
       w.varint(56);
@@ -1055,6 +1138,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
     }
   },
   read(r: Reader, end: number): BeginReleaseRequest {
+    let inner = 0;
     let _stack: string = '';
     let _lockId: string = '';
     let _commit: string = '';
@@ -1062,6 +1146,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
     let _message: string = '';
     const _changed: string[] = [];
     let _restores: number = 0;
+    const _answered: AnsweredRoute[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1086,6 +1171,10 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
         case 56:
           _restores = r.uint32();
           break;
+        case 402:
+          _answered.push(AnsweredRoute.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_BeginReleaseRequest);
       }
@@ -1098,6 +1187,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       message: _message,
       changed: _changed,
       restores: _restores,
+      answered: _answered,
     };
   },
 };
