@@ -18,6 +18,7 @@ import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { PathReports } from './core/path-reports.ts';
 import { PortIndex } from './core/port-index.ts';
+import { ProbeReports } from './core/probe-reports.ts';
 import { type Known, MachineIndex } from './core/machines.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
 import { SidelinedTasks } from './core/sidelined.ts';
@@ -42,6 +43,7 @@ export class MeshService {
   readonly #store: Store;
   readonly #reported = new Map<string, readonly PortState[]>();
   readonly #paths = new PathReports();
+  readonly #probes = new ProbeReports();
   readonly #routes = new Feed<RouteChanges>(gatherMs);
   readonly #neighbours = new Feed<Neighbours>(() => GATHER_MS);
   readonly #networks = new Feed<NetworkChanges>(gatherMs);
@@ -65,6 +67,14 @@ export class MeshService {
         return {};
       },
       Report: (request, caller) => this.#report(caller, request),
+      ReportProbes: ({ groups }, { nodeId }) => {
+        this.#routes.requireLeader();
+        store.view((view) => this.#probes.set(nodeId, groups, view, Date.now()));
+        return {};
+      },
+      ListProbes: ({ serviceIds }) => ({
+        summaries: store.view((view) => this.#probes.list(serviceIds, view)),
+      }),
       ListPorts: ({ onlyPaths }) =>
         onlyPaths
           ? {
@@ -105,6 +115,7 @@ export class MeshService {
     this.#indexes = undefined;
     this.#reported.clear();
     this.#paths.clear();
+    this.#probes.clear();
   }
 
   /** The nodes whose hosts have stopped answering several others. */

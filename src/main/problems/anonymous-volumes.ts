@@ -66,6 +66,7 @@ export const leftAnonymousVolumes = ({
 }: Pick<ProblemsContext, 'store' | 'nowMs'>): ProblemSource => ({
   subject: 'anonymous volumes',
   hasStacks: true,
+  notInConditions: true,
   pollMs: 5000,
   read: () => ({
     found: store.view((view) =>

@@ -1,5 +1,5 @@
 /** A unary call of the manager's own API, for what only the leader knows. */
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { Code, RpcError, unless } from '../../shared/rpc/errors.ts';
 import type { Codec, Init } from '../../shared/wire/runtime.ts';
 import type { ProblemsContext } from './context.ts';
 
@@ -27,3 +27,8 @@ export async function ask<Request, Response>(
   if (response !== undefined) return response;
   throw new RpcError(Code.DEADLINE_EXCEEDED, 'the leader did not respond in time');
 }
+
+/** Undefined if a Docker Engine or an older version leads, which has no such reports. */
+export const askForReports = <Request, Response>(
+  ...call: Parameters<typeof ask<Request, Response>>
+): Promise<Response | undefined> => unless(Code.UNIMPLEMENTED, ask(...call));

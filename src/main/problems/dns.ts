@@ -53,6 +53,7 @@ async function providerProblems(
 export const dnsProblems = (context: Context): ProblemSource => ({
   subject: 'the DNS records',
   hasStacks: true,
+  notInConditions: true,
   pollMs: 2000,
   read: async () => {
     const { store, nowMs } = context;

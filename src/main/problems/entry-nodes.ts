@@ -1,12 +1,17 @@
 /** What entry nodes report to the leader: listeners that cannot be opened or are overloaded, and routes that reach no task. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
-import { ANY_ROUTE, LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import {
+  ANY_ROUTE,
+  LOSSES_REASON,
+  routeName,
+  routesOf,
+  TIMEOUTS_REASON,
+} from '../../shared/model/http-routes.ts';
 import { isBackend } from '../../shared/model/task-condition.ts';
-import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { EdgeListener, EdgeOutage, EntryNode } from '../../shared/wire/gen/edge.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { View } from '../store/view.ts';
-import { ask } from './ask.ts';
+import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import { aboutService } from './services/describe.ts';
 import type { Found, ProblemSource } from './source.ts';
@@ -14,18 +19,12 @@ import { accessProblems, maintenanceProblems } from './route-access.ts';
 
 type Context = Pick<ProblemsContext, 'store' | 'call'>;
 
-const reasonOf = ({ scheme, host, port, error }: EdgeListener): string =>
+export const listenerText = ({ scheme, host, port, error }: EdgeListener): string =>
   `cannot listen for ${scheme.toUpperCase()} on ${host === '::' ? 'port ' : `${host}:`}${port}: ${error}`;
 
-async function reported(context: Context): Promise<readonly EntryNode[]> {
+export async function reportedEntryNodes(context: Context): Promise<readonly EntryNode[]> {
   if (context.store.view((view) => view.services.find('route', ANY_ROUTE).length) === 0) return [];
-  try {
-    return (await ask(context, SERVICES.Edge.ListEntryNodes, {})).nodes;
-  } catch (error) {
-    // A Docker Engine or an older version leads, and has no reports.
-    if (hasCode(error, Code.UNIMPLEMENTED)) return [];
-    throw error;
-  }
+  return (await askForReports(context, SERVICES.Edge.ListEntryNodes, {}))?.nodes ?? [];
 }
 
 export function listenerProblems(context: Context): ProblemSource {
@@ -39,7 +38,7 @@ export function listenerProblems(context: Context): ProblemSource {
       kind: 'node',
       objectId: nodeId,
       name: nodeName(node),
-      reason: `${closed.map(reasonOf).join('; ')}; fix that on the host, or start the node with another ${flags}`,
+      reason: `${closed.map(listenerText).join('; ')}; fix that on the host, or start the node with another ${flags}`,
       command: skeinCommand('route', 'ls'),
     };
   };
@@ -60,7 +59,7 @@ export function listenerProblems(context: Context): ProblemSource {
     needsLeader: true,
     pollMs: 2000,
     read: async () => ({
-      found: (await reported(context)).flatMap((node) =>
+      found: (await reportedEntryNodes(context)).flatMap((node) =>
         [problemOf(node), overloadOf(node)].flat(),
       ),
     }),
@@ -72,7 +71,8 @@ function outageProblems(view: View, nodes: readonly EntryNode[]): Found[] {
   const all = nodes.flatMap(({ nodeId, outages }) =>
     outages.filter(({ port }) => port !== 0).map((each) => ({ ...each, nodeId })),
   );
-  return [...Map.groupBy(all, ({ serviceId }) => serviceId)].flatMap(([serviceId, [first]]) => {
+  return [...Map.groupBy(all, ({ serviceId }) => serviceId)].flatMap(([serviceId, outages]) => {
+    const [first] = outages;
     const service = view.services.get(serviceId);
     const node = first && view.nodes.get(first.nodeId);
     if (service === undefined || first === undefined || node === undefined) return [];
@@ -81,6 +81,9 @@ function outageProblems(view: View, nodes: readonly EntryNode[]): Found[] {
       ...aboutService(service),
       code: 'route-unreachable',
       reason: `requests on ${nodeName(node)} get ${outageText(first)}`,
+      routes: routesOf(service.spec.annotations.labels)
+        .filter((route) => outages.some(({ port }) => port === route.port))
+        .map(routeName),
       command: skeinCommand('route', 'ls'),
     };
   });
@@ -92,7 +95,7 @@ export const unreachableRoutes = (context: Context): ProblemSource => ({
   needsLeader: true,
   pollMs: 2000,
   read: async () => {
-    const nodes = await reported(context);
+    const nodes = await reportedEntryNodes(context);
     return {
       found: context.store.view((view) => [
         ...outageProblems(view, nodes),

@@ -38,6 +38,7 @@ export function foreignWriterProblems(
   return {
     subject: 'other writers of data',
     hasStacks: true,
+    notInConditions: true,
     needsLeader: true,
     pollMs: 5000,
     read,

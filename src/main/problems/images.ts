@@ -49,6 +49,7 @@ export const mixedImages = (
 ): ProblemSource => ({
   subject: "the tasks' images",
   hasStacks: true,
+  notInConditions: true,
   pollMs: 30_000,
   read: async () => {
     const all = await context.mixedImages();

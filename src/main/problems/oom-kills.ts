@@ -64,6 +64,7 @@ export function oomKills(
   return {
     subject: 'out-of-memory kills',
     hasStacks: true,
+    notInConditions: true,
     pollMs: 5000,
     read: async () => {
       const reports = await hosts.recentReports();

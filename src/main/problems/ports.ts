@@ -8,13 +8,12 @@ import {
 import { isEngineNode } from '../../shared/model/engines.ts';
 import { isBackend, trafficClass } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
-import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { NodePorts } from '../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { NodeStatusState, PortConfigPublishMode } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
-import { ask } from './ask.ts';
+import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import { eachInTurns } from './in-turns.ts';
 import { isDown } from './nodes.ts';
@@ -26,10 +25,10 @@ const REPORT_MS = 30_000;
 
 const CODES = ['port-not-served', 'port-at-limit'] as const;
 
-const hasMeshPort = (service: Service): boolean =>
+export const hasMeshPort = (service: Service): boolean =>
   portsOfService(service).some(({ publishMode }) => publishMode === PortConfigPublishMode.INGRESS);
 
-function meshOf(view: View, reported: readonly NodePorts[]): PortMesh {
+export function meshOf(view: View, reported: readonly NodePorts[]): PortMesh {
   const nodes = [...view.nodes.all()];
   if (!reported.some(({ ports }) => ports.some(({ error }) => error !== ''))) {
     return new PortMesh(nodes, reported);
@@ -41,6 +40,11 @@ function meshOf(view: View, reported: readonly NodePorts[]): PortMesh {
 }
 
 type Context = Pick<ProblemsContext, 'store' | 'turns' | 'nowMs' | 'call'>;
+
+export const reportedPorts = async (
+  context: Pick<Context, 'call'>,
+): Promise<readonly NodePorts[]> =>
+  (await askForReports(context, SERVICES.Routes.ListPorts, {}))?.nodes ?? [];
 
 export class Ports implements ProblemSource {
   readonly subject = 'the published ports';
@@ -59,7 +63,7 @@ export class Ports implements ProblemSource {
     const services = store.view((view) => [...view.services.all()].filter(hasMeshPort));
     const byService = new Map<string, readonly Found[]>();
     if (services.length > 0) {
-      const reported = await this.#reported();
+      const reported = await reportedPorts(this.#context);
       const mesh = store.view((view) => meshOf(view, reported));
       const nodesChangedMs = store
         .view((view) => [...view.nodes.all()])
@@ -76,16 +80,6 @@ export class Ports implements ProblemSource {
     }
     this.#byService = byService;
     return { found: [...byService.values()].flat() };
-  }
-
-  async #reported(): Promise<readonly NodePorts[]> {
-    try {
-      return (await ask(this.#context, SERVICES.Routes.ListPorts, {})).nodes;
-    } catch (error) {
-      // A Docker Engine leads, and has no reports.
-      if (hasCode(error, Code.UNIMPLEMENTED)) return [];
-      throw error;
-    }
   }
 }
 

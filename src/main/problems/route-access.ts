@@ -40,6 +40,9 @@ export const accessProblems = (view: View, nodes: readonly EntryNode[]): Found[]
       ...aboutService(service),
       code: 'route-access',
       reason,
+      routes: servedRoutes(service)
+        .filter((route) => accessOf(route, view) !== undefined)
+        .map(routeName),
       command: skeinCommand('route', 'ls'),
     };
   });

@@ -1,11 +1,11 @@
 /** The `Problems` service, and the manager's `ProblemFeed`. It loads the tracker at the first call. */
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { stopping } from '../../shared/rpc/unavailable.ts';
-import type { ProblemList } from '../../shared/wire/gen/problems.ts';
+import type { ProblemList, ServiceConditionList } from '../../shared/wire/gen/problems.ts';
 import { WakeFlag } from '../kit/wake-flag.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { ProblemsContext } from './context.ts';
-import type { ProblemFeed } from './feed.ts';
+import type { ConditionsRequest, ProblemFeed } from './feed.ts';
 import type { ProblemTracker } from './tracker.ts';
 import { CALL_POOLS } from '../../shared/model/call-pools.ts';
 
@@ -17,6 +17,7 @@ export class ProblemsService implements ProblemFeed {
     implement('Problems', {
       ListProblems: ({ stack }) => this.list(stack),
       WatchProblems: ({ stack }, _caller, sink) => this.#watch(stack, sink),
+      ListServiceConditions: (request) => this.conditions(request),
     }),
   ];
 
@@ -45,6 +46,12 @@ export class ProblemsService implements ProblemFeed {
   async list(stack = ''): Promise<ProblemList> {
     const list = await (await this.#load()).list(stack);
     // A manager that stops cannot confirm a read, which is no loss of quorum.
+    if (this.#isStopped) throw stopping();
+    return list;
+  }
+
+  async conditions(request: ConditionsRequest): Promise<ServiceConditionList> {
+    const list = await (await this.#load()).conditions(request);
     if (this.#isStopped) throw stopping();
     return list;
   }

@@ -19,6 +19,8 @@ export type Found = {
   readonly command: string;
   readonly cause?: string;
   readonly downNodeIds?: readonly string[];
+  /** Narrows the endpoints that its code makes fail (`conditions/effects.ts`) to these route names. */
+  readonly routes?: readonly string[];
 };
 
 /** A problem without its object. */
@@ -35,6 +37,8 @@ export type ProblemSource = Interest & {
   readonly subject: string;
   /** Its problems can belong to a stack. A list for one stack reads only such sources. */
   readonly hasStacks?: boolean;
+  /** The conditions of services do not wait for it, or use its problems: they say nothing about serving now. */
+  readonly notInConditions?: boolean;
   /** It is not read while there is no leader. */
   readonly needsLeader?: boolean;
   /**

@@ -2,6 +2,7 @@
 import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { Certificates } from './certificates.ts';
+import { closedPorts } from './closed-ports.ts';
 import type { ProblemsContext } from './context.ts';
 import { foreignWriterProblems } from './foreign-writers.ts';
 import { Hosts } from './hosts.ts';
@@ -21,6 +22,7 @@ import { RouteCertificates } from './route-certificates.ts';
 import { ServiceProblems } from './services/source.ts';
 import type { ProblemSource } from './source.ts';
 import { splitData } from './split-data.ts';
+import { SplitNetworks } from './split-networks.ts';
 import { ProblemTracker } from './tracker.ts';
 import { VolumeProblems } from './volumes.ts';
 import { tunnelProblems } from './tunnels.ts';
@@ -49,6 +51,8 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   splitData(context),
   foreignWriterProblems(context),
   new Ports(context),
+  closedPorts(context),
+  new SplitNetworks(context),
   listenerProblems(context),
   unreachableRoutes(context),
   dnsProblems(context),

@@ -68,5 +68,12 @@ export function splitData(context: Pick<ProblemsContext, 'store' | 'call'>): Pro
     }
     return { found };
   };
-  return { subject: "the replicas' data", hasStacks: true, needsLeader: true, pollMs: 5000, read };
+  return {
+    subject: "the replicas' data",
+    hasStacks: true,
+    notInConditions: true,
+    needsLeader: true,
+    pollMs: 5000,
+    read,
+  };
 }

@@ -52,5 +52,12 @@ export function storedImages(context: Pick<ProblemsContext, 'store' | 'call'>): 
     const list = await unless(Code.UNIMPLEMENTED, ask(context, SERVICES.Images.ListImages, {}));
     return { found: list === undefined ? [] : services.flatMap((each) => problemOf(each, list)) };
   };
-  return { subject: 'the stored images', hasStacks: true, needsLeader: true, pollMs: 10_000, read };
+  return {
+    subject: 'the stored images',
+    hasStacks: true,
+    notInConditions: true,
+    needsLeader: true,
+    pollMs: 10_000,
+    read,
+  };
 }

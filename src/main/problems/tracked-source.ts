@@ -39,6 +39,10 @@ export class TrackedSource {
     return Array.from(this.#entries.values(), ({ problem }) => problem);
   }
 
+  get found(): readonly Found[] {
+    return this.#found;
+  }
+
   get isReading(): boolean {
     return this.#running !== undefined;
   }

@@ -2,11 +2,12 @@
 import { byAlphabet } from '../../shared/kit/alphabet.ts';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { millisOf } from '../../shared/model/time.ts';
-import type { Problem, ProblemList } from '../../shared/wire/gen/problems.ts';
+import type { Problem, ProblemList, ServiceConditionList } from '../../shared/wire/gen/problems.ts';
+import { listConditions } from './conditions/list.ts';
 import type { ProblemsContext } from './context.ts';
-import type { ProblemFeed } from './feed.ts';
+import type { ConditionsRequest, ProblemFeed } from './feed.ts';
 import { QuorumSource } from './quorum.ts';
-import type { ProblemSource } from './source.ts';
+import type { ProblemSource, SourceReport } from './source.ts';
 import { TrackedSource } from './tracked-source.ts';
 import { hasOnlyTasks } from '../store/interest.ts';
 
@@ -71,6 +72,21 @@ export class ProblemTracker implements ProblemFeed, Disposable {
     const sources = [this.#trackedQuorum, ...this.#sourcesFor(stack)];
     await Promise.all(sources.filter(this.#canRead).map((each) => each.current()));
     return this.#current(stack);
+  }
+
+  async conditions(request: ConditionsRequest): Promise<ServiceConditionList> {
+    await this.#quorum.check();
+    const sources = this.#sources.filter(
+      ({ source }) => source.hasStacks === true && source.notInConditions !== true,
+    );
+    const problems = async (): Promise<SourceReport> => {
+      await Promise.all(sources.filter(this.#canRead).map((each) => each.current()));
+      return {
+        found: sources.flatMap(({ found }) => found),
+        warnings: sources.flatMap(({ warnings }) => warnings),
+      };
+    };
+    return listConditions(this.#context, request, { problems, isStale: this.#quorum.isLost });
   }
 
   subscribe(listener: (list: ProblemList) => void, stack = ''): Disposable {

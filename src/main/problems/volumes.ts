@@ -263,6 +263,7 @@ export class VolumeProblems implements ProblemSource {
   readonly subject = 'the volumes';
   readonly ignoresTasks = true;
   readonly hasStacks = true;
+  readonly notInConditions = true;
   readonly #context: StoreContext;
   #report: SourceReport = { found: [] };
   #againMs = -Infinity;

@@ -206,9 +206,12 @@ export const STACK_RULES: ReadonlyMap<string, StackRule> = new Map([
     request: ({ stack }, scope) => ({ stack: scope.only(stack) }),
   }),
   rule(Metrics.ScrapeTask, { request: ({ taskId }, scope) => scope.requireTask(taskId) }),
-  ...Object.values(Problems).map((method) =>
+  ...[Problems.ListProblems, Problems.WatchProblems].map((method) =>
     rule(method, { request: ({ stack }, scope) => ({ stack: scope.only(stack) }) }),
   ),
+  rule(Problems.ListServiceConditions, {
+    request: (request, scope) => ({ ...request, stack: scope.only(request.stack) }),
+  }),
   rule(StoredLogs.SearchLogs, { request: withStackSelected }),
   rule(StoredLogs.SearchRequests, { request: withStackSelected }),
   rule(StoredLogs.ListEndedTasks, { request: withStackSelected }),

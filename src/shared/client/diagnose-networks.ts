@@ -8,17 +8,29 @@ import type { TaskRow } from './lists.ts';
 
 /** @param running the service's running tasks */
 export function diagnoseNetworks(service: Service, running: readonly TaskRow[]): Diagnosis[] {
-  const message = splitOf(running);
+  const message = splitOf(
+    running.flatMap(({ node }) => node ?? []),
+    running.flatMap(({ task }) => task.networks),
+  );
   if (message === undefined) return [];
   const command = skeinCommand('node', 'ls');
   return [{ code: 'network-split', object: serviceObject(service), message, command }];
 }
 
-function splitOf(running: readonly TaskRow[]): string | undefined {
-  const nodes = running.flatMap(({ node }) => node ?? []);
-  const networks = running.flatMap(({ task }) => task.networks.filter(isOfCluster));
-  const isApart = new Set(nodes.map(hostOf)).size > 1 && nodes.some(runsOurs);
-  if (!isApart || networks.length === 0) return undefined;
+const areApart = (nodes: readonly Node[]): boolean =>
+  nodes.some(runsOurs) && new Set(nodes.map(hostOf)).size > 1;
+
+/** False if `splitOf` finds nothing for any of these nodes, whatever the networks. */
+export const maySplit = (nodes: readonly Node[]): boolean =>
+  areApart(nodes) && !nodes.every((node) => hasTunnels(node) && wireGuardKey(node) !== undefined);
+
+/** Why tasks on these nodes, with these attachments, cannot all reach each other. */
+export function splitOf(
+  nodes: readonly Node[],
+  attachments: readonly Attachment[],
+): string | undefined {
+  const networks = attachments.filter(isOfCluster);
+  if (!areApart(nodes) || networks.length === 0) return undefined;
   if (!nodes.every(hasTunnels)) {
     return (
       'its containers are on several hosts, and some cannot reach each other by service name: ' +

@@ -32,6 +32,7 @@ import {
 import { releasesService } from '../../releases/component.ts';
 import { hasImage } from '../../images/stored.ts';
 import { consequencesService } from '../../volumes/consequences.ts';
+import { type MemoryReports, memoryProblems } from './problems.ts';
 
 export type ControlSocket = AsyncDisposable & {
   readonly path: string;
@@ -63,6 +64,8 @@ export type ControlSocketOptions = {
   /** False for a manager that is older than releases. */
   readonly hasReleases?: boolean;
   readonly reports?: Partial<JobReports>;
+  /** With these, it also serves the problems and the conditions of services. */
+  readonly nodeReports?: MemoryReports;
   readonly services?: readonly Implementation[];
   readonly logs?: Handlers<'Logs'>;
   readonly operations?: Partial<Handlers<'Operations'>>;
@@ -111,6 +114,7 @@ export async function openControlSocket(
   };
   const events = new EventsService({ store, nowMs: realEnv.nowMs, hasLostAccess: () => false });
   events.start();
+  const problems = options.nodeReports && memoryProblems(store, options.nodeReports);
   const listener = await listenSocket({
     path,
     credentials: await identities.member('manager', Role.MANAGER),
@@ -122,6 +126,7 @@ export async function openControlSocket(
         ? []
         : [releasesService({ store, env: realEnv, hasImage })]),
       ...(options.services ?? []),
+      ...(problems?.services ?? []),
       ...(options.hasVolumes === false ? [] : volumeServices(store, options.reports)),
       ...(options.logs === undefined ? [] : [implement('Logs', options.logs)]),
       implement('Operations', {
@@ -141,6 +146,7 @@ export async function openControlSocket(
     path,
     store,
     [Symbol.asyncDispose]: async () => {
+      problems?.stop();
       await listener.stop(0);
       await rm(directory, { recursive: true });
     },

@@ -16,7 +16,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
-import { desiredAndCompleted } from '../../control/service-statuses.ts';
+import { desiredAndCompleted } from '../../leader/services/core/counts.ts';
 import { Fleet } from '../../leader/services/testing/fleet.ts';
 import { DownNodes } from '../nodes.ts';
 import { labContext } from '../testing/context.ts';

@@ -273,3 +273,410 @@ export const ProblemList: Codec<ProblemList> = {
     };
   },
 };
+
+export type ServiceCondition = {
+  readonly serviceId: string;
+  readonly name: string;
+  readonly stack: string;
+  readonly state: string;
+  readonly ready: number;
+  readonly wanted: number;
+  readonly endpoints: readonly EndpointCondition[];
+  readonly causes: readonly ConditionCause[];
+};
+
+const KNOWN_ServiceCondition: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+export const ServiceCondition: Codec<ServiceCondition> = {
+  name: 'skein.v1.ServiceCondition',
+  create(init: Init<ServiceCondition> = {}): ServiceCondition {
+    return {
+      serviceId: init.serviceId ?? '',
+      name: init.name ?? '',
+      stack: init.stack ?? '',
+      state: init.state ?? '',
+      ready: init.ready ?? 0,
+      wanted: init.wanted ?? 0,
+      endpoints: (init.endpoints ?? []).map((v) => EndpointCondition.create(v)),
+      causes: (init.causes ?? []).map((v) => ConditionCause.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ServiceCondition.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ServiceCondition', ServiceCondition.read, bytes),
+  write(w: Writer, m: ServiceCondition): void {
+    let mark = 0;
+    for (let i = m.causes.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ConditionCause.write(w, m.causes[i]!);
+      w.close(mark);
+      w.varint(66);
+    }
+    for (let i = m.endpoints.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      EndpointCondition.write(w, m.endpoints[i]!);
+      w.close(mark);
+      w.varint(58);
+    }
+    if (m.wanted !== 0) {
+      w.varint(m.wanted);
+      w.varint(48);
+    }
+    if (m.ready !== 0) {
+      w.varint(m.ready);
+      w.varint(40);
+    }
+    if (m.state !== '') {
+      w.string(m.state);
+      w.varint(34);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ServiceCondition {
+    let inner = 0;
+    let _serviceId: string = '';
+    let _name: string = '';
+    let _stack: string = '';
+    let _state: string = '';
+    let _ready: number = 0;
+    let _wanted: number = 0;
+    const _endpoints: EndpointCondition[] = [];
+    const _causes: ConditionCause[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _stack = r.string();
+          break;
+        case 34:
+          _state = r.string();
+          break;
+        case 40:
+          _ready = r.varint();
+          break;
+        case 48:
+          _wanted = r.varint();
+          break;
+        case 58:
+          _endpoints.push(EndpointCondition.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 66:
+          _causes.push(ConditionCause.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ServiceCondition);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      name: _name,
+      stack: _stack,
+      state: _state,
+      ready: _ready,
+      wanted: _wanted,
+      endpoints: _endpoints,
+      causes: _causes,
+    };
+  },
+};
+
+export type EndpointCondition = {
+  readonly kind: string;
+  readonly name: string;
+  readonly state: string;
+  readonly at: Timestamp | undefined;
+  readonly reason: string;
+};
+
+const KNOWN_EndpointCondition: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const EndpointCondition: Codec<EndpointCondition> = {
+  name: 'skein.v1.EndpointCondition',
+  create(init: Init<EndpointCondition> = {}): EndpointCondition {
+    return {
+      kind: init.kind ?? '',
+      name: init.name ?? '',
+      state: init.state ?? '',
+      at: init.at === undefined ? undefined : Timestamp.create(init.at),
+      reason: init.reason ?? '',
+    };
+  },
+  encode: (message) => encodeWith(EndpointCondition.write, message),
+  decode: (bytes) => decodeWith('skein.v1.EndpointCondition', EndpointCondition.read, bytes),
+  write(w: Writer, m: EndpointCondition): void {
+    let mark = 0;
+    if (m.reason !== '') {
+      w.string(m.reason);
+      w.varint(42);
+    }
+    if (m.at !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.at);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.state !== '') {
+      w.string(m.state);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.kind !== '') {
+      w.string(m.kind);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): EndpointCondition {
+    let inner = 0;
+    let _kind: string = '';
+    let _name: string = '';
+    let _state: string = '';
+    let _at: Timestamp | undefined;
+    let _reason: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _kind = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _state = r.string();
+          break;
+        case 34:
+          _at = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 42:
+          _reason = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_EndpointCondition);
+      }
+    }
+    return {
+      kind: _kind,
+      name: _name,
+      state: _state,
+      at: _at,
+      reason: _reason,
+    };
+  },
+};
+
+export type ConditionCause = {
+  readonly code: string;
+  readonly cause: string;
+  readonly reason: string;
+  readonly command: string;
+  readonly isProblem: boolean;
+};
+
+const KNOWN_ConditionCause: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const ConditionCause: Codec<ConditionCause> = {
+  name: 'skein.v1.ConditionCause',
+  create(init: Init<ConditionCause> = {}): ConditionCause {
+    return {
+      code: init.code ?? '',
+      cause: init.cause ?? '',
+      reason: init.reason ?? '',
+      command: init.command ?? '',
+      isProblem: init.isProblem ?? false,
+    };
+  },
+  encode: (message) => encodeWith(ConditionCause.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ConditionCause', ConditionCause.read, bytes),
+  write(w: Writer, m: ConditionCause): void {
+    if (m.isProblem !== false) {
+      w.bool(m.isProblem);
+      w.varint(40);
+    }
+    if (m.command !== '') {
+      w.string(m.command);
+      w.varint(34);
+    }
+    if (m.reason !== '') {
+      w.string(m.reason);
+      w.varint(26);
+    }
+    if (m.cause !== '') {
+      w.string(m.cause);
+      w.varint(18);
+    }
+    if (m.code !== '') {
+      w.string(m.code);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ConditionCause {
+    let _code: string = '';
+    let _cause: string = '';
+    let _reason: string = '';
+    let _command: string = '';
+    let _isProblem: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _code = r.string();
+          break;
+        case 18:
+          _cause = r.string();
+          break;
+        case 26:
+          _reason = r.string();
+          break;
+        case 34:
+          _command = r.string();
+          break;
+        case 40:
+          _isProblem = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_ConditionCause);
+      }
+    }
+    return {
+      code: _code,
+      cause: _cause,
+      reason: _reason,
+      command: _command,
+      isProblem: _isProblem,
+    };
+  },
+};
+
+export type ListServiceConditionsRequest = {
+  readonly stack: string;
+  readonly serviceIds: readonly string[];
+};
+
+const KNOWN_ListServiceConditionsRequest: ReadonlySet<number> = new Set([1, 2]);
+export const ListServiceConditionsRequest: Codec<ListServiceConditionsRequest> = {
+  name: 'skein.v1.ListServiceConditionsRequest',
+  create(init: Init<ListServiceConditionsRequest> = {}): ListServiceConditionsRequest {
+    return {
+      stack: init.stack ?? '',
+      serviceIds: [...(init.serviceIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ListServiceConditionsRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListServiceConditionsRequest', ListServiceConditionsRequest.read, bytes),
+  write(w: Writer, m: ListServiceConditionsRequest): void {
+    for (let i = m.serviceIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.serviceIds[i]!);
+      w.varint(18);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListServiceConditionsRequest {
+    let _stack: string = '';
+    const _serviceIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 18:
+          _serviceIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ListServiceConditionsRequest);
+      }
+    }
+    return {
+      stack: _stack,
+      serviceIds: _serviceIds,
+    };
+  },
+};
+
+export type ServiceConditionList = {
+  readonly conditions: readonly ServiceCondition[];
+  readonly stale: boolean;
+  readonly warnings: readonly string[];
+};
+
+const KNOWN_ServiceConditionList: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ServiceConditionList: Codec<ServiceConditionList> = {
+  name: 'skein.v1.ServiceConditionList',
+  create(init: Init<ServiceConditionList> = {}): ServiceConditionList {
+    return {
+      conditions: (init.conditions ?? []).map((v) => ServiceCondition.create(v)),
+      stale: init.stale ?? false,
+      warnings: [...(init.warnings ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ServiceConditionList.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ServiceConditionList', ServiceConditionList.read, bytes),
+  write(w: Writer, m: ServiceConditionList): void {
+    let mark = 0;
+    for (let i = m.warnings.length - 1; i >= 0; i -= 1) {
+      w.string(m.warnings[i]!);
+      w.varint(26);
+    }
+    if (m.stale !== false) {
+      w.bool(m.stale);
+      w.varint(16);
+    }
+    for (let i = m.conditions.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ServiceCondition.write(w, m.conditions[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ServiceConditionList {
+    let inner = 0;
+    const _conditions: ServiceCondition[] = [];
+    let _stale: boolean = false;
+    const _warnings: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _conditions.push(ServiceCondition.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 16:
+          _stale = r.bool();
+          break;
+        case 26:
+          _warnings.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ServiceConditionList);
+      }
+    }
+    return {
+      conditions: _conditions,
+      stale: _stale,
+      warnings: _warnings,
+    };
+  },
+};

@@ -1022,6 +1022,441 @@ export const NodePorts: Codec<NodePorts> = {
   },
 };
 
+export type ProbeResult = {
+  readonly open: readonly number[];
+  readonly closed: readonly ClosedPorts[];
+};
+
+const KNOWN_ProbeResult: ReadonlySet<number> = new Set([1, 2]);
+export const ProbeResult: Codec<ProbeResult> = {
+  name: 'skein.v1.ProbeResult',
+  create(init: Init<ProbeResult> = {}): ProbeResult {
+    return {
+      open: [...(init.open ?? [])],
+      closed: (init.closed ?? []).map((v) => ClosedPorts.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ProbeResult.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ProbeResult', ProbeResult.read, bytes),
+  write(w: Writer, m: ProbeResult): void {
+    let mark = 0;
+    for (let i = m.closed.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ClosedPorts.write(w, m.closed[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    for (let i = m.open.length - 1; i >= 0; i -= 1) {
+      w.varint(m.open[i]!);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ProbeResult {
+    let inner = 0;
+    const _open: number[] = [];
+    const _closed: ClosedPorts[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _open.push(r.uint32());
+          break;
+        case 10:
+          inner = r.nested(end);
+          while (r.position < inner) _open.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 18:
+          _closed.push(ClosedPorts.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ProbeResult);
+      }
+    }
+    return {
+      open: _open,
+      closed: _closed,
+    };
+  },
+};
+
+export type ClosedPorts = {
+  readonly ports: readonly number[];
+  readonly onlyOn: string;
+  readonly wasOpen: boolean;
+  readonly isStarting: boolean;
+  readonly isLasting: boolean;
+};
+
+const KNOWN_ClosedPorts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const ClosedPorts: Codec<ClosedPorts> = {
+  name: 'skein.v1.ClosedPorts',
+  create(init: Init<ClosedPorts> = {}): ClosedPorts {
+    return {
+      ports: [...(init.ports ?? [])],
+      onlyOn: init.onlyOn ?? '',
+      wasOpen: init.wasOpen ?? false,
+      isStarting: init.isStarting ?? false,
+      isLasting: init.isLasting ?? false,
+    };
+  },
+  encode: (message) => encodeWith(ClosedPorts.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ClosedPorts', ClosedPorts.read, bytes),
+  write(w: Writer, m: ClosedPorts): void {
+    if (m.isLasting !== false) {
+      w.bool(m.isLasting);
+      w.varint(40);
+    }
+    if (m.isStarting !== false) {
+      w.bool(m.isStarting);
+      w.varint(32);
+    }
+    if (m.wasOpen !== false) {
+      w.bool(m.wasOpen);
+      w.varint(24);
+    }
+    if (m.onlyOn !== '') {
+      w.string(m.onlyOn);
+      w.varint(18);
+    }
+    for (let i = m.ports.length - 1; i >= 0; i -= 1) {
+      w.varint(m.ports[i]!);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ClosedPorts {
+    let inner = 0;
+    const _ports: number[] = [];
+    let _onlyOn: string = '';
+    let _wasOpen: boolean = false;
+    let _isStarting: boolean = false;
+    let _isLasting: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _ports.push(r.uint32());
+          break;
+        case 10:
+          inner = r.nested(end);
+          while (r.position < inner) _ports.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 18:
+          _onlyOn = r.string();
+          break;
+        case 24:
+          _wasOpen = r.bool();
+          break;
+        case 32:
+          _isStarting = r.bool();
+          break;
+        case 40:
+          _isLasting = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_ClosedPorts);
+      }
+    }
+    return {
+      ports: _ports,
+      onlyOn: _onlyOn,
+      wasOpen: _wasOpen,
+      isStarting: _isStarting,
+      isLasting: _isLasting,
+    };
+  },
+};
+
+export type ProbedTasks = {
+  readonly serviceId: string;
+  readonly taskIds: readonly string[];
+  readonly result: ProbeResult | undefined;
+};
+
+const KNOWN_ProbedTasks: ReadonlySet<number> = new Set([1, 2, 3]);
+export const ProbedTasks: Codec<ProbedTasks> = {
+  name: 'skein.v1.ProbedTasks',
+  create(init: Init<ProbedTasks> = {}): ProbedTasks {
+    return {
+      serviceId: init.serviceId ?? '',
+      taskIds: [...(init.taskIds ?? [])],
+      result: init.result === undefined ? undefined : ProbeResult.create(init.result),
+    };
+  },
+  encode: (message) => encodeWith(ProbedTasks.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ProbedTasks', ProbedTasks.read, bytes),
+  write(w: Writer, m: ProbedTasks): void {
+    let mark = 0;
+    if (m.result !== undefined) {
+      mark = w.length;
+      ProbeResult.write(w, m.result);
+      w.close(mark);
+      w.varint(26);
+    }
+    for (let i = m.taskIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.taskIds[i]!);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ProbedTasks {
+    let inner = 0;
+    let _serviceId: string = '';
+    const _taskIds: string[] = [];
+    let _result: ProbeResult | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _taskIds.push(r.string());
+          break;
+        case 26:
+          _result = ProbeResult.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ProbedTasks);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      taskIds: _taskIds,
+      result: _result,
+    };
+  },
+};
+
+export type ReportProbesRequest = {
+  readonly groups: readonly ProbedTasks[];
+};
+
+const KNOWN_ReportProbesRequest: ReadonlySet<number> = new Set([1]);
+export const ReportProbesRequest: Codec<ReportProbesRequest> = {
+  name: 'skein.v1.ReportProbesRequest',
+  create(init: Init<ReportProbesRequest> = {}): ReportProbesRequest {
+    return {
+      groups: (init.groups ?? []).map((v) => ProbedTasks.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ReportProbesRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ReportProbesRequest', ReportProbesRequest.read, bytes),
+  write(w: Writer, m: ReportProbesRequest): void {
+    let mark = 0;
+    for (let i = m.groups.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ProbedTasks.write(w, m.groups[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ReportProbesRequest {
+    let inner = 0;
+    const _groups: ProbedTasks[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _groups.push(ProbedTasks.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ReportProbesRequest);
+      }
+    }
+    return {
+      groups: _groups,
+    };
+  },
+};
+
+export type ReportProbesResponse = {};
+
+const KNOWN_ReportProbesResponse: ReadonlySet<number> = new Set([]);
+export const ReportProbesResponse: Codec<ReportProbesResponse> = {
+  name: 'skein.v1.ReportProbesResponse',
+  create(_init: Init<ReportProbesResponse> = {}): ReportProbesResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(ReportProbesResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ReportProbesResponse', ReportProbesResponse.read, bytes),
+  write(_w: Writer, _m: ReportProbesResponse): void {},
+  read(r: Reader, end: number): ReportProbesResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ReportProbesResponse);
+      }
+    }
+    return {};
+  },
+};
+
+export type ListProbesRequest = {
+  readonly serviceIds: readonly string[];
+};
+
+const KNOWN_ListProbesRequest: ReadonlySet<number> = new Set([1]);
+export const ListProbesRequest: Codec<ListProbesRequest> = {
+  name: 'skein.v1.ListProbesRequest',
+  create(init: Init<ListProbesRequest> = {}): ListProbesRequest {
+    return {
+      serviceIds: [...(init.serviceIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ListProbesRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ListProbesRequest', ListProbesRequest.read, bytes),
+  write(w: Writer, m: ListProbesRequest): void {
+    for (let i = m.serviceIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.serviceIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListProbesRequest {
+    const _serviceIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ListProbesRequest);
+      }
+    }
+    return {
+      serviceIds: _serviceIds,
+    };
+  },
+};
+
+export type ListProbesResponse = {
+  readonly summaries: readonly ProbeSummary[];
+};
+
+const KNOWN_ListProbesResponse: ReadonlySet<number> = new Set([1]);
+export const ListProbesResponse: Codec<ListProbesResponse> = {
+  name: 'skein.v1.ListProbesResponse',
+  create(init: Init<ListProbesResponse> = {}): ListProbesResponse {
+    return {
+      summaries: (init.summaries ?? []).map((v) => ProbeSummary.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ListProbesResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ListProbesResponse', ListProbesResponse.read, bytes),
+  write(w: Writer, m: ListProbesResponse): void {
+    let mark = 0;
+    for (let i = m.summaries.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ProbeSummary.write(w, m.summaries[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListProbesResponse {
+    let inner = 0;
+    const _summaries: ProbeSummary[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _summaries.push(ProbeSummary.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ListProbesResponse);
+      }
+    }
+    return {
+      summaries: _summaries,
+    };
+  },
+};
+
+export type ProbeSummary = {
+  readonly serviceId: string;
+  readonly result: ProbeResult | undefined;
+  readonly tasks: number;
+  readonly atMs: number;
+};
+
+const KNOWN_ProbeSummary: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const ProbeSummary: Codec<ProbeSummary> = {
+  name: 'skein.v1.ProbeSummary',
+  create(init: Init<ProbeSummary> = {}): ProbeSummary {
+    return {
+      serviceId: init.serviceId ?? '',
+      result: init.result === undefined ? undefined : ProbeResult.create(init.result),
+      tasks: init.tasks ?? 0,
+      atMs: init.atMs ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ProbeSummary.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ProbeSummary', ProbeSummary.read, bytes),
+  write(w: Writer, m: ProbeSummary): void {
+    let mark = 0;
+    if (m.atMs !== 0) {
+      w.varint(m.atMs);
+      w.varint(32);
+    }
+    if (m.tasks !== 0) {
+      w.varint(m.tasks);
+      w.varint(24);
+    }
+    if (m.result !== undefined) {
+      mark = w.length;
+      ProbeResult.write(w, m.result);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ProbeSummary {
+    let inner = 0;
+    let _serviceId: string = '';
+    let _result: ProbeResult | undefined;
+    let _tasks: number = 0;
+    let _atMs: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _result = ProbeResult.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 24:
+          _tasks = r.uint32();
+          break;
+        case 32:
+          _atMs = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_ProbeSummary);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      result: _result,
+      tasks: _tasks,
+      atMs: _atMs,
+    };
+  },
+};
+
 export type WatchNeighboursRequest = {};
 
 const KNOWN_WatchNeighboursRequest: ReadonlySet<number> = new Set([]);

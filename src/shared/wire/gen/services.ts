@@ -345,7 +345,12 @@ import {
   SetUnlockKeyRequest,
   SetUnlockKeyResponse,
 } from './operator.ts';
-import { ListProblemsRequest, ProblemList } from './problems.ts';
+import {
+  ListProblemsRequest,
+  ListServiceConditionsRequest,
+  ProblemList,
+  ServiceConditionList,
+} from './problems.ts';
 import {
   CollectImagesRequest,
   CollectImagesResponse,
@@ -383,10 +388,14 @@ import {
   ConfirmNetworksResponse,
   ListPortsRequest,
   ListPortsResponse,
+  ListProbesRequest,
+  ListProbesResponse,
   Neighbours,
   NetworkChanges,
   ReportPortsRequest,
   ReportPortsResponse,
+  ReportProbesRequest,
+  ReportProbesResponse,
   RouteChanges,
   SyncNetworksRequest,
   SyncNetworksResponse,
@@ -2101,6 +2110,15 @@ export const SERVICES = {
       roles: ['swarm-manager'],
       access: 'viewer',
     },
+    ListServiceConditions: {
+      path: '/skein.v1.Problems/ListServiceConditions',
+      request: ListServiceConditionsRequest,
+      response: ServiceConditionList,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
+    },
   },
   Registries: {
     LoginRegistry: {
@@ -2298,6 +2316,23 @@ export const SERVICES = {
       requestStream: false,
       responseStream: false,
       roles: ['swarm-worker', 'swarm-manager'],
+    },
+    ReportProbes: {
+      path: '/skein.v1.Routes/ReportProbes',
+      request: ReportProbesRequest,
+      response: ReportProbesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-worker', 'swarm-manager'],
+    },
+    ListProbes: {
+      path: '/skein.v1.Routes/ListProbes',
+      request: ListProbesRequest,
+      response: ListProbesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
     },
     ListPorts: {
       path: '/skein.v1.Routes/ListPorts',
