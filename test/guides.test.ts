@@ -66,7 +66,7 @@ for (const path of ['README.md', ...globSync('docs/guides/*.md')]) {
     for (const line of commands) await assert.doesNotReject(parse(line), line);
     for (const yaml of yamlIn(page)) {
       const isWhole = yaml.startsWith('# compose.yaml');
-      const files = isWhole ? [yaml] : [shop, yaml.replace('routes:', 'routes: !override')];
+      const files = isWhole ? [yaml] : [shop, yaml.replace(/routes:(?! !)/, 'routes: !override')];
       assert.deepEqual(notesOf(files), [], yaml);
     }
   });

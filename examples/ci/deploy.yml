@@ -34,7 +34,7 @@ jobs:
           mkdir -p ~/.ssh
           echo "$KNOWN_HOSTS" >> ~/.ssh/known_hosts
           echo "$DEPLOY_KEY" > ~/.ssh/id_ed25519
-      - run: skein stack deploy --atomic --env-file staging.env --message "$(git log -1 --format=%s)"
+      - run: skein stack deploy --atomic --refuse-dangerous --env-file staging.env --message "$(git log -1 --format=%s)"
       - run: skein run --env-file staging.env web -- wget -q -O - http://web:8000/
 
   production:
@@ -44,4 +44,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - *set-up
-      - run: skein stack deploy --atomic --env-file production.env --images-from shop-staging --message "$(git log -1 --format=%s)"
+      - run: skein stack deploy --atomic --refuse-dangerous --env-file production.env --images-from shop-staging --message "$(git log -1 --format=%s)"

@@ -50,9 +50,23 @@ export const Messages = (props: {
     </Notice>
   );
 
+/** A plan's dangers, and then its other warnings. */
+export function PlanWarnings({
+  warnings,
+  dangers = [],
+}: Pick<DeployPlan, 'warnings' | 'dangers'>): VNode {
+  const others = warnings.filter((text) => !dangers.includes(text));
+  return (
+    <>
+      <Messages tone="bad" title={plural(dangers.length, 'dangerous change')} lines={dangers} />
+      <Messages tone="warn" title={plural(others.length, 'warning')} lines={others} />
+    </>
+  );
+}
+
 export function Plan({ plan, command }: { plan: DeployPlan; command: string }): VNode {
   const [isAsking, setAsking] = useState(false);
-  const { id, errors, warnings, changes } = plan;
+  const { id, errors, warnings, dangers = [], changes } = plan;
   const having = (action: string): PlannedChange[] => changes.filter((c) => c.action === action);
   const [removed, unchanged] = [having('removed'), having('unchanged')];
   const listed = changes.filter(({ action }) => action !== 'unchanged');
@@ -60,7 +74,7 @@ export function Plan({ plan, command }: { plan: DeployPlan; command: string }): 
   return (
     <>
       <Messages tone="bad" title="Cannot deploy these files" lines={errors} />
-      <Messages tone="warn" title={plural(warnings.length, 'warning')} lines={warnings} />
+      <PlanWarnings warnings={warnings} dangers={dangers} />
       {id !== null && (
         <div class="card">
           <header>
@@ -80,7 +94,10 @@ export function Plan({ plan, command }: { plan: DeployPlan; command: string }): 
           )}
           <footer>
             <Command text={command} />
-            <button class="primary" onClick={removed.length > 0 ? () => setAsking(true) : start}>
+            <button
+              class="primary"
+              onClick={removed.length + dangers.length > 0 ? () => setAsking(true) : start}
+            >
               Deploy
             </button>
           </footer>
@@ -88,16 +105,23 @@ export function Plan({ plan, command }: { plan: DeployPlan; command: string }): 
       )}
       {isAsking && (
         <Confirm
-          title={`Deploy and remove ${plural(removed.length, 'object')}`}
-          verb="Deploy and remove"
+          title={
+            removed.length > 0
+              ? `Deploy and remove ${plural(removed.length, 'object')}`
+              : `Deploy ${plural(dangers.length, 'dangerous change')}`
+          }
+          verb={removed.length > 0 ? 'Deploy and remove' : 'Deploy anyway'}
           destructive
           command={command}
           run={start}
           onClose={() => setAsking(false)}
         >
-          <div class="card">
-            <Changes changes={removed} />
-          </div>
+          <PlanWarnings warnings={[]} dangers={dangers} />
+          {removed.length > 0 && (
+            <div class="card">
+              <Changes changes={removed} />
+            </div>
+          )}
         </Confirm>
       )}
     </>

@@ -6,7 +6,7 @@ import type { ReleaseRow } from '../../shared/console/views.ts';
 import { call } from '../api/client.ts';
 import { refusalOf } from '../api/session.ts';
 import { rollbackCommand } from '../lib/commands.ts';
-import { capitalize, messageOf, plural, UNKNOWN } from '../lib/format.ts';
+import { capitalize, messageOf, UNKNOWN } from '../lib/format.ts';
 import { visible } from '../lib/text.ts';
 import { ActionButton } from '../ui/action.tsx';
 import { Confirm } from '../ui/dialog.tsx';
@@ -14,7 +14,7 @@ import { Clipped, Table } from '../ui/parts.tsx';
 import { setParameters } from '../ui/router.tsx';
 import { Status, type Tone } from '../ui/states.tsx';
 import { Ago } from '../ui/time.tsx';
-import { Changes, Messages } from './deploy-progress.tsx';
+import { Changes, PlanWarnings } from './deploy-progress.tsx';
 
 const TONES: Readonly<Record<string, Tone>> = {
   succeeded: 'ok',
@@ -134,7 +134,7 @@ export function Rollback({ stack, release, onConfirm }: RollbackProps): VNode {
       <p>
         This restores the release's images, variables and secrets. Data in volumes stays as it is.
       </p>
-      <Messages tone="warn" title={plural(warnings.length, 'warning')} lines={warnings} />
+      <PlanWarnings warnings={warnings} dangers={plan?.dangers ?? []} />
       {id !== null && (
         <div class="card">
           <Changes changes={changes.filter(({ action }) => action !== 'unchanged')} />

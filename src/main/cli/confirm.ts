@@ -1,11 +1,30 @@
-/** Confirmation before a command that gives up or deletes data. */
+/** Confirmation before a command that gives up or deletes data, or makes a dangerous change. */
 import { Flags } from '@oclif/core';
+import type { Plan } from '../../shared/client/deploy/steps.ts';
+import { dangerTexts } from '../../shared/client/deploy/warnings.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import { ask } from './terminal.ts';
+import { warningsOf } from './present/plan.ts';
+import { ask, type Terminal } from './terminal.ts';
 
 export const yesFlag = {
   yes: Flags.boolean({ char: 'y', description: 'Do not ask for confirmation', default: false }),
 };
+
+export const refuseDangerousFlag = {
+  'refuse-dangerous': Flags.boolean({
+    description:
+      'Fail before any change if the plan has a dangerous change, such as a route that loses its password',
+  }),
+};
+
+export type DangerFlags = { readonly yes?: boolean; readonly 'refuse-dangerous'?: boolean };
+
+const canAsk = (): boolean => process.stdin.isTTY && process.stderr.isTTY;
+
+async function requireYes(lead = ''): Promise<void> {
+  if (!/^y(?:es)?$/i.test((await ask(`${lead}Continue? [y/N] `)).trim()))
+    throw new CommandError('cancelled; nothing was changed');
+}
 
 /**
  * @param consequence what the command will do, in complete sentences
@@ -16,14 +35,32 @@ export async function confirm(
   consequence: string,
 ): Promise<void> {
   if (yes) return;
-  if (!process.stdin.isTTY || !process.stderr.isTTY) {
+  if (!canAsk()) {
     throw new CommandError(
       `cannot ask for confirmation without a terminal. ${consequence} Add --yes to continue`,
       ExitCode.USAGE,
     );
   }
-  const answer = await ask(`${consequence}\nContinue? [y/N] `);
-  if (!/^y(?:es)?$/i.test(answer.trim())) {
-    throw new CommandError('cancelled; nothing was changed');
-  }
+  await requireYes(`${consequence}\n`);
+}
+
+/** Prints the plan's dangers. @throws CommandError if there is one and the flags refuse it */
+export function reportDangers(plan: Plan, flags: DangerFlags, terminal: Terminal): void {
+  const texts = dangerTexts(plan);
+  terminal.err(warningsOf(texts));
+  if (texts.length === 0 || flags['refuse-dangerous'] !== true) return;
+  const count = texts.length === 1 ? 'a dangerous change' : `${texts.length} dangerous changes`;
+  throw new CommandError(
+    `cannot apply the plan: it has ${count}; nothing was changed. If that is intended, run the command without --refuse-dangerous`,
+  );
+}
+
+/** Also asks, but only on a terminal: scripts continue (CHG6). @throws CommandError unless the answer is yes */
+export async function confirmDangers(
+  plan: Plan,
+  flags: DangerFlags,
+  terminal: Terminal,
+): Promise<void> {
+  reportDangers(plan, flags, terminal);
+  if (plan.dangers !== undefined && flags.yes !== true && canAsk()) await requireYes();
 }

@@ -1,5 +1,6 @@
 /** `--images-from`: gives a stack the images that a release of another stack has run. */
 import { Flags } from '@oclif/core';
+import { withBuildLabel } from '../../shared/client/build-origin.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
 import { requireFeature } from '../../shared/client/features.ts';
@@ -64,7 +65,7 @@ export function withImagesOf<T extends Files>(files: T, release: Release): T {
       );
     }
     // A login for the local name of a stored image would be Docker Hub's.
-    const pinned = withContainer(spec, {
+    const pinned = withContainer(withBuildLabel(spec, source.build), {
       image,
       ...(parseStoredImage(image) && { pullOptions: undefined }),
     });

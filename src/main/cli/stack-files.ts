@@ -41,6 +41,13 @@ export const desiredStackFlags = {
     // Without a default it would be undefined.
     default: false,
   }),
+  service: Flags.string({
+    description:
+      'Deploy only this service, the jobs that it awaits and its missing dependencies; repeatable',
+    multiple: true,
+    multipleNonGreedy: true,
+    exclusive: ['prune'],
+  }),
   strict: Flags.boolean({
     description: 'Fail if the Compose files contain keys that Skein ignores',
   }),

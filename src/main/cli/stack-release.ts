@@ -24,6 +24,7 @@ import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
 import { userName } from '../ssh/user-name.ts';
 import { asCommandError, CommandError, ExitCode } from './command-error.ts';
+import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
 import { planOf, summaryOf, warningsOf } from './present/plan.ts';
 import { releaseText } from './present/releases.ts';
@@ -48,10 +49,12 @@ export const releaseFlags = {
     description: 'Stop a running deploy of this stack instead of waiting for it',
   }),
   'dry-run': Flags.boolean({ description: 'Print the planned changes without applying them' }),
+  ...yesFlag,
+  ...refuseDangerousFlag,
   ...waitFlags,
 };
 
-type ReleaseFlags = {
+type ReleaseFlags = DangerFlags & {
   readonly message?: string | undefined;
   readonly detach: boolean;
   readonly quiet: boolean;
@@ -121,16 +124,19 @@ export class LockedStack {
     return resuming(this.#cluster, work, this.#lock);
   }
 
-  async #restore(number: number | undefined, message = ''): Promise<Result> {
+  async #restore(number: number | undefined, message = '', consent?: DangerFlags): Promise<Result> {
     const { stack } = this.#lock;
     const { release, ...planned } = await this.#resuming(() =>
       preparedRollback(this.#cluster, this.#terminal, stack, number),
     );
     const replan = async () => (await planRollback(this.#cluster, stack, release.number)).plan;
-    return this.#release({ ...planned, replan, message, restores: release.number });
+    return this.#release({ ...planned, replan, message, restores: release.number }, consent);
   }
 
-  async #release({ desired, ...planned }: Planned): Promise<Result> {
+  async #release(
+    { desired, ...planned }: Planned,
+    consent: DangerFlags = this.#flags,
+  ): Promise<Result> {
     const [cluster, terminal] = [this.#cluster, this.#terminal];
     const { detach, quiet, timeout, message = '' } = this.#flags;
     const warnings = deployWarnings(cluster, desired);
@@ -154,6 +160,7 @@ export class LockedStack {
     const checkProtection = await protectionCheck(cluster, desired.services);
     const known = await this.#resuming(() => knownRisks(cluster, desired.services));
     terminal.err(planOf(planned.plan.changes));
+    await confirmDangers(planned.plan, consent, terminal);
     const { applied, release } = await applyRelease(cluster, this.#lock, {
       message,
       ...planned,
@@ -202,7 +209,7 @@ export class LockedStack {
         failure.exitCode,
       );
     try {
-      await this.#restore(good.number, 'automatic rollback');
+      await this.#restore(good.number, 'automatic rollback', { yes: true });
       return ending(
         `stack ${stack} was rolled back to release ${good.number}`,
         ExitCode.ROLLED_BACK,

@@ -6,6 +6,7 @@ import { problemLines } from '../../shared/stack/problems.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { Builder, tagsOf } from '../cli/images/builder.ts';
 import { platformFlag } from '../cli/images/flags.ts';
+import { Origins } from '../cli/images/origins.ts';
 import { parsePlatform } from '../cli/images/platforms.ts';
 import { composeFiles, projectContext } from '../cli/project.ts';
 import { waitFlags } from '../cli/service/flags.ts';
@@ -87,12 +88,13 @@ export class BuildCommand extends Command {
       },
     }));
     const builder = new Builder({ terminal, isQuiet: flags.quiet }, builds);
+    const origins = new Origins(terminal);
     for (const build of selected(builds, argv.map(String))) {
       const lists = [flags.platform, build.platforms, [build.platform ?? []].flat()];
       const platforms = (lists.find((list) => list.length > 0) ?? []).map(parsePlatform);
       if (flags.push && build.hasImageKey) this.#print(await builder.publish(build, platforms));
       else {
-        await builder.build(build, platforms);
+        await origins.recording(build, () => builder.build(build, platforms));
         for (const tag of tagsOf(build, platforms)) this.#print(tag);
       }
     }

@@ -1,5 +1,6 @@
 /** Copies a stack's stored services into a release, and compares releases with them. */
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
+import { BUILD_LABEL } from '../../shared/client/build-origin.ts';
 import { withNetworkTargets } from '../../shared/client/references.ts';
 import { valueDigest } from '../../shared/client/spec-digest.ts';
 import { isJob } from '../../shared/model/checks/service-checks.ts';
@@ -107,6 +108,7 @@ export function withSnapshot(view: View, stored: StoredRelease): StoredRelease {
     name: spec.annotations.name,
     image: containerOf(spec).image,
     platforms: spec.task.placement?.platforms ?? [],
+    build: spec.annotations.labels[BUILD_LABEL] ?? '',
   }));
   const jobs = specs
     .filter(jobTest(specs))

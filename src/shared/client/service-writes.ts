@@ -1,6 +1,8 @@
-/** Where clients write services. Each write first reports what it does to data (CHG1). */
+/** Where clients write services. Each write first reports its consequences (CHG1). */
 import { specDataUses } from '../model/data.ts';
 import { deepEqual } from '../kit/deep-equal.ts';
+import { routesIn } from '../model/route-matching.ts';
+import { isStopped } from '../model/stopped.ts';
 import { failedPrecondition, found } from '../rpc/refusals.ts';
 import type { PlannedChange } from '../wire/gen/consequences.ts';
 import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
@@ -62,6 +64,9 @@ async function checkSpec(cluster: Cluster, spec: ServiceSpec, warn: Warn): Promi
 
 const mountsData = (spec: ServiceSpec): boolean => specDataUses(spec).length > 0;
 
+const changesRoutes = (from: ServiceSpec | undefined, to: ServiceSpec): boolean =>
+  !deepEqual(routesIn(from ? [from] : []), routesIn([to]));
+
 /** A container can have volumes that only its image declares. */
 const keepsContainers = (from: ServiceSpec, to: ServiceSpec): boolean =>
   taskCount(to) >= taskCount(from) && deepEqual([from.task, from.endpoint], [to.task, to.endpoint]);
@@ -71,7 +76,7 @@ export async function createService(
   spec: ServiceSpec,
   warn: Warn,
 ): Promise<Service> {
-  if (mountsData(spec)) await checkSpec(cluster, spec, warn);
+  if (mountsData(spec) || changesRoutes(undefined, spec)) await checkSpec(cluster, spec, warn);
   return await unchecked.create(cluster, spec);
 }
 
@@ -84,7 +89,12 @@ export async function updateService(
   const { spec, rollback = false } = update;
   if (rollback)
     await warnOf(cluster, { actions: [{ service: stored.id, verb: 'rollback' }] }, warn);
-  else if (mountsData(spec) || !keepsContainers(stored.spec, spec))
+  else if (
+    mountsData(spec) ||
+    !keepsContainers(stored.spec, spec) ||
+    changesRoutes(stored.spec, spec) ||
+    isStopped(stored.spec)
+  )
     await checkSpec(cluster, spec, warn);
   return await unchecked.update(cluster, stored, update);
 }

@@ -172,6 +172,8 @@ export type DeployPlan = {
   /** Mistakes in the files, with file, line and column, and the cluster's refusals. */
   readonly errors: readonly string[];
   readonly warnings: readonly string[];
+  /** The warnings that need a confirmation. */
+  readonly dangers?: readonly string[];
   readonly changes: readonly PlannedChange[];
 };
 

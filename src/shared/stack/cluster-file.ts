@@ -15,6 +15,7 @@ import { offeredResourcesOf } from '../spec/syntax/container-settings.ts';
 import { integerOf, SyntaxProblem } from '../spec/syntax/problem.ts';
 import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
 import { nearest } from '../spec/syntax/words.ts';
+import type { UnsetValue } from './unset.ts';
 import type { Build } from './build.ts';
 import { nameFrom } from './cluster-name.ts';
 import { Outside, type FileContext } from './outside.ts';
@@ -103,6 +104,7 @@ export type DesiredCluster = {
   readonly builds?: readonly Build[];
   /** Host paths that a Compose file binds in short form. Compose creates them if they are missing. */
   readonly shortBindSources?: readonly string[];
+  readonly unsetValues?: readonly UnsetValue[];
   /** `x-skein.context` of a Compose file. */
   readonly context?: string;
   /** What may have been meant otherwise, to be shown. */

@@ -11,6 +11,7 @@ import type { Variables } from './source/interpolation.ts';
 import { Budget, FILE_BYTES_MAX, FILE_TOO_LARGE } from './source/limits.ts';
 import { isNames } from './source/shapes.ts';
 import type { SourcePosition, Problem } from './source/tree.ts';
+import { UnsetPlaces } from './unset.ts';
 
 /** What reading a file needs of the machine. */
 export type FileContext = {
@@ -52,6 +53,7 @@ export class Outside {
   #dotEnv: ReadonlyMap<string, string> | undefined;
   #dotEnvProblems: readonly Problem[] = [];
   readonly budget = new Budget();
+  readonly unset = new UnsetPlaces();
   readonly relativeBinds = new Map<string, string>();
 
   /**
@@ -80,8 +82,10 @@ export class Outside {
     return {
       hasShortForm: this.#notes !== undefined,
       missing: (name) => this.#unset(name, place),
+      onOmitted: (name) => this.unset.add(place, name),
       valueOf: (name) => {
         const value = lookup(name);
+        for (const other of this.unset.behind(name, value)) this.unset.add(place, other);
         this.budget.spend(place, { text: value?.length ?? 0 });
         return value;
       },
@@ -95,6 +99,7 @@ export class Outside {
           `use \${${name}:-default}; for the literal text, use $\${${name}}`,
       );
     }
+    this.unset.add(place, name);
     if (!this.#reportedUnset.has(name)) {
       const text =
         `the variable ${name} is not set and is replaced by an empty string; set ` +
@@ -175,7 +180,10 @@ export class Outside {
     { first, last }: Scope = { first: NO_VARIABLES, last: this.valueOf },
   ): ReadonlyMap<string, string> {
     const bytes = isRequired ? this.file(name, place) : this.#fileIfThere(name, place);
-    if (bytes === undefined) return new Map();
+    if (bytes === undefined) {
+      this.unset.add(place, name);
+      return new Map();
+    }
     const file = /^[~/]/.test(name) ? this.pathOf(name) : join(dirname(this.#path), name);
     const text = textOf(bytes, file);
     this.budget.spend(place, { values: lineCount(text) });
@@ -183,7 +191,8 @@ export class Outside {
     if (isRaw) return rawVariablesOf(text, this.variablesAt(place, inherited).valueOf);
     const variablesAt = (at: SourcePosition, own: Lookup): Variables =>
       this.variablesAt(at, (key) => first(key) ?? own(key) ?? last(key));
-    return variablesOf(text, variablesAt, { file, problems: this.#problems });
+    const onValue = this.unset.define;
+    return variablesOf(text, variablesAt, { file, problems: this.#problems, onValue });
   }
 
   /** The errors in `.env`, or in the files that replace it. */

@@ -31,6 +31,8 @@ export type LocalImage = {
   readonly repoDigests: readonly string[];
   /** What containers inherit, as JSON. */
   readonly settings: string;
+  /** 0 if the image does not say. */
+  readonly createdMs?: number;
 };
 
 /** The Docker CLI is missing, or failed. The message is the cause alone. */
@@ -128,6 +130,7 @@ export class DockerCli {
       },
       diffIds: textsAt(field(json, 'RootFS'), 'Layers'),
       repoDigests: textsAt(json, 'RepoDigests'),
+      createdMs: Math.max(Date.parse(textAt(json, 'Created')) || 0, 0),
       settings: JSON.stringify(field(json, 'Config') ?? null),
     };
   }

@@ -1,4 +1,10 @@
 /** Gives the services of a stack the images that are built for them. */
+import {
+  type BuildOrigin,
+  originOf,
+  withOrigin,
+  withStoredOrigin,
+} from '../../../shared/client/build-origin.ts';
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { runsContainers, onlyProcesses } from '../../../shared/client/runnable.ts';
@@ -14,6 +20,7 @@ import { Builder } from './builder.ts';
 import { DockerError, type DockerOptions, type LocalImage } from './docker-cli.ts';
 import type { BuildFlags } from './flags.ts';
 import { withLocalImage } from './local-images.ts';
+import { Origins } from './origins.ts';
 import {
   commonPlatforms,
   type ImagePlatform,
@@ -94,7 +101,8 @@ const withImage = (
 
 function withImageOf(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
   const platforms = stored.task.placement?.platforms ?? [];
-  return withPlacement(withContainer(spec, { image: containerOf(stored).image }), { platforms });
+  const { image } = containerOf(stored);
+  return withStoredOrigin(withPlacement(withContainer(spec, { image }), { platforms }), stored);
 }
 
 class StackImages {
@@ -103,6 +111,7 @@ class StackImages {
   readonly #options: StackImageOptions;
   readonly #builder: Builder;
   readonly #sender: Sender;
+  readonly #origins: Origins;
   #hasStore: Promise<void> | undefined;
 
   constructor(
@@ -115,6 +124,7 @@ class StackImages {
     this.#nodes = nodes;
     this.#options = options;
     this.#builder = new Builder(options, builds);
+    this.#origins = new Origins(options.terminal);
     this.#sender = new Sender(cluster, { ...options, docker: this.#builder.docker });
   }
 
@@ -151,10 +161,15 @@ class StackImages {
       terminal.err(
         `Note: the image of service ${build.key} was not built, so changes to its sources are not shown\n`,
       );
-      return stored === undefined ? spec : withImageOf(spec, stored);
+      if (stored === undefined) return spec;
+      const found = this.#options.flags['no-build'] ? await this.#localImages(job) : [];
+      const kept = withImageOf(spec, stored);
+      return found ? withOrigin(kept, await this.#originOf(job, found), false) : kept;
     }
     if (this.#isPublished(build)) {
-      return withImage(spec, await this.#builder.publish(build, platforms), platforms);
+      const origin = await this.#originOf(job, []);
+      const image = await this.#builder.publish(build, platforms);
+      return withOrigin(withImage(spec, image, platforms), origin);
     }
     if (!sharesEngine) {
       await (this.#hasStore ??= requireFeature(this.#cluster, 'images', 'managers'));
@@ -170,12 +185,21 @@ class StackImages {
       tag: parseImageReference(build.image)?.tag || 'latest',
       sources: images.map((image) => ({ image })),
     });
-    return withImage(
+    const sent = withImage(
       // A login for the local name would be Docker Hub's.
       withContainer(spec, { pullOptions: undefined }),
       reference,
       images.map(({ platform }) => platform),
     );
+    return withOrigin(sent, await this.#originOf(job, images));
+  }
+
+  async #originOf({ build, stored }: Job, images: readonly LocalImage[]): Promise<BuildOrigin> {
+    if (this.#options.flags['no-build'] === true) return this.#origins.ofImages(build, images);
+    const origin = await this.#origins.ofSources(build);
+    // A new build is the later one, even if the clock of the last builder was ahead.
+    const running = stored && originOf(stored);
+    return { ...origin, builtMs: Math.max(origin.builtMs, running?.builtMs ?? 0) };
   }
 
   #isPublished({ hasImageKey }: Build): boolean {
@@ -184,7 +208,8 @@ class StackImages {
 
   async #localImages({ build, platforms }: Job): Promise<readonly LocalImage[] | undefined> {
     const { flags, terminal } = this.#options;
-    if (flags['no-build'] !== true) return this.#builder.build(build, platforms);
+    if (flags['no-build'] !== true)
+      return this.#origins.recording(build, () => this.#builder.build(build, platforms));
     try {
       return await this.#builder.find(build, platforms);
     } catch (error) {

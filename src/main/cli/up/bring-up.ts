@@ -22,7 +22,7 @@ import { NotConverged, waitForServices } from '../wait.ts';
 import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
-import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
@@ -60,7 +60,7 @@ export async function bringUp(
   const plan = await planDeploy(clients, desired, { prune: true });
   requireAccepted(plan);
   const warnings = deployWarnings(clients, desired);
-  warn(warningsOf(await warnings.beforeApply(plan)));
+  warn(warningsOf([...(await warnings.beforeApply(plan)), ...dangerTexts(plan)]));
   const { shortBindSources: sources = [] } = desired;
   if (sources.length > 0 && (await hasDockerNode(control))) {
     const data = await unless(Code.UNIMPLEMENTED, clients.mounts.ListServiceData({}));

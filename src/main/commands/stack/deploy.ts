@@ -5,13 +5,15 @@ import { withStackLock } from '../../../shared/client/deploy/lock.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan.ts';
 import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { resuming } from '../../../shared/client/deploy/resume.ts';
+import { limitedTo } from '../../../shared/client/deploy/selection.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { stackArgument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
+import { reportDangers } from '../../cli/confirm.ts';
 import { type Clients, withCluster } from '../../cli/connection.ts';
-import { type GitState, gitState } from '../../cli/git-state.ts';
+import { type GitState, gitState, runningCommit } from '../../cli/git-state.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
@@ -27,13 +29,14 @@ export class StackDeployCommand extends ClientCommand {
   static override summary = 'Deploy or update a stack from Compose files';
   static override description =
     'Builds the services that have "build" and no "image", and sends their images to the cluster. Then ' +
-    'prints the planned changes, applies them, and waits until all services have converged. ' +
+    'prints the planned changes, applies them, and waits until all services have converged. In a terminal it asks before a dangerous change. ' +
     'Objects that already match the files are not changed. The deploy is stored as a release. The supported Compose keys are ' +
     'listed in docs/compose.md.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
     '<%= config.bin %> <%= command.id %> --atomic --env-file production.env --images-from shop-staging',
+    '<%= config.bin %> <%= command.id %> --service web --service worker',
     '<%= config.bin %> <%= command.id %> --compose-file compose.yaml shop',
     '<%= config.bin %> <%= command.id %> -c compose.yaml -c compose.production.yaml shop',
     'docker compose config | <%= config.bin %> <%= command.id %> -c - shop',
@@ -75,7 +78,7 @@ export class StackDeployCommand extends ClientCommand {
     const git = await gitState(dirname(paths[0] ?? '.'));
     const prepare = async (cluster: Clients) => {
       const source = await this.#source(cluster, flags['images-from'], git);
-      const files = { ...written, services };
+      const files = await limitedTo(cluster, { ...written, services }, flags.service ?? []);
       const planned = await planStack(
         cluster,
         source ? withImagesOf(files, source) : files,
@@ -83,12 +86,19 @@ export class StackDeployCommand extends ClientCommand {
         terminal,
       );
       const replan = () => planDeploy(cluster, planned.desired, { prune: flags.prune });
-      // The commit says which code runs, so promoted images bring theirs.
-      const { commit = '', dirty = false } = source ?? git ?? {};
+      // The commit says which code runs, so images that were built earlier bring theirs.
+      const isFresh = flags['no-build'] !== true;
+      const ofFiles = isFresh || written.builds === undefined ? git : undefined;
+      const { commit = '', dirty = false } =
+        source ?? runningCommit(planned.desired, isFresh) ?? ofFiles ?? {};
       return { ...planned, replan, commit, dirty };
     };
     await withCluster(selection.socket, async (cluster) => {
-      if (flags['dry-run']) return terminal.out(planOf((await prepare(cluster)).plan.changes));
+      if (flags['dry-run']) {
+        const { plan } = await prepare(cluster);
+        terminal.out(planOf(plan.changes));
+        return reportDangers(plan, flags, terminal);
+      }
       // The lock covers the build, or a slow build could replace the code of a later deploy.
       return withStackLock(cluster, { ...options, stack, action: 'deploy' }, async (lock) => {
         if (flags.atomic && lock.lockId === undefined) {

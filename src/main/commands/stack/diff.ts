@@ -1,7 +1,9 @@
 /** `skein stack diff`: what a deployment would change. */
 import { Flags } from '@oclif/core';
+import { limitedTo } from '../../../shared/client/deploy/selection.ts';
 import { stackArgument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
+import { refuseDangerousFlag, reportDangers } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { planStack } from '../../cli/stack-plan.ts';
@@ -26,6 +28,7 @@ export class StackDiffCommand extends ClientCommand {
     build: Flags.boolean({
       description: 'Compare with a deploy that has --build or --push; builds nothing',
     }),
+    ...refuseDangerousFlag,
     format: Flags.string({
       description: 'Output format; json prints one change per line',
       options: ['text', 'json'],
@@ -42,7 +45,7 @@ export class StackDiffCommand extends ClientCommand {
     await withCluster(selection.socket, async (cluster) => {
       const { plan } = await planStack(
         cluster,
-        written,
+        await limitedTo(cluster, written, flags.service ?? []),
         { ...flags, 'dry-run': true, isRemote: selection.addresses.length > 0 },
         this.terminal,
       );
@@ -50,6 +53,7 @@ export class StackDiffCommand extends ClientCommand {
       for (const change of flags.format === 'json' ? plan.changes : []) {
         if (change.action !== 'unchanged') this.print(JSON.stringify(change));
       }
+      reportDangers(plan, flags, this.terminal);
     });
   }
 }

@@ -1,5 +1,5 @@
 /** Turns the findings of a service's slots, and the state of its update, into problems in words. */
-import { reopenedWarnings } from '../../../shared/client/deploy/route-matching.ts';
+import { reopenedWarnings } from '../../../shared/client/consequences/unprotected.ts';
 import { diagnoseEmptyGlobal, placementCause } from '../../../shared/client/diagnose-placement.ts';
 import { diagnoseTask, isUnplaced, unplaced } from '../../../shared/client/diagnose-task.ts';
 import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';

@@ -49,6 +49,7 @@ function* secondWriters({ facts, containers, before, after }: Compared): Iterabl
       yield {
         code: 'second-writer',
         severity: 'refusal',
+        dangerous: false,
         service: after.name,
         data: use.name,
         text,
@@ -138,6 +139,7 @@ function* emptyVolumes({
       yield {
         code: 'left-behind',
         severity: 'refusal',
+        dangerous: false,
         service: after.name,
         data: use?.name ?? target,
         text,

@@ -1,4 +1,4 @@
-/** Asks the leader what a change would do to data, or compares in the client if the leader cannot (CHG1). */
+/** Asks the leader what a change would do, or compares in the client if the leader cannot (CHG1). */
 import { specDataUses } from '../../model/data.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import { Code, unless } from '../../rpc/errors.ts';
@@ -73,7 +73,7 @@ async function readFacts(cluster: Cluster): Promise<Facts> {
   };
 }
 
-/** What a change would do to the data of services. Changes nothing. */
+/** What a change would do to services and their data. Changes nothing. */
 export async function checkChange(
   cluster: Cluster,
   planned: Init<PlannedChange>,

@@ -1,4 +1,4 @@
-/** Compares the data of services before and after a change. Pure: the leader runs it, or else the client (CHG1). */
+/** Compares services and their data before and after a change. Pure: the leader runs it, or else the client (CHG1). */
 import { isRun } from '../../model/runs.ts';
 import { isSticky } from '../../model/volumes.ts';
 import {
@@ -24,6 +24,8 @@ import {
   overlappingTasks,
   repositoryOf,
 } from './second-writer.ts';
+import { started } from './started.ts';
+import { unprotected } from './unprotected.ts';
 import type { Update } from './update.ts';
 
 /** @throws RpcError if the action itself would be refused */
@@ -101,7 +103,22 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     (others ??= facts.services
       .map(current)
       .filter(({ name, uses }) => uses.length > 0 && !touched.has(name)));
+  const restores = change.deploy?.rollback === true;
+  yield* unprotected(
+    [
+      ...updates.values().map(({ before, after, isRollback }) => ({
+        before: before?.spec,
+        after: after.spec,
+        isRollback: isRollback || restores,
+      })),
+      ...removed.map(({ spec }) => ({ before: spec, after: undefined, isRollback: restores })),
+    ],
+    facts.services.flatMap(({ spec }) => (touched.has(spec.annotations.name) ? [] : spec)),
+  );
+  const sent = new Set(change.specs.map(({ annotations }) => annotations.name));
   for (const update of updates.values()) {
+    // Starting is the purpose of the other actions.
+    if (update.isRollback || sent.has(update.after.name)) yield* started(update);
     const { after, before = predecessorOf(after, removed) } = update;
     if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
     yield* discarded(update);
@@ -121,5 +138,8 @@ export function consequences(all: Facts, change: PlannedChange): readonly Findin
     ...ofServices(facts, change),
     ...(change.drain ? drained(facts, change.drain) : []),
   ];
-  return [...new Map(found.map((finding) => [finding.text, finding])).values()];
+  return Array.from(new Map(found.map((finding) => [finding.text, finding])).values(), (each) => ({
+    ...each,
+    dangerous: each.dangerous && each.severity === 'warning',
+  }));
 }

@@ -3,8 +3,10 @@ import { isJob } from '../../model/checks/service-checks.ts';
 import { type DataUse, isWithin } from '../../model/data.ts';
 import { replacesRunningTasks } from '../../model/dirty.ts';
 import { isSameContainer, namedVolumeText, protectionText } from '../../model/node-data.ts';
+import { storedImageOf } from '../../model/stored-images.ts';
 import type { AnonymousVolume } from '../../wire/gen/mounts.ts';
 import type { Service } from '../../wire/gen/objects.ts';
+import { originOf } from '../build-origin.ts';
 import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
 import { displacesTask, introduced, type Update } from './update.ts';
 import { asksForOverlap } from '../../model/data-sharing.ts';
@@ -60,7 +62,11 @@ function effectOf(update: Update, from: Version['spec']): string | undefined {
 export function* discarded(update: Update): Iterable<Finding> {
   const { facts, stored, after } = update;
   const effect = stored && taskCount(stored.spec) > 0 ? effectOf(update, stored.spec) : undefined;
-  if (stored !== undefined && effect !== undefined) yield* lostVolumes(facts, stored, effect);
+  if (stored !== undefined && effect !== undefined) {
+    // Each deploy replaces the containers of a built service, and a daily question is not read (CHG6).
+    const dangerous = storedImageOf(stored.spec.task) === undefined && !originOf(stored.spec);
+    for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
+  }
   for (const use of introduced(update, (spec, { kind }) => kind === 'anonymous' && !isJob(spec)))
-    if (use.mount !== undefined) yield findingOf(after, use, AT_RISK);
+    if (use.mount !== undefined) yield { ...findingOf(after, use, AT_RISK), dangerous: false };
 }

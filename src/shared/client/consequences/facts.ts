@@ -54,16 +54,33 @@ export const specFacts = (services: readonly Service[]): Facts => ({
 });
 
 export type Finding = Consequence & {
-  readonly code: 'discarded' | 'left-behind' | 'replaced' | 'second-writer';
+  readonly code:
+    | 'discarded'
+    | 'left-behind'
+    | 'replaced'
+    | 'second-writer'
+    | 'unprotected'
+    | 'started'
+    | 'emptied'
+    | 'tag-moved'
+    | 'older-build';
   readonly severity: 'note' | 'warning' | 'refusal' | 'failure';
 };
 
+/** Data that is left behind can be fetched later, so that alone is no danger (CHG6). */
 export const warning = (
   code: Finding['code'],
   service: string,
   data: string,
   text: string,
-): Finding => ({ code, severity: 'warning', service, data, text });
+): Finding => ({
+  code,
+  severity: 'warning',
+  service,
+  data,
+  text,
+  dangerous: code !== 'left-behind',
+});
 
 /** A service on one side of a change. */
 export type Version = {

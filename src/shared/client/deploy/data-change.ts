@@ -16,7 +16,9 @@ export const changeOf = (draft: Draft, transitions: readonly Transition[]): Plan
     actions: withRole(transitions, 'removed').map(({ id }) => ({ service: id, verb: 'remove' })),
     deploy: {
       stack: draft.desired.owner.value,
-      kept: draft.prunes ? [] : draft.owned(withRole(transitions, 'other')).map(nameOf),
+      kept: (draft.prunes ? [] : draft.owned(withRole(transitions, 'other')))
+        .map(nameOf)
+        .filter((name) => !draft.skips.has(name)),
       modes: draft.desired.volumes,
     },
   });

@@ -70,10 +70,12 @@ export class DataDefaults {
       ...(current.writtenModes ?? []),
       ...desired.volumes.map(({ name, mode }) => [name, mode] as const),
     ]);
-    const uses = desired.services.flatMap((spec) => specDataUses(spec));
+    // A limited deploy must keep its services in the groups that they share with the others.
+    const services = [...desired.services, ...(desired.selection?.others ?? [])];
+    const uses = services.flatMap((spec) => specDataUses(spec));
     this.#written = new Set(uses.filter(writesOnNode).map(({ key }) => key));
     if (desired.owner.label !== DOCKER_LABEL) return;
-    const sharing = desired.services.filter((spec) => this.#mayShare(spec));
+    const sharing = services.filter((spec) => this.#mayShare(spec));
     for (const spec of sharing) {
       if (writesSharableData(spec.task))
         this.#labels.set(spec.annotations.name, { [DATA_LABEL]: SHARED });

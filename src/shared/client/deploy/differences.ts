@@ -3,6 +3,7 @@ import { deepEqual } from '../../kit/deep-equal.ts';
 import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../model/data-groups.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../spec/message-json.ts';
+import { BUILD_LABEL } from '../build-origin.ts';
 import { isFallbackLabel } from '../../model/http-routes.ts';
 import { parseStoredImage } from '../../model/stored-images.ts';
 
@@ -13,6 +14,7 @@ const FOLLOWING = new Set([
   'secretId',
   'configId',
   'com.docker.stack.image',
+  BUILD_LABEL,
   GROUP_LABEL,
   GROUP_CONSTRAINTS_LABEL,
 ]);

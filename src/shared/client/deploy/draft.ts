@@ -26,6 +26,8 @@ export class Draft {
   readonly current: ClusterState;
   readonly prunes: boolean;
   readonly keeps: ReadonlySet<string>;
+  /** The services of the files that a limited deploy leaves out. */
+  readonly skips: ReadonlySet<string>;
   readonly steps: Step[] = [];
   readonly changes: Change[] = [];
   readonly refusals: Refusal[] = [];
@@ -40,7 +42,8 @@ export class Draft {
     prunes: boolean,
     keeps: ReadonlySet<string> = new Set(),
   ) {
-    this.keeps = keeps;
+    this.skips = new Set(desired.selection?.others.map(({ annotations }) => annotations.name));
+    this.keeps = keeps.union(this.skips);
     this.desired = desired;
     this.current = current;
     this.prunes = prunes;

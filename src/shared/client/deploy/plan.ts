@@ -4,6 +4,7 @@
  */
 import type { Cluster } from '../cluster.ts';
 import { Draft } from './draft.ts';
+import { fileDangers } from './file-dangers.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { planNetworks } from './networks.ts';
 import { newVolumeWarnings } from './new-volumes.ts';
@@ -16,21 +17,27 @@ import { planVolumes } from './volumes.ts';
 import { checkChange, warningsAmong, warningText } from '../consequences/check.ts';
 import { consequences } from '../consequences/compare.ts';
 import { specFacts } from '../consequences/facts.ts';
-import type { Consequence } from '../../wire/gen/consequences.ts';
+import { type Consequence, PlannedDeploy } from '../../wire/gen/consequences.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
   readonly prune?: boolean | 'services';
   /** The names of services that stay as they are, although they are not desired. */
   readonly keep?: ReadonlySet<string>;
+  /** The desired stack is an earlier release, so its older images are intended. */
+  readonly isRollback?: boolean;
 };
 
-type Drafted = { readonly draft: Draft; readonly planned: Plan['services'] };
+type Drafted = {
+  readonly draft: Draft;
+  readonly planned: Plan['services'];
+  readonly ofFiles: readonly Consequence[];
+};
 
 function draftOf(
   desired: DesiredStack,
   current: ClusterState,
-  { prune = false, keep }: PlanOptions = {},
+  { prune = false, keep, isRollback = false }: PlanOptions = {},
 ): Drafted {
   const draft = new Draft(desired, current, prune !== false, keep);
   // A service's first task must find the mode of its volume in place.
@@ -44,17 +51,30 @@ function draftOf(
   const { planned, remaining } = planServices(draft, objects);
   draft.warnings.push(...networkWarnings(draft, objects.networks, remaining));
   if (prune !== 'services') planPruning(draft, objects, remaining);
-  return { draft, planned };
+  const deploy = { ...(draft.change.deploy ?? PlannedDeploy.create()), rollback: isRollback };
+  draft.change = { ...draft.change, deploy };
+  return { draft, planned, ofFiles: isRollback ? [] : [...fileDangers(draft, objects)] };
 }
 
-function finished({ draft, planned }: Drafted, found: readonly Consequence[]): Plan {
+function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Consequence[]): Plan {
+  const found = [...checked, ...ofFiles];
   const { refusals, changes, steps, warnings } = draft;
   for (const { severity, service: name, text } of found)
     if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });
   warnings.push(...warningsAmong(found).map(warningText));
+  const dangers = found.flatMap(({ dangerous, code, service, text }) =>
+    dangerous ? { code, service, text } : [],
+  );
   return refusals.length > 0
     ? { refusals, changes: [], steps: [], services: [] }
-    : { refusals, changes, steps, services: planned, ...(warnings.length > 0 && { warnings }) };
+    : {
+        refusals,
+        changes,
+        steps,
+        services: planned,
+        ...(warnings.length > 0 && { warnings }),
+        ...(dangers.length > 0 && { dangers }),
+      };
 }
 
 /** Pure: the same arguments give the same plan. About data, it knows only what the specs show. */
@@ -63,7 +83,7 @@ export function plan(desired: DesiredStack, current: ClusterState, options?: Pla
   return finished(drafted, consequences(specFacts(current.services), drafted.draft.change));
 }
 
-/** Reads the cluster, plans, and asks the leader what the plan does to data. */
+/** Reads the cluster, plans, and asks the leader about the consequences. */
 export async function planDeploy(
   cluster: Cluster,
   desired: DesiredStack,

@@ -1,5 +1,6 @@
 /** Fails a command whose new `auth` or `allow` has not reached an entry node that may still serve the old routes (OPT14). */
 import { routeName } from '../../model/http-routes.ts';
+import { restrictedRoutes, routesIn } from '../../model/route-matching.ts';
 import { isProtected } from '../../model/route-options.ts';
 import { millisOf } from '../../model/time.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
@@ -9,7 +10,7 @@ import { absentEntryNodes } from '../absent-entry-nodes.ts';
 import type { Cluster } from '../cluster.ts';
 import { nodeName } from '../diagnosis.ts';
 import { ClientError } from '../errors.ts';
-import { reopenedWarnings, restrictedRoutes, routesIn } from './route-matching.ts';
+import { reopenedWarnings } from '../consequences/unprotected.ts';
 import { resuming } from './resume.ts';
 import type { Warning } from '../consequences/check.ts';
 import { unlessGone } from './warnings.ts';
@@ -23,21 +24,18 @@ const UNNOTICED_MS = 60_000;
 const managedHosts = (specs: readonly ServiceSpec[]): Set<string> =>
   new Set(routesIn(specs).flatMap(({ host, dns }) => (dns === 'managed' ? host : [])));
 
-/** What a user's rollback undoes in the routes. */
+/** The DNS records that a user's rollback stops managing. */
 export function rollbackWarnings(
   current: readonly ServiceSpec[],
   restored: readonly ServiceSpec[],
 ): string[] {
   const routed = new Set(routesIn(restored).map(({ host }) => host));
   const unmanaged = managedHosts(current).difference(managedHosts(restored)).intersection(routed);
-  return [
-    ...reopenedWarnings(current, restored),
-    ...Array.from(
-      unmanaged,
-      (host) =>
-        `route ${host} loses dns=managed, so its DNS records may no longer follow the healthy nodes`,
-    ),
-  ];
+  return Array.from(
+    unmanaged,
+    (host) =>
+      `route ${host} loses dns=managed, so its DNS records may no longer follow the healthy nodes`,
+  );
 }
 
 /** After a failed rollout of the `sent` specs: the restrictions that an automatic rollback has undone (OPT15). */

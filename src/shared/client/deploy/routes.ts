@@ -6,7 +6,7 @@ import type { Route } from '../../model/route-syntax.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Draft } from './draft.ts';
 import type { Transition } from './order.ts';
-import { admitsMore, match, routesIn } from './route-matching.ts';
+import { admitsMore, match, routesIn } from '../../model/route-matching.ts';
 
 /** The current spec without the routes and proxy ports that the final one gives up, and with its weights. */
 export function releasingRoutes(current: ServiceSpec, final: ServiceSpec): ServiceSpec {

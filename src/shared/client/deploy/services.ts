@@ -9,6 +9,7 @@ import { IMAGE_LABEL } from '../../stack/labels.ts';
 import { Service } from '../../wire/gen/objects.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
+import { withStoredOrigin } from '../build-origin.ts';
 import { withNetworkTargets } from '../references.ts';
 import { specDigest } from '../spec-digest.ts';
 import { DataDefaults, withStoredDataLabels } from './data-defaults.ts';
@@ -54,7 +55,7 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
   }
   for (const { role, after } of transitions) {
     if (role === 'removed') writer.remove(after);
-    if (role === 'other' && !draft.prunes && draft.owns(after)) {
+    if (role === 'other' && !draft.prunes && draft.owns(after) && !draft.skips.has(nameOf(after))) {
       const subject = { kind: 'service', name: nameOf(after) } as const;
       draft.record('kept', subject, ['it is not in the files; --prune removes it']);
     }
@@ -114,8 +115,8 @@ function updateOf(before: Service, desired: ServiceSpec): Transition {
 }
 
 /**
- * A forced restart, a stored registry login, and the digest and platforms that were resolved for the image are
- * no difference from the file.
+ * A forced restart, a stored registry login, the commit of an unchanged image, and the digest and platforms that
+ * were resolved for the image are no difference from the file.
  */
 function withPast(desired: ServiceSpec, before: ServiceSpec): ServiceSpec {
   const { image, pullOptions } = containerOf(desired);
@@ -132,7 +133,7 @@ function withPast(desired: ServiceSpec, before: ServiceSpec): ServiceSpec {
   });
   const platforms = before.task.placement?.platforms ?? [];
   const placed = isSame && platforms.length > 0 ? withPlacement(pinned, { platforms }) : pinned;
-  return withTask(placed, { forceUpdate: before.task.forceUpdate });
+  return withTask(withStoredOrigin(placed, before), { forceUpdate: before.task.forceUpdate });
 }
 
 const isPaused = ({ updateStatus }: Service): boolean =>

@@ -1,6 +1,8 @@
 /** A plan: plain data that survives `JSON.stringify`, so it can be shown in one place and applied in another. */
 import type { DesiredCluster } from '../../stack/cluster-file.ts';
 import type { VolumeProtection } from '../../stack/volume-settings.ts';
+import type { Consequence } from '../../wire/gen/consequences.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Codec } from '../../wire/runtime.ts';
 import type { RouteBaseline } from '../route-baseline.ts';
@@ -8,8 +10,23 @@ import type { RouteBaseline } from '../route-baseline.ts';
 /** What stack files describe. Services refer to networks, secrets and configs by name. */
 export type DesiredStack = Pick<
   DesiredCluster,
-  'owner' | 'networks' | 'volumes' | 'volumeProtections' | 'secrets' | 'configs' | 'services'
->;
+  | 'owner'
+  | 'networks'
+  | 'volumes'
+  | 'volumeProtections'
+  | 'secrets'
+  | 'configs'
+  | 'services'
+  | 'builtImages'
+  | 'unsetValues'
+> & {
+  /** Set if the deploy is limited to some services of the files. */
+  readonly selection?: {
+    readonly named: readonly string[];
+    /** The stored specs of the files' other services, which stay as they are. */
+    readonly others: readonly ServiceSpec[];
+  };
+};
 
 export type ObjectKind = 'network' | 'volume' | 'secret' | 'config' | 'service';
 export type PayloadKind = 'secret' | 'config';
@@ -112,6 +129,8 @@ export type Plan = {
   readonly services: readonly PlannedService[];
   /** To be shown before the plan is applied. Absent if there are none. */
   readonly warnings?: readonly string[];
+  /** The warnings about which a user should be asked first. Absent if there are none. */
+  readonly dangers?: readonly Pick<Consequence, 'code' | 'service' | 'text'>[];
 };
 
 export const encodeSpec = <T>(codec: Codec<T>, spec: T): EncodedSpec =>

@@ -18,14 +18,21 @@ export const unlessGone = (subject: string, lookUp: Promise<readonly Warning[]>)
     return [`the change is stored, but its ${subject} were not checked: ${error.message}`];
   });
 
+export const dangerTexts = ({ dangers = [] }: Plan): readonly string[] =>
+  dangers.map(({ text }) => text);
+
 /** One function for each step of a deploy, because the cluster knows more after each. */
 export const deployWarnings = (
   cluster: Cluster,
   { services, volumeProtections = [] }: Pick<DesiredStack, 'services'> & Partial<DesiredStack>,
 ) => ({
-  /** @throws ClientError `refused` if a port with an address would be open on all addresses */
+  /**
+   * Without the plan's dangers, which the caller shows last.
+   *
+   * @throws ClientError `refused` if a port with an address would be open on all addresses
+   */
   beforeApply: async (plan: Plan): Promise<readonly Warning[]> => [
-    ...(plan.warnings ?? []),
+    ...new Set(plan.warnings).difference(new Set(dangerTexts(plan))),
     ...(await openPorts(cluster, services)),
     ...(await routeWarnings(cluster, services)),
     ...socketNotes(services).map((note) => ({ note })),

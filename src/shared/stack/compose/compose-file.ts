@@ -18,6 +18,7 @@ import { Project, type ProjectOptions, type Source } from './project.ts';
 import { PROJECT_NAME, projectName } from './project-name.ts';
 import { Diagnostics } from './diagnostics.ts';
 import { entriesOf, itemsOf, textOf, withEach, wordOf } from './trees.ts';
+import { unsetValuesIn } from './unset-values.ts';
 import { errorsIn } from './value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './variable-files.ts';
 import { withStackNames } from './route-key.ts';
@@ -34,6 +35,8 @@ type Sources = readonly [Source, ...Source[]];
 type Loaded = {
   /** The files as one, in long form, with the services of the active profiles. */
   readonly tree: Tree;
+  /** The same before its env files were read. */
+  readonly active: Tree;
   readonly path: string;
   readonly stack: string;
   readonly outside: Outside;
@@ -71,7 +74,7 @@ export function loadComposeFiles(
           included: project.variablesOf('services', name),
         }),
       );
-  return { tree, path, stack, outside, project, diagnostics, scope: options.builds };
+  return { tree, active, path, stack, outside, project, diagnostics, scope: options.builds };
 }
 
 /** @throws ConfigError with everything that is wrong */
@@ -107,6 +110,7 @@ export function readBuilds(
 /** @throws ConfigError with everything that is wrong */
 export function stackOf({
   tree: merged,
+  active,
   path,
   stack,
   outside,
@@ -148,6 +152,7 @@ export function stackOf({
   const owner = { label: STACK_LABEL, value: stack };
   const builtImages = builtImagesIn(tree);
   const shortBindSources = shortBindsIn(tree).map((source) => outside.pathOf(source));
+  const unsetValues = unsetValuesIn({ stack, tree, written: active }, outside.unset);
   return {
     ...desired,
     services,
@@ -157,6 +162,7 @@ export function stackOf({
     builtImages,
     shortBindSources,
     ...(builds.length > 0 && { builds }),
+    ...(unsetValues.length > 0 && { unsetValues }),
     ...(context !== undefined && { context }),
   };
 }

@@ -30,11 +30,20 @@ export type Lookup = (name: string) => string | undefined;
  * @param variablesAt the variables for a line, given those that earlier lines have set. They are used for
  * `${NAME}` in values and for names without a value.
  * @param problems receives the errors
+ * @param onValue is called for each variable that a line sets
  */
 export function variablesOf(
   text: string,
   variablesAt: (place: SourcePosition, earlier: Lookup) => Variables,
-  { file, problems }: { readonly file: string; readonly problems: Problem[] },
+  {
+    file,
+    problems,
+    onValue,
+  }: {
+    readonly file: string;
+    readonly problems: Problem[];
+    readonly onValue?: (name: string, value: string, place: SourcePosition) => void;
+  },
 ): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   let rest = text.replaceAll('\r\n', '\n');
@@ -51,7 +60,10 @@ export function variablesOf(
         rest,
         variablesAt(place, (name) => found.get(name)),
       );
-      if (setting?.value !== undefined) found.set(setting.name, setting.value);
+      if (setting?.value !== undefined) {
+        found.set(setting.name, setting.value);
+        onValue?.(setting.name, setting.value, place);
+      }
       length = setting?.length ?? length;
     } catch (error) {
       if (!(error instanceof SyntaxProblem)) throw error;

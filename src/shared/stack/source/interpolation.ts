@@ -10,6 +10,8 @@ export type Variables = {
    * @throws SyntaxProblem where that is an error
    */
   readonly missing: (name: string) => string;
+  /** Called for a variable that is not set and whose default is empty, as in `${NAME:-}`. */
+  readonly onOmitted?: (name: string) => void;
   /**
    * Compose's files also have `$NAME`, and `$$` for a dollar sign. Without them only `${` begins a variable,
    * `$${` is that text itself, and every other dollar sign stays.
@@ -84,6 +86,7 @@ function valueOf(inside: string, variables: Variables): string {
   const value = variables.valueOf(name);
   if (sign === undefined) return value ?? variables.missing(name);
   const isThere = value !== undefined && (colon === '' || value !== '');
+  if (value === undefined && (sign === '+' || other === '')) variables.onOmitted?.(name);
   if (sign === '+') return isThere ? interpolated(other, variables) : '';
   if (isThere) return value;
   if (sign === '-') return interpolated(other, variables);

@@ -123,9 +123,10 @@ export type PlannedDeploy = {
   readonly stack: string;
   readonly kept: readonly string[];
   readonly modes: readonly PlannedMode[];
+  readonly rollback: boolean;
 };
 
-const KNOWN_PlannedDeploy: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_PlannedDeploy: ReadonlySet<number> = new Set([1, 2, 3, 65]);
 export const PlannedDeploy: Codec<PlannedDeploy> = {
   name: 'skein.v1.PlannedDeploy',
   create(init: Init<PlannedDeploy> = {}): PlannedDeploy {
@@ -133,12 +134,17 @@ export const PlannedDeploy: Codec<PlannedDeploy> = {
       stack: init.stack ?? '',
       kept: [...(init.kept ?? [])],
       modes: (init.modes ?? []).map((v) => PlannedMode.create(v)),
+      rollback: init.rollback ?? false,
     };
   },
   encode: (message) => encodeWith(PlannedDeploy.write, message),
   decode: (bytes) => decodeWith('skein.v1.PlannedDeploy', PlannedDeploy.read, bytes),
   write(w: Writer, m: PlannedDeploy): void {
     let mark = 0;
+    if (m.rollback !== false) {
+      w.bool(m.rollback);
+      w.varint(520);
+    }
     for (let i = m.modes.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       PlannedMode.write(w, m.modes[i]!);
@@ -159,6 +165,7 @@ export const PlannedDeploy: Codec<PlannedDeploy> = {
     let _stack: string = '';
     const _kept: string[] = [];
     const _modes: PlannedMode[] = [];
+    let _rollback: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -172,6 +179,9 @@ export const PlannedDeploy: Codec<PlannedDeploy> = {
           _modes.push(PlannedMode.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 520:
+          _rollback = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_PlannedDeploy);
       }
@@ -180,6 +190,7 @@ export const PlannedDeploy: Codec<PlannedDeploy> = {
       stack: _stack,
       kept: _kept,
       modes: _modes,
+      rollback: _rollback,
     };
   },
 };
@@ -346,9 +357,10 @@ export type Consequence = {
   readonly service: string;
   readonly data: string;
   readonly text: string;
+  readonly dangerous: boolean;
 };
 
-const KNOWN_Consequence: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_Consequence: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 65]);
 export const Consequence: Codec<Consequence> = {
   name: 'skein.v1.Consequence',
   create(init: Init<Consequence> = {}): Consequence {
@@ -358,11 +370,16 @@ export const Consequence: Codec<Consequence> = {
       service: init.service ?? '',
       data: init.data ?? '',
       text: init.text ?? '',
+      dangerous: init.dangerous ?? false,
     };
   },
   encode: (message) => encodeWith(Consequence.write, message),
   decode: (bytes) => decodeWith('skein.v1.Consequence', Consequence.read, bytes),
   write(w: Writer, m: Consequence): void {
+    if (m.dangerous !== false) {
+      w.bool(m.dangerous);
+      w.varint(520);
+    }
     if (m.text !== '') {
       w.string(m.text);
       w.varint(42);
@@ -390,6 +407,7 @@ export const Consequence: Codec<Consequence> = {
     let _service: string = '';
     let _data: string = '';
     let _text: string = '';
+    let _dangerous: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -408,6 +426,9 @@ export const Consequence: Codec<Consequence> = {
         case 42:
           _text = r.string();
           break;
+        case 520:
+          _dangerous = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_Consequence);
       }
@@ -418,6 +439,7 @@ export const Consequence: Codec<Consequence> = {
       service: _service,
       data: _data,
       text: _text,
+      dangerous: _dangerous,
     };
   },
 };

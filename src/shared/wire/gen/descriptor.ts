@@ -1912,6 +1912,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['stack', 'stack', 1, 'string', 'optional'],
     ['kept', 'kept', 2, 'string', 'repeated'],
     ['modes', 'modes', 3, 'skein.v1.PlannedMode', 'repeated'],
+    ['rollback', 'rollback', 65, 'bool', 'optional'],
   ],
   'skein.v1.PlannedDrain': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -1931,6 +1932,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['service', 'service', 3, 'string', 'optional'],
     ['data', 'data', 4, 'string', 'optional'],
     ['text', 'text', 5, 'string', 'optional'],
+    ['dangerous', 'dangerous', 65, 'bool', 'optional'],
   ],
   'skein.v1.ListConsequencesResponse': [
     ['consequences', 'consequences', 1, 'skein.v1.Consequence', 'repeated'],
@@ -2733,6 +2735,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['image', 'image', 2, 'string', 'optional'],
     ['platforms', 'platforms', 3, 'docker.swarmkit.v1.Platform', 'repeated'],
+    ['build', 'build', 65, 'string', 'optional'],
   ],
   'skein.v1.ReleasedPayload': [
     ['kind', 'kind', 1, 'string', 'optional'],

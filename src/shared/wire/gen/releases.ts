@@ -16,9 +16,10 @@ export type ReleasedService = {
   readonly name: string;
   readonly image: string;
   readonly platforms: readonly Platform[];
+  readonly build: string;
 };
 
-const KNOWN_ReleasedService: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_ReleasedService: ReadonlySet<number> = new Set([1, 2, 3, 65]);
 export const ReleasedService: Codec<ReleasedService> = {
   name: 'skein.v1.ReleasedService',
   create(init: Init<ReleasedService> = {}): ReleasedService {
@@ -26,12 +27,17 @@ export const ReleasedService: Codec<ReleasedService> = {
       name: init.name ?? '',
       image: init.image ?? '',
       platforms: (init.platforms ?? []).map((v) => Platform.create(v)),
+      build: init.build ?? '',
     };
   },
   encode: (message) => encodeWith(ReleasedService.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReleasedService', ReleasedService.read, bytes),
   write(w: Writer, m: ReleasedService): void {
     let mark = 0;
+    if (m.build !== '') {
+      w.string(m.build);
+      w.varint(522);
+    }
     for (let i = m.platforms.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       Platform.write(w, m.platforms[i]!);
@@ -52,6 +58,7 @@ export const ReleasedService: Codec<ReleasedService> = {
     let _name: string = '';
     let _image: string = '';
     const _platforms: Platform[] = [];
+    let _build: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -65,6 +72,9 @@ export const ReleasedService: Codec<ReleasedService> = {
           _platforms.push(Platform.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 522:
+          _build = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_ReleasedService);
       }
@@ -73,6 +83,7 @@ export const ReleasedService: Codec<ReleasedService> = {
       name: _name,
       image: _image,
       platforms: _platforms,
+      build: _build,
     };
   },
 };

@@ -16,7 +16,7 @@ import { differenceText } from './rows.ts';
 import { requireAccess, requireWholeCluster } from './session.ts';
 import { SingleUse } from './single-use.ts';
 import { readInThread } from './upload-thread.ts';
-import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { warningText } from '../../../shared/client/consequences/check.ts';
 
 const plans = new SingleUse<Planned>(600_000, 4);
@@ -44,7 +44,8 @@ export async function planUpload(request: ConsoleRequest, input: DeployInput): P
     return {
       id,
       errors,
-      warnings: [...warnings, ...cautions.map(warningText)],
+      warnings: [...warnings, ...cautions.map(warningText), ...dangerTexts(plan)],
+      dangers: dangerTexts(plan),
       changes: plan.changes.map(changeRow),
     };
   } catch (error) {
@@ -68,7 +69,8 @@ export async function planRestore(
       id: errors.length > 0 ? null : plans.add(token.id, planned),
       release: release.number,
       errors,
-      warnings: cautions.map(warningText),
+      warnings: [...cautions.map(warningText), ...dangerTexts(plan)],
+      dangers: dangerTexts(plan),
       changes: plan.changes.map(changeRow).map((row) => ({
         ...row,
         details: row.details.map((line) => differenceText(line, releases)),

@@ -84,7 +84,17 @@ export function readUpload(input: DeployInput): ReadUpload {
     const errors = services.flatMap(relativeBinds).slice(0, PROBLEMS_MAX);
     const warnings = withOwnNames(problemLines(stack.notes));
     if (errors.length > 0) return { errors, warnings };
-    const desired = { owner, networks, volumes, volumeProtections, secrets, configs, services };
+    const { unsetValues = [] } = stack;
+    const desired = {
+      owner,
+      networks,
+      volumes,
+      volumeProtections,
+      secrets,
+      configs,
+      services,
+      unsetValues,
+    };
     return { desired, errors, warnings };
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;

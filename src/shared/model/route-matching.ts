@@ -1,7 +1,7 @@
 /** Which route gets a request, and whom it admits. */
-import { coversHost, labelledRoutes, routeName } from '../../model/http-routes.ts';
-import type { Route } from '../../model/route-syntax.ts';
-import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import { coversHost, labelledRoutes } from './http-routes.ts';
+import type { Route } from './route-syntax.ts';
 
 export const routesIn = (specs: readonly ServiceSpec[]): Route[] =>
   specs.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
@@ -27,16 +27,3 @@ export const restrictedRoutes = (before: readonly Route[], after: readonly Route
     const [old, route] = [match(before, place), match(after, place)];
     return old?.redirect === '' && route !== undefined && admitsMore(old, route) ? route : [];
   });
-
-/** A rollback restores old passwords and allow lists along with the code. */
-export const reopenedWarnings = (
-  current: readonly ServiceSpec[],
-  restored: readonly ServiceSpec[],
-): string[] =>
-  Array.from(
-    new Set(restrictedRoutes(routesIn(restored), routesIn(current)).map(routeName)),
-    (name) =>
-      routesIn(restored).some((route) => routeName(route) === name)
-        ? `route ${name} returns to its earlier auth and allow, which may admit more clients`
-        : `route ${name} is removed, and the route that gets its requests may admit more clients`,
-  );

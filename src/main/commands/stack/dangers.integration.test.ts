@@ -1,0 +1,150 @@
+/** Dangerous deploys as users type them, on a manager with simulated tasks. */
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempDisposable } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { startWithConsole } from '../../../../test/support/http-api.ts';
+import { longTest } from '../../../../test/support/long.ts';
+import { Nodes } from '../../../../test/support/nodes.ts';
+import { missingCommands } from '../../../../test/support/run.ts';
+import { skeinCommand } from '../../../../test/support/skein-command.ts';
+import { until } from '../../../../test/support/until.ts';
+import { findService } from '../../../shared/client/lookup.ts';
+import { routesIn } from '../../../shared/model/route-matching.ts';
+import { connect, listReleases } from '../../api.ts';
+import { FakeDocker } from '../../cli/images/testing/fake-docker.ts';
+import { openProject } from '../testing/stack-project.ts';
+
+const directory = await mkdtempDisposable(join(tmpdir(), 'skein-dangers-'));
+process.env['XDG_CACHE_HOME'] = directory.path;
+const nodes = new Nodes(directory.path);
+await startWithConsole(nodes, 'a');
+const socket = nodes.socket('a');
+const cluster = connect(socket);
+after(async () => {
+  cluster[Symbol.dispose]();
+  await nodes.stop('a');
+  await directory.remove();
+});
+
+const site = (route: string): string =>
+  `services: { web: { image: web, deploy: { replicas: 0 }, x-skein: { routes: ["${route}"] } } }`;
+const allowOf = async (name: string) =>
+  routesIn([(await findService(cluster.control, name)).spec])[0]?.allow;
+const commits = async () => (await listReleases(cluster, 'shop')).map((each) => each.commit);
+const REFUSED = { message: /^cannot apply the plan: it has a dangerous change/ };
+
+test('[CHG6] --refuse-dangerous changes nothing, and a script without it gets a warning', async () => {
+  await using project = await openProject(socket);
+  const flags = ['--refuse-dangerous', '--detach', 'site'];
+  await project.deploy(site('a.test:80'), ...flags);
+  await project.deploy(site('a.test:80,allow=::1'), ...flags);
+  const file = await project.write('open.yaml', site('a.test:80'));
+  for (const attempt of [
+    () => project.deploy(site('a.test:80'), '--yes', ...flags),
+    () => project.deploy(site('a.test:80'), '--dry-run', ...flags),
+    () => project.run('stack:diff', ['-c', file, '--resolve-image=never', flags[0] ?? '', 'site']),
+    () => project.run('stack:rollback', [...flags, '1']),
+    () => project.run('stack:rollback', ['--dry-run', ...flags, '1']),
+  ])
+    await assert.rejects(attempt(), REFUSED);
+  assert.deepEqual(await allowOf('site_web'), ['::1/128']);
+  assert.equal((await listReleases(cluster, 'site')).length, 2);
+  const { stderr } = await project.deploy(site('a.test:80'), '--detach', 'site');
+  assert.equal(stderr.match(/^Warning: route a.test loses its allow/gm)?.length, 1, stderr);
+  assert.equal(await allowOf('site_web'), undefined);
+});
+
+test('[CHG11] [CHG12] a release has the commit of its image, and an older one is refused', async () => {
+  using docker = new FakeDocker(directory.path);
+  await using project = await openProject(socket);
+  const git = (date: string, ...args: string[]): string =>
+    execFileSync('git', ['-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args], {
+      cwd: project.path,
+      encoding: 'utf8',
+      env: { ...process.env, GIT_CONFIG_GLOBAL: '/dev/null', GIT_COMMITTER_DATE: date },
+    }).trim();
+  const commit = (day: number): string => {
+    git(`2020-01-0${day}T00:00:00Z`, 'commit', '-q', '--allow-empty', '-m', 'A change');
+    return git('', 'rev-parse', 'HEAD');
+  };
+  const code = (text: string) =>
+    docker.prepare([Buffer.from(text)], process.arch === 'x64' ? 'amd64' : process.arch);
+  const none = 'deploy: { replicas: 0 }';
+  const deploy = (db: number, ...flags: string[]) =>
+    project.deploy(
+      `services: { web: { build: ., ${none} }, db: { image: "db:${db}", ${none} } }`,
+      '--detach',
+      ...flags,
+      'shop',
+    );
+  await project.write('Dockerfile', 'FROM scratch\n');
+  git('', 'init', '-q');
+  const first = commit(1);
+  await code('one');
+  await deploy(1, '--refuse-dangerous');
+
+  // Another machine deploys the next commit, so the local image stays the old one.
+  const second = commit(2);
+  await code('two');
+  process.env['XDG_CACHE_HOME'] = join(directory.path, 'other');
+  await deploy(1, '--refuse-dangerous');
+  process.env['XDG_CACHE_HOME'] = directory.path;
+  await code('one');
+  execFileSync(
+    'docker',
+    [
+      'build',
+      '--tag=unused',
+      '--tag=shop-web:latest',
+      `--platform=linux/${process.arch === 'x64' ? 'amd64' : process.arch}`,
+    ],
+    { input: '' },
+  );
+  for (const more of [[], ['--dry-run']])
+    await assert.rejects(deploy(1, '--no-build', '--refuse-dangerous', ...more), REFUSED);
+  assert.match((await deploy(1, '--no-build')).stderr, /^Warning: service shop_web gets an older/m);
+  assert.deepEqual(await commits(), [first, second, first]);
+
+  docker.takeCalls(/./);
+  await deploy(2, '--service=db');
+  assert.deepEqual(docker.takeCalls(/./), []);
+  assert.equal((await commits())[0], first);
+  await assert.rejects(deploy(2, '--service=db', '--prune'), /--prune/);
+
+  await project.run('stack:rollback', ['--detach', '--refuse-dangerous', 'shop', '2']);
+  git('', 'checkout', '-q', first);
+  await assert.rejects(deploy(1, '--refuse-dangerous'), REFUSED);
+  await project.run('stack:rollback', ['--detach', '--refuse-dangerous', 'shop', '4']);
+  assert.equal((await commits())[0], first);
+});
+
+const skip = missingCommands('script').length > 0 && 'needs script';
+
+longTest('[CHG6] a terminal is asked, and the lock outlasts the question', { skip }, async () => {
+  await using project = await openProject(socket);
+  await project.deploy(site('b.test:80,allow=::1'), '--detach', 'asked');
+  const file = await project.write('compose.yaml', site('b.test:80'));
+  const words = [...skeinCommand(), 'stack deploy --detach --resolve-image=never'];
+  async function answer(text: string, meanwhile = () => Promise.resolve()) {
+    const line = [...words, '--socket', socket, '-c', file, 'asked'].join(' ');
+    using child = spawn('script', ['-qec', line, '/dev/null']);
+    let shown = '';
+    child.stdout.on('data', (data) => (shown += String(data)));
+    const closed = once(child, 'close');
+    await until('the question is asked', 120_000, () => shown.includes('Continue? [y/N]'));
+    assert.match(shown, /Warning: route b.test loses its allow[^\n]*\n[^\n]*Continue\?/);
+    await meanwhile();
+    child.stdin.write(text);
+    return (await closed)[0];
+  }
+  assert.equal(await answer('n\n'), 1);
+  assert.deepEqual(await allowOf('asked_web'), ['::1/128']);
+  const staysLocked = () =>
+    assert.rejects(project.deploy(site('b.test:80'), '--timeout=25s', 'asked'), /cannot lock/);
+  assert.equal(await answer('y\n', staysLocked), 0);
+  assert.equal(await allowOf('asked_web'), undefined);
+});

@@ -1,0 +1,25 @@
+/** A deploy that replaces an image by one from older code (CHG11). */
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { BUILD_LABEL, type BuildOrigin, originOf, parseOrigin } from '../build-origin.ts';
+import { type Finding, warning } from './facts.ts';
+
+const dateText = (ms: number): string =>
+  `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+
+export function* olderBuild(before: ServiceSpec, desired: ServiceSpec): Iterable<Finding> {
+  const { name, labels } = desired.annotations;
+  const [running, next] = [originOf(before), parseOrigin(labels[BUILD_LABEL])];
+  if (running === undefined || next === undefined || next.image === running.image) return;
+  const byCommit = running.commit && next.commit ? next.committedMs - running.committedMs : 0;
+  // A reproducible build has no time.
+  const byTime = next.builtMs > 0 ? next.builtMs - running.builtMs : 0;
+  if ((byCommit || byTime) >= 0) return;
+  const describe = ({ commit, committedMs, builtMs }: BuildOrigin): string =>
+    byCommit === 0
+      ? `built ${dateText(builtMs)}`
+      : `commit ${commit.slice(0, 7)} of ${dateText(committedMs)}`;
+  const text =
+    `service ${name} gets an older build (${describe(next)}) than it runs (${describe(running)}). ` +
+    'Pull the newest code and build it';
+  yield warning('older-build', name, '', text);
+}

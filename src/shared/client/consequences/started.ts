@@ -1,0 +1,13 @@
+/** A stopped service that a change starts along the way (CHG9). */
+import { isStopped } from '../../model/stopped.ts';
+import { type Finding, taskCount, warning } from './facts.ts';
+import type { Update } from './update.ts';
+
+export function* started({ deploy, before, after: { name, spec } }: Update): Iterable<Finding> {
+  if (before === undefined || !isStopped(before.spec) || taskCount(spec) === 0) return;
+  const fix =
+    deploy === undefined || deploy.rollback
+      ? ''
+      : '. To keep it stopped, name the other services with "skein stack deploy --service"';
+  yield warning('started', name, '', `service ${name} is stopped, and this starts it${fix}`);
+}

@@ -1,0 +1,274 @@
+/** The dangers of a plan, and deploys of some services, against a manager's control service. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
+import { containerOf, withContainer } from '../../spec/edit.ts';
+import { readStack } from '../../stack/in-memory.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { type BuildOrigin, withOrigin } from '../build-origin.ts';
+import type { Cluster } from '../cluster.ts';
+import { checkChange, warningText } from '../consequences/check.ts';
+import { findService } from '../lookup.ts';
+import { stopService } from '../operator.ts';
+import { updateService } from '../service-writes.ts';
+import { planDeploy, type PlanOptions } from './plan.ts';
+import { limitedTo } from './selection.ts';
+import type { DesiredStack } from './steps.ts';
+import { deployStack } from './testing/deploy.ts';
+
+const stack = (file: object, files: Record<string, string> = {}): DesiredStack =>
+  readStack({ name: 's', files: { 'compose.yaml': JSON.stringify(file), ...files } });
+
+const edited = (desired: DesiredStack, edit: (spec: ServiceSpec) => ServiceSpec): DesiredStack => ({
+  ...desired,
+  services: desired.services.map(edit),
+});
+
+async function inCluster(run: (cluster: Cluster) => Promise<void>): Promise<void> {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, run);
+}
+
+async function dangersOf(cluster: Cluster, desired: DesiredStack, options?: PlanOptions) {
+  const { refusals, dangers = [], warnings = [] } = await planDeploy(cluster, desired, options);
+  assert.deepEqual(refusals, []);
+  for (const { text } of dangers) assert.ok(warnings.includes(text));
+  return dangers.map(({ code, text }) => `${code}: ${text}`).join('\n');
+}
+
+const user = (name: string): string => `${name}:$2y$10$${'a'.repeat(53)}\n`;
+
+const routed = (routes: Record<string, readonly string[]>, name = 'ana'): DesiredStack =>
+  stack(
+    {
+      services: Object.fromEntries(
+        Object.entries(routes).map(([key, list]) => [
+          key,
+          { image: 'web', 'x-skein': { routes: list } },
+        ]),
+      ),
+      secrets: { staff: { file: 'staff' } },
+    },
+    { staff: user(name) },
+  );
+
+test('[CHG7] a route that admits more clients is a danger, and other changes of routes are none', () =>
+  inCluster(async (cluster) => {
+    const [auth, allow] = ['a.test:80,auth-basic=staff', 'b.test:80,allow=10.0.0.0/16'];
+    const [open, admin] = ['c.test:80', 'c.test/admin:80,allow=::1'];
+    const before = { web: [auth], api: [allow], site: [open, admin] };
+    await deployStack(cluster, routed(before));
+    for (const [change, expected] of [
+      [{}, /^$/],
+      [{ web: ['a.test:80'] }, /^unprotected: route a.test loses its auth, and becomes public$/],
+      [{ web: [], other: ['a.test:80'] }, /^unprotected: route a.test loses its auth[^\n]*$/],
+      [{ web: [], other: [auth] }, /^$/],
+      [{ web: [] }, /^$/],
+      [{ web: ['new.test:80'] }, /route new.test is public/],
+      [{ web: [auth, 'a.test/open:80'] }, /route a.test\/open loses its auth/],
+      [{ api: ['b.test:80,allow=10.0.0.0/8'] }, /route b.test also admits 10.0.0.0\/8/],
+      [{ api: ['b.test:80,allow=10.0.1.0/24'] }, /^$/],
+      [{ api: ['b.test:80,auth-basic=staff'] }, /route b.test loses its allow$/],
+      [{ site: [open] }, /route c.test\/admin is removed/],
+      [{ site: [open, admin, 'd.test:80'] }, /^$/],
+    ] as const) {
+      assert.match(await dangersOf(cluster, routed({ ...before, ...change })), expected);
+    }
+    assert.equal(await dangersOf(cluster, routed(before, 'bob')), '');
+    assert.match(
+      await dangersOf(cluster, routed(before, 'bob'), { isRollback: true }),
+      /^unprotected: route a.test returns to its earlier auth/,
+    );
+  }));
+
+test('[CHG7] an update or a rollback of one service warns before it opens a route', () =>
+  inCluster(async (cluster) => {
+    for (const route of ['a.test:80', 'a.test:80,allow=::1'])
+      await deployStack(cluster, routed({ web: [route] }));
+    const stored = await findService(cluster.control, 's_web');
+    const [found] = await checkChange(cluster, {
+      actions: [{ service: 's_web', verb: 'rollback' }],
+    });
+    assert.deepEqual([found?.code, found?.dangerous], ['unprotected', true]);
+    let said = '';
+    await updateService(cluster, stored, { spec: stored.previousSpec ?? assert.fail() }, (all) => {
+      said = all.map(warningText).join();
+    });
+    assert.match(said, /a.test loses its allow/);
+  }));
+
+const project = (web: object, files: Record<string, string>, more = {}): DesiredStack =>
+  stack(
+    { services: { web: { image: 'web', ...web } }, ...more },
+    { 'app.env': 'URL=db://u:${PASSWORD}@db\nLEVEL=1\n', ...files },
+  );
+
+const optional = (level: string, port: number) =>
+  project({ environment: { A: '${OPTIONS}', B: level }, command: `a ${port} $OPTIONS` }, {});
+
+test('[CHG8] a value that an unset variable empties is a danger, and is not shown', () =>
+  inCluster(async (cluster) => {
+    const given = { '.env': 'PASSWORD=hunter2\n', 'local.env': 'TOKEN=hunter2\n' };
+    const content = { c: { content: 'password ${PASSWORD};' } };
+    for (const [web, expected, more] of [
+      [{ environment: { A: '${PASSWORD}' } }, /in A, because PASSWORD is not set/],
+      [{ environment: ['A=db://u:$PASSWORD@db'] }, /in A, because PASSWORD/],
+      [{ environment: { A: '${PASSWORD:-}' } }, /in A, because PASSWORD/],
+      [{ environment: ['PASSWORD'] }, /in PASSWORD, because PASSWORD/],
+      [{ env_file: 'app.env' }, /in URL, because PASSWORD/],
+      [{ env_file: [{ path: 'local.env', required: false }] }, /loses TOKEN, .* local.env is/],
+      [{ command: 'serve --password ${PASSWORD} --quiet' }, /in its command/],
+      [{ entrypoint: ['serve', '-p${PASSWORD}'] }, /in its entrypoint/],
+      [{ configs: ['c'] }, /in config s_c/, { configs: content }],
+      [{ secrets: ['c'] }, /in secret s_c/, { secrets: content }],
+    ] as const) {
+      await deployStack(cluster, project(web, given, more));
+      const said = await dangersOf(cluster, project(web, {}, more));
+      assert.match(said, /^emptied: service s_web [^\n]*$/);
+      assert.match(said, expected);
+      assert.doesNotMatch(said, /hunter2/);
+      // An empty value is a choice.
+      const empty = { '.env': 'PASSWORD=\n', 'local.env': '' };
+      assert.equal(await dangersOf(cluster, project(web, empty, more)), '');
+    }
+    await deployStack(cluster, optional('production', 80));
+    assert.equal(await dangersOf(cluster, optional('prod', 81)), '');
+  }));
+
+test('[CHG9] a deploy that starts a stopped service is a danger, unless it leaves it out', () =>
+  inCluster(async (cluster) => {
+    const web = { image: 'web' };
+    await deployStack(cluster, stack({ services: { web } }));
+    await stopService(cluster, (await findService(cluster.control, 's_web')).id);
+    const both = stack({ services: { web, db: { image: 'db' } } });
+    assert.match(await dangersOf(cluster, both), /^started: service s_web is stopped.*--service/);
+    assert.equal(await dangersOf(cluster, await limitedTo(cluster, both, ['db'])), '');
+    const actions = [{ service: 's_web', verb: 'start' }];
+    assert.deepEqual(await checkChange(cluster, { actions }), []);
+  }));
+
+const pinned = (digit: string, db = {}): DesiredStack =>
+  edited(
+    stack({
+      services: {
+        db: { image: 'postgres:15', volumes: ['d:/d'], ...db },
+        cache: { image: 'redis:7' },
+        web: { image: 'me/app', volumes: ['u:/u'], 'x-skein': { routes: ['a.test:80'] } },
+        worker: { image: 'me/app', volumes: ['u:/u'] },
+      },
+      volumes: { d: {}, u: {} },
+    }),
+    (spec) =>
+      withContainer(spec, {
+        image: `${containerOf(spec).image.replace(/app$/, 'app:latest')}@sha256:${digit.repeat(64)}`,
+      }),
+  );
+
+test('[CHG10] a moved tag is a danger only if it alone restarts a service with data', () =>
+  inCluster(async (cluster) => {
+    await deployStack(cluster, pinned('1'));
+    assert.match(
+      await dangersOf(cluster, pinned('2')),
+      /^tag-moved: service s_db [^\n]*--resolve-image changed[^\n]*$/,
+    );
+    for (const desired of [
+      pinned('1'),
+      pinned('2', { environment: ['A=1'] }),
+      pinned('2', { image: 'postgres:16' }),
+      await limitedTo(cluster, pinned('2'), ['db']),
+    ])
+      assert.equal(await dangersOf(cluster, desired), '');
+    assert.equal(await dangersOf(cluster, pinned('2'), { isRollback: true }), '');
+  }));
+
+const origin = (commit: string, committedMs: number, builtMs: number): BuildOrigin => ({
+  commit,
+  dirty: false,
+  committedMs,
+  builtMs,
+});
+
+const built = (image: string, from: BuildOrigin): DesiredStack =>
+  edited(stack({ services: { web: { image } } }), (spec) => withOrigin(spec, from));
+
+test('[CHG11] an older build is a danger, and the same image is no change', () =>
+  inCluster(async (cluster) => {
+    await deployStack(cluster, built('web:2', origin('b', 20, 50)));
+    for (const [from, expected] of [
+      [origin('a', 10, 60), /^older-build: .*commit a of .*commit b of/],
+      [origin('b', 20, 40), /^older-build: .*built /],
+      [origin('', 0, 40), /^older-build/],
+      [origin('b', 20, 60), /^$/],
+      [origin('c', 30, 40), /^$/],
+    ] as const) {
+      assert.match(await dangersOf(cluster, built('web:1', from)), expected);
+      assert.equal(await dangersOf(cluster, built('web:1', from), { isRollback: true }), '');
+      const { steps, dangers } = await planDeploy(cluster, built('web:2', from));
+      assert.deepEqual([steps, dangers], [[], undefined]);
+    }
+  }));
+
+const db = (...volumes: string[]) =>
+  stack({ services: { db: { image: 'db', volumes } }, volumes: { a: {}, b: {} } });
+
+test('[CHG6] replaced data is a danger, and data that is only left behind is none', () =>
+  inCluster(async (cluster) => {
+    assert.equal(await dangersOf(cluster, db('a:/d', '/scratch')), '');
+    await deployStack(cluster, db('a:/d'));
+    assert.match(await dangersOf(cluster, db('b:/d')), /^replaced: /);
+    assert.equal(await dangersOf(cluster, db()), '');
+  }));
+
+const shop = (version: number, more = {}): DesiredStack => {
+  const image = `app:${version}`;
+  const depends_on = {
+    db: { condition: 'service_started' },
+    migrate: { condition: 'service_completed_successfully' },
+    ...Object.fromEntries(Object.keys(more).map((key) => [key, { condition: 'service_started' }])),
+  };
+  return stack({
+    services: {
+      db: { image: `db:${version}`, configs: ['db'] },
+      migrate: { image, deploy: { mode: 'replicated-job' } },
+      web: { image, depends_on, volumes: ['u:/u'], configs: ['web'] },
+      jobs: { image, volumes: ['u:/u'], networks: [`n${version}`] },
+      ...more,
+    },
+    volumes: { u: {} },
+    networks: { [`n${version}`]: {} },
+    configs: { db: { content: `${version}` }, web: { content: `${version}` } },
+  });
+};
+
+test('[CHG12] a limited deploy changes the named services and what they need, and nothing else', () =>
+  inCluster(async (cluster) => {
+    await deployStack(cluster, shop(1));
+    const files = shop(2, { cache: { image: 'cache' } });
+    const limited = await limitedTo(cluster, files, ['web']);
+    const { changes, warnings } = await planDeploy(cluster, limited);
+    assert.deepEqual(
+      changes
+        .flatMap(({ action, kind, name }) =>
+          action === 'unchanged' ? [] : `${action} ${kind} ${name}`,
+        )
+        .toSorted(),
+      [
+        'created config s_web',
+        'created service s_cache',
+        'updated service s_migrate',
+        'updated service s_web',
+      ],
+    );
+    assert.equal(warnings, undefined);
+    await deployStack(cluster, limited, false);
+    const rest = (await planDeploy(cluster, files)).changes;
+    assert.equal(
+      rest.find(({ kind, name }) => kind === 'service' && name === 's_web')?.action,
+      'unchanged',
+    );
+    await assert.rejects(
+      limitedTo(cluster, files, ['wbe']),
+      /cannot deploy service wbe: .* cache, db, jobs, migrate, web$/,
+    );
+  }));

@@ -1,0 +1,64 @@
+/** Limits a deploy to some services of the files (CHG12). */
+import { mountsOf } from '../../model/docker-socket.ts';
+import { needsOf } from '../../model/depends-on.ts';
+import { specReferences } from '../../model/spec-references.ts';
+import { ofStack } from '../../stack/labels.ts';
+import type { Cluster } from '../cluster.ts';
+import { ClientError } from '../errors.ts';
+import { nameOf } from './draft.ts';
+import type { DesiredStack } from './steps.ts';
+
+/**
+ * The named services, the jobs that they await, the dependencies that do not exist yet, and the objects of all these.
+ *
+ * @param names as in the files, or with the stack's prefix; none selects the whole stack
+ * @throws ClientError `not-found` if the files have no such service
+ */
+export async function limitedTo<T extends DesiredStack>(
+  { control }: Pick<Cluster, 'control'>,
+  files: T,
+  names: readonly string[],
+): Promise<T> {
+  if (names.length === 0) return files;
+  const stack = files.owner.value;
+  const written = new Map(files.services.map((spec) => [spec.annotations.name, spec]));
+  const named = names.map((name) => {
+    const full = [`${stack}_${name}`, name].find((each) => written.has(each));
+    if (full !== undefined) return full;
+    const known = [...written.keys()].map((each) => each.slice(stack.length + 1)).toSorted();
+    throw new ClientError(
+      'not-found',
+      `cannot deploy service ${name}: the files do not have it, or its profile is not active; their services are ${known.join(', ')}`,
+    );
+  });
+  const all = (await control.ListServices({})).services;
+  const stored = new Map(ofStack(stack, all).map((service) => [nameOf(service), service.spec]));
+  const needs = (name: string) => needsOf(written.get(name)?.annotations.labels ?? {});
+  const reached = new Set(named);
+  for (const name of reached) for (const need of needs(name)) reached.add(need.name);
+  const chosen = new Set([...named, ...reached.difference(stored)]);
+  for (const name of chosen)
+    for (const need of needs(name)) if (need.condition === 'completed') chosen.add(need.name);
+  const services = files.services.filter(({ annotations }) => chosen.has(annotations.name));
+  const used = new Set([
+    ...services.flatMap(specReferences).map(({ kind, name }) => `${kind} ${name}`),
+    ...services.flatMap(({ task }) => mountsOf(task)).map(({ source }) => `volume ${source}`),
+  ]);
+  const inUse =
+    (kind: string) =>
+    ({ name }: { readonly name: string }): boolean =>
+      used.has(`${kind} ${name}`);
+  const others = [...written.keys()].flatMap((name) =>
+    chosen.has(name) ? [] : (stored.get(name) ?? []),
+  );
+  return {
+    ...files,
+    services,
+    networks: files.networks.filter(({ annotations }) => inUse('network')(annotations)),
+    secrets: files.secrets.filter(inUse('secret')),
+    configs: files.configs.filter(inUse('config')),
+    volumes: files.volumes.filter(inUse('volume')),
+    volumeProtections: (files.volumeProtections ?? []).filter(inUse('volume')),
+    selection: { named, others },
+  };
+}
