@@ -16,7 +16,7 @@ import {
   UpdateStatusUpdateState,
 } from '../wire/gen/types.ts';
 import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
-import { diagnoseUpdate } from './diagnose-update.ts';
+import { dataAfterRollback, diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
 import { awaitsService, taskCause, wasInterrupted } from '../model/task-cause.ts';
@@ -428,6 +428,8 @@ function whyEnded(seen: Observation): Pick<Judgement, 'problem' | 'failedTask'> 
   const status = updateStatus?.message ?? '';
   // The error already says that the service was rolled back.
   const isRedundant = status === 'rollback completed' && problem !== '';
-  const texts = [isRedundant ? '' : status, problem].filter((text) => text !== '');
+  const isRolledBack = updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_COMPLETED;
+  const data = isRolledBack ? dataAfterRollback(seen.service) : '';
+  const texts = [isRedundant ? '' : status, problem, data].filter((text) => text !== '');
   return { problem: texts.join('; '), failedTask: exited ?? failedTaskOf(failed) };
 }

@@ -1,4 +1,5 @@
 /** Why the last update of a service did not complete. */
+import { dataText, specDataUses } from '../model/data.ts';
 import { stallOf } from '../model/update-stall.ts';
 import { DOCKER_LABEL } from '../stack/labels.ts';
 import type { Service } from '../wire/gen/objects.ts';
@@ -6,6 +7,14 @@ import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 
 const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+
+/** What a rollback of the service has left as it is; empty if it writes to no data. */
+export function dataAfterRollback({ spec }: Service): string {
+  const [first, ...more] = specDataUses(spec).filter(({ writes }) => writes);
+  if (first === undefined) return '';
+  const others = more.length === 0 ? '' : ` and ${more.length} more`;
+  return `its data was not rolled back (${dataText(first)}${others})`;
+}
 
 /** Undefined while the update makes progress, and after it has completed. */
 export function diagnoseUpdate(service: Service): Diagnosis | undefined {

@@ -18,24 +18,35 @@ import { routedPorts } from './routed-ports.ts';
 
 const DEFAULTS_LABEL = 'com.skein.update-defaults';
 const ROUTED = 'routed';
+/** The spec has an update config, and only its failure action is a default. */
+const ROUTED_ACTION = 'routed-action';
 
-const rollback = UpdateConfig.create({
-  parallelism: 1,
-  monitor: { seconds: 5 },
-  order: UpdateConfigUpdateOrder.START_FIRST,
-});
-const DEFAULTS = {
-  rollback,
-  update: { ...rollback, failureAction: UpdateConfigFailureAction.ROLLBACK },
-};
+const { PAUSE, ROLLBACK } = UpdateConfigFailureAction;
 
-const isLabelled = ({ annotations }: ServiceSpec): boolean =>
-  annotations.labels[DEFAULTS_LABEL] === ROUTED;
+function defaultsOf(order: UpdateConfigUpdateOrder): Record<'update' | 'rollback', UpdateConfig> {
+  const rollback = UpdateConfig.create({ parallelism: 1, monitor: { seconds: 5 }, order });
+  return { rollback, update: { ...rollback, failureAction: ROLLBACK } };
+}
 
-const wantsDefaults = ({ update, mode, annotations }: ServiceSpec): boolean =>
-  update === undefined &&
+const OVERLAPPING = defaultsOf(UpdateConfigUpdateOrder.START_FIRST);
+const EXCLUSIVE = defaultsOf(UpdateConfigUpdateOrder.STOP_FIRST);
+
+const labelOf = ({ annotations }: ServiceSpec): string | undefined =>
+  annotations.labels[DEFAULTS_LABEL];
+
+const isLabelled = (spec: ServiceSpec): boolean =>
+  labelOf(spec) === ROUTED || labelOf(spec) === ROUTED_ACTION;
+
+function withLabel(spec: ServiceSpec, value: string): ServiceSpec {
+  const labels = { [DEFAULTS_LABEL]: value, ...spec.annotations.labels };
+  return { ...spec, annotations: { ...spec.annotations, labels } };
+}
+
+const isRouted = ({ mode, annotations }: ServiceSpec): boolean =>
   (mode?.case === 'replicated' || mode?.case === 'global') &&
   routedPorts(annotations.labels).length > 0;
+
+const wantsDefaults = (spec: ServiceSpec): boolean => spec.update === undefined && isRouted(spec);
 
 /** Such as a device or a socket, which may allow only one user. */
 const writesSystemPath = (mount: Mount): boolean =>
@@ -57,30 +68,47 @@ function canOverlap(spec: ServiceSpec): boolean {
 }
 
 /** Undefined where Swarm's defaults apply. */
-export const updateConfigOf = (
+export function updateConfigOf(
   spec: ServiceSpec,
   part: 'update' | 'rollback',
-): UpdateConfig | undefined =>
-  spec[part] ??
-  (isLabelled(spec) && wantsDefaults(spec) && canOverlap(spec) ? DEFAULTS[part] : undefined);
+): UpdateConfig | undefined {
+  if (spec[part] !== undefined || !isLabelled(spec) || !wantsDefaults(spec)) return spec[part];
+  return (canOverlap(spec) ? OVERLAPPING : EXCLUSIVE)[part];
+}
 
-/** Whether a result of `updateConfigOf` is not the user's own choice. */
+/** Whether a result of `updateConfigOf` is start-first without the user having chosen that. */
 export const isRoutedDefault = (config: UpdateConfig | undefined): boolean =>
-  config === DEFAULTS.update || config === DEFAULTS.rollback;
+  config === OVERLAPPING.update || config === OVERLAPPING.rollback;
+
+/** For a spec whose author has named no failure action. A stored update config cannot show that. */
+export function withImpliedRollback(spec: ServiceSpec): ServiceSpec {
+  if (spec.update === undefined || !isRouted(spec)) return spec;
+  return withLabel({ ...spec, update: { ...spec.update, failureAction: ROLLBACK } }, ROUTED_ACTION);
+}
+
+function withoutImpliedRollback(spec: ServiceSpec): ServiceSpec {
+  if (spec.update === undefined || labelOf(spec) !== ROUTED_ACTION) return spec;
+  const { [DEFAULTS_LABEL]: _, ...labels } = spec.annotations.labels;
+  const update = { ...spec.update, failureAction: PAUSE };
+  return { ...spec, update, annotations: { ...spec.annotations, labels } };
+}
 
 /** Adds the label, unless the stored service already has a route and Swarm's defaults. */
 export function withRoutedDefaults(spec: ServiceSpec, stored?: ServiceSpec): ServiceSpec {
-  const isOlder = stored !== undefined && wantsDefaults(stored) && !isLabelled(stored);
-  if (isOlder || !wantsDefaults(spec)) return spec;
-  const labels = { [DEFAULTS_LABEL]: ROUTED, ...spec.annotations.labels };
-  return { ...spec, annotations: { ...spec.annotations, labels } };
+  if (stored !== undefined && isRouted(stored) && !isLabelled(stored)) {
+    if (stored.update === undefined) return withoutImpliedRollback(spec);
+    if (stored.update.failureAction === PAUSE && !wantsDefaults(spec))
+      return withoutImpliedRollback(spec);
+  }
+  return wantsDefaults(spec) ? withLabel(spec, ROUTED) : spec;
 }
 
 /** A warning for a service that would have these defaults if it were new. */
-export const olderDefaultsWarnings = (spec: ServiceSpec): string[] =>
-  wantsDefaults(spec) && canOverlap(spec) && !isLabelled(spec)
-    ? [
-        `service ${spec.annotations.name} stops its old task first, so a release that fails takes its routes down; ` +
-          'to prevent that, set deploy.update_config to { order: start-first, failure_action: rollback }',
-      ]
-    : [];
+export function olderDefaultsWarnings(spec: ServiceSpec): string[] {
+  if (!wantsDefaults(spec) || isLabelled(spec)) return [];
+  const order = canOverlap(spec) ? 'order: start-first, ' : '';
+  return [
+    `service ${spec.annotations.name} stops its old task first, so a release that fails takes its routes down; ` +
+      `to prevent that, set deploy.update_config to { ${order}failure_action: rollback }`,
+  ];
+}

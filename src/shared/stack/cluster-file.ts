@@ -30,6 +30,7 @@ import {
   type WorkerShape,
 } from './schema.ts';
 import { configTextsIn, scriptsIn } from './scripts.ts';
+import { withImpliedRollback } from '../model/routed-updates.ts';
 import { writeService } from './service-keys.ts';
 import { SpecWriter } from './spec-writer.ts';
 import { textOf } from './source/encoding.ts';
@@ -437,7 +438,9 @@ class Reader {
       this.#outside,
       placeOf(this.#tree, above),
     );
-    const spec = this.#extend?.(writer.spec) ?? writer.spec;
+    const written = this.#extend?.(writer.spec) ?? writer.spec;
+    const spec =
+      shape.update?.failure_action === undefined ? withImpliedRollback(written) : written;
     this.#references(spec, cluster, above);
     for (const { path, text } of serviceProblems(withPlaceholders(spec))) {
       const key = path.map((part) => KEYS[part]).find((each) => each !== undefined);

@@ -10,7 +10,7 @@ import { emptySpec, modeFor } from '../../../shared/spec/modes.ts';
 import { withContainer } from '../../../shared/spec/edit.ts';
 import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
-import { withRoutedDefaults } from '../../../shared/model/routed-updates.ts';
+import { withImpliedRollback, withRoutedDefaults } from '../../../shared/model/routed-updates.ts';
 
 /** Flags as parsed: a switch is a boolean, a list flag has many values. */
 export type RawFlags = Readonly<Record<string, string | boolean | readonly string[] | undefined>>;
@@ -54,7 +54,8 @@ export function createdSpec(
     const texts = textsOf(flags[flag]);
     if (texts.length > 0) spec = forFlag(flag, () => list.add(spec, texts));
   }
-  return withRoutedDefaults(withJobDefaults(withSettings(spec, flags), flags));
+  spec = withRoutedDefaults(withJobDefaults(withSettings(spec, flags), flags));
+  return flags['update-failure-action'] === undefined ? withImpliedRollback(spec) : spec;
 }
 
 function withEnvironmentFiles(spec: ServiceSpec, files: readonly string[]): ServiceSpec {

@@ -76,6 +76,25 @@ test('[SVC70] tasks that cannot share their data, port or device do not overlap'
   }
 });
 
+test('[SVC70] a release that cannot run beside the old task is rolled back too', async () => {
+  const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
+  const ports = [{ targetPort: 1, publishMode: PortConfigPublishMode.HOST }];
+  for (const variant of [{ container: { mounts } }, { endpoint: { ports } }]) {
+    const fleet = new Fleet(1n, 1);
+    let runningMax = 0;
+    fleet.store.watch(() => {
+      const rows = fleet.store.view((view) => view.tasks.byService('web'));
+      const running = rows.filter(({ state }) => state === TaskState.RUNNING);
+      runningMax = Math.max(runningMax, running.length);
+    });
+    await deploy(fleet, 'good', variant);
+    await deploy(fleet, 'crash 1000', variant);
+    assert.equal(fleet.service?.updateStatus?.state, UpdateStatusUpdateState.ROLLBACK_COMPLETED);
+    assert.equal(fleet.running('good'), 1);
+    assert.equal(runningMax, 1);
+  }
+});
+
 test('[SVC71] a corrected port replaces the task that waits, and no task that runs', async () => {
   const fleet = new Fleet();
   await deploy(fleet, 'good');

@@ -2,7 +2,7 @@
 import { reopenedWarnings } from '../../../shared/client/consequences/unprotected.ts';
 import { diagnoseEmptyGlobal, placementCause } from '../../../shared/client/diagnose-placement.ts';
 import { diagnoseTask, isUnplaced, unplaced } from '../../../shared/client/diagnose-task.ts';
-import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
+import { dataAfterRollback, diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
 import { nodeName, nodeNames, skeinCommand } from '../../../shared/client/diagnosis.ts';
 import type { ProblemCode } from '../../../shared/model/problems.ts';
 import { millisOf } from '../../../shared/model/time.ts';
@@ -194,7 +194,8 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
     return { ...common, code: 'update-paused', sinceMs, reason: message };
   }
   if (rolledBackUntilMs(service) <= nowMs) return undefined;
-  const reason = `the last update failed and was rolled back${updateError(subject)}`;
+  const data = dataAfterRollback(service);
+  const reason = `the last update failed and was rolled back${updateError(subject)}${data && `; ${data}`}`;
   const sinceMs = millisOf(service.updateStatus?.completedAt);
   return { ...common, code: 'rolled-back', sinceMs, reason };
 }

@@ -4,6 +4,7 @@ import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import { routeText } from '../../model/route-syntax.ts';
 import { readCompose, withFiles } from '../../stack/testing/compose.ts';
+import { UpdateConfigFailureAction } from '../../wire/gen/types.ts';
 import { listRoutes } from '../http-routes.ts';
 import { apply } from './apply.ts';
 import { planDeploy } from './plan.ts';
@@ -87,5 +88,23 @@ test('[SVC70] only a new service gets the update defaults of routes, and an olde
     });
     assert.deepEqual((await plan('x.test:1')).steps, []);
     assert.match(String((await plan('y.test:1')).warnings), /stops its old task first/);
+  });
+});
+
+test('[SVC70] an update config without a failure action keeps the rollback of a new routed service', async () => {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, async (cluster) => {
+    const actionAfter = async (name: string, config: object) => {
+      const service = { image: 'a', ...keysOf(`${name}.test`), deploy: { update_config: config } };
+      const stack = readCompose([JSON.stringify({ services: { [name]: service } })], withFiles({}));
+      await apply(cluster, await planDeploy(cluster, stack, { prune: true }));
+      assert.deepEqual((await planDeploy(cluster, stack)).steps, []);
+      return (await cluster.control.ListServices({})).services[0]?.spec.update?.failureAction;
+    };
+    const { PAUSE, ROLLBACK } = UpdateConfigFailureAction;
+    assert.equal(await actionAfter('a', { order: 'start-first' }), ROLLBACK);
+    assert.equal(await actionAfter('b', { failure_action: 'pause' }), PAUSE);
+    // That is how an earlier version has stored the first config.
+    assert.equal(await actionAfter('b', { order: 'start-first' }), PAUSE);
   });
 });
