@@ -24,6 +24,12 @@ export function cpus(value: Figure): string {
   return Number.isInteger(value) ? String(value) : value.toFixed(value < 10 ? 2 : 1);
 }
 
+export const rate = (value: Figure): string =>
+  isKnown(value) ? (value < 10 ? String(value) : count(Math.round(value))) : UNKNOWN;
+
+export const milliseconds = (value: Figure): string =>
+  isKnown(value) ? `${rate(value)} ms` : UNKNOWN;
+
 export function duration(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   if (seconds < 60) return `${seconds} s`;

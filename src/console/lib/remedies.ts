@@ -27,7 +27,7 @@ export function remediesOf(
     found.push(['Logs of the previous task', logsAddress({ service: name, previous: 'yes' })]);
   else if (/^skein (?:service )?logs/.test(command))
     found.push(['Logs', logsAddress({ service: name })]);
-  if (code === 'route-unreachable')
+  if (code === 'route-unreachable' || code === 'route-errors')
     found.push(['Failed requests', requestsAddress({ service: name, status: '5xx' })]);
   return found;
 }

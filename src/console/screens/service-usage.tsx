@@ -2,35 +2,31 @@
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { ServiceDetail, UsageSeries } from '../../shared/console/views.ts';
-import { serverNow } from '../api/client.ts';
 import { bytes, cpus } from '../lib/format.ts';
 import { Chart } from '../ui/chart.tsx';
 import type { PlotData } from '../ui/plot.ts';
-import { Link, withParameters } from '../ui/router.tsx';
+import { Period, type Range, spanOf } from './period.tsx';
 
 const CPU_STEPS = [0.01, 0.1, 1, 10, 100, 1000].flatMap((step) => [step, step * 2, step * 5]);
 const MEMORY_STEPS = Array.from({ length: 26 }, (_, at) => 2 ** (at + 19));
-const SPAN_MS = { hour: 3_600_000, day: 86_400_000 };
 
 type Props = {
   readonly service: ServiceDetail;
   readonly usage: UsageSeries | null;
-  readonly range: keyof typeof SPAN_MS;
+  readonly range: Range;
+  /** False if charts above these have the control. */
+  readonly hasPeriod: boolean;
 };
 
 function dataOf({ service, usage, range }: Props, figure: 'cpu' | 'memory'): PlotData {
   const timesMs = usage?.times ?? [];
   const values = usage?.[figure] ?? [];
-  const toMs = Math.max(serverNow(), timesMs.at(-1) ?? 0);
-  // A young service fills the chart with what it has.
-  const firstMs = timesMs[values.findIndex((value) => value !== null)] ?? 0;
-  const fromMs = Math.max(toMs - SPAN_MS[range], Math.min(firstMs, toMs - SPAN_MS[range] / 30));
   const tasks = service.running ?? 0;
   const marks = (['reserved', 'limit'] as const).flatMap((label) => {
     const value = (service[label][figure] ?? 0) * tasks;
     return value > 0 ? [{ label, value }] : [];
   });
-  return { timesMs, values, fromMs, toMs, marks };
+  return { timesMs, values, ...spanOf(timesMs, values, range), marks };
 }
 
 export function Usage(props: Props): VNode {
@@ -43,14 +39,7 @@ export function Usage(props: Props): VNode {
     <section class="usage" aria-label="Usage">
       <header class="line">
         <h2>Usage of all tasks</h2>
-        <nav class="segments" aria-label="Period">
-          <Link to={withParameters({ range: '' })} current={range === 'hour'}>
-            Hour
-          </Link>
-          <Link to={withParameters({ range: 'day' })} current={range === 'day'}>
-            Day
-          </Link>
-        </nav>
+        {props.hasPeriod && <Period range={range} />}
       </header>
       <Chart
         title="CPU"

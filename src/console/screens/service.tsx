@@ -14,6 +14,7 @@ import { Ago } from '../ui/time.tsx';
 import { Addresses } from './addresses.tsx';
 import { ServiceHealth } from './health.tsx';
 import { ServiceActions } from './service-actions.tsx';
+import { Traffic } from './service-traffic.tsx';
 import { Usage } from './service-usage.tsx';
 import { Tasks } from './tasks.tsx';
 
@@ -211,7 +212,13 @@ export function ServiceScreen({ name, parameters }: ScreenProps): VNode {
             <Problems problems={view.problems} />
             <Facts service={view.service} />
             <Addresses services={[view.service]} />
-            <Usage service={view.service} usage={view.usage} range={range} />
+            {view.traffic && <Traffic traffic={view.traffic} range={range} />}
+            <Usage
+              service={view.service}
+              usage={view.usage}
+              range={range}
+              hasPeriod={view.traffic === null}
+            />
             <Tabs view={view} service={view.service} tab={parameters.get('tab') ?? ''} />
             <Notes notes={view.notes} />
           </>

@@ -10,6 +10,8 @@ export type PlotData = {
   readonly toMs: number;
   /** Dashed horizontal lines, such as a limit. */
   readonly marks: readonly { readonly label: string; readonly value: number }[];
+  /** Dashed vertical lines, such as a release. Of two labels that would overlap, the first is shown. */
+  readonly events?: readonly { readonly label: string; readonly timeMs: number }[];
 };
 
 export type PlotOptions = {
@@ -23,7 +25,7 @@ export type Plot = { update(data: PlotData): void; destroy(): void };
 
 const FONT = '11px Inter, system-ui, sans-serif';
 
-function drawMarks(plot: UPlot, marks: PlotData['marks'], color: string): void {
+function drawMarks(plot: UPlot, { marks, events = [] }: PlotData, color: string): void {
   const { ctx, bbox } = plot;
   ctx.save();
   ctx.strokeStyle = ctx.fillStyle = color;
@@ -40,6 +42,20 @@ function drawMarks(plot: UPlot, marks: PlotData['marks'], color: string): void {
     ctx.lineTo(bbox.left + bbox.width, y);
     ctx.stroke();
     ctx.fillText(label, bbox.left + (4 + at * 56) * devicePixelRatio, y - 2);
+  }
+  ctx.textBaseline = 'top';
+  ctx.textAlign = 'right';
+  let labelX = Infinity;
+  for (const { label, timeMs } of events) {
+    const x = Math.round(plot.valToPos(timeMs, 'x', true)) + 0.5;
+    if (x < bbox.left || x > bbox.left + bbox.width) continue;
+    ctx.beginPath();
+    ctx.moveTo(x, bbox.top);
+    ctx.lineTo(x, bbox.top + bbox.height);
+    ctx.stroke();
+    if (Math.abs(labelX - x) < ctx.measureText(`${label} `).width) continue;
+    ctx.fillText(label, x - 3 * devicePixelRatio, bbox.top);
+    labelX = x;
   }
   ctx.restore();
 }
@@ -132,7 +148,7 @@ export function createPlot(parent: HTMLElement, first: PlotData, options: PlotOp
         },
       ],
       hooks: {
-        draw: [(self) => drawMarks(self, data.marks, text())],
+        draw: [(self) => drawMarks(self, data, text())],
         setCursor: [(self) => options.onCursor(self.cursor.idx ?? undefined)],
       },
     },

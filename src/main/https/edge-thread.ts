@@ -13,11 +13,14 @@ import {
   type RequestCounts,
   EdgeRoute,
   type RouteCheck,
+  type ServiceSamples,
 } from '../../shared/wire/gen/edge.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
 import { workerEntry } from '../threads/entry.ts';
 import { ThreadPool } from '../threads/thread-pool.ts';
+import type { RequestTotals } from '../../shared/lanes/telemetry.ts';
+import { countedSince } from './request-totals.ts';
 import { GatewayLink } from './gateway-link.ts';
 import type { PasswordCalls } from '../../shared/lanes/passwords.ts';
 import { PasswordsThread } from './passwords-thread.ts';
@@ -42,6 +45,7 @@ export type EdgeThreadOptions = {
   readonly onListeners: (listeners: readonly EdgeListener[]) => void;
   readonly onOutages: (outages: readonly EdgeOutage[]) => void;
   readonly onRequests: (batch: RequestBatch) => void;
+  readonly onCounted: (added: readonly RequestTotals[]) => void;
   readonly log: Log;
 };
 
@@ -72,6 +76,7 @@ export class EdgeThread {
           { failureOf: messageOnly },
         );
         options.onOutages([]);
+        this.counts = [];
         this.renew();
         this.peersChanged();
         for (const message of this.gateway.restart()) lane.send(message);
@@ -109,6 +114,15 @@ export class EdgeThread {
     return this.#calls.call('check', EdgeRoute.encode(route));
   }
 
+  samples(serviceIds: readonly string[]): Promise<readonly ServiceSamples[]> {
+    return this.#calls.call('samples', serviceIds);
+  }
+
+  #counted(counts: readonly RequestCounts[]): void {
+    this.#options.onCounted(countedSince(this.counts, counts));
+    this.counts = counts;
+  }
+
   #send(message: ToEdge): boolean {
     return this.#pool.lane(0)?.send(message) ?? false;
   }
@@ -119,7 +133,7 @@ export class EdgeThread {
     else if (message.t === 'suspect' || message.t === 'busy') this.#options.peers.toMesh(message);
     else if (message.t === 'requests') this.#options.onRequests(message);
     else if (message.t === 'shed') this.gateway.onShed?.(message);
-    else if (message.t === 'counts') this.counts = message.services;
+    else if (message.t === 'counts') this.#counted(message.services);
     else if (message.t === 'listeners') this.#options.onListeners(message.listeners);
     else this.#options.onOutages(message.outages);
   }

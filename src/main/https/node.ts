@@ -6,6 +6,7 @@ import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
+import type { RequestTotals } from '../../shared/lanes/telemetry.ts';
 import type { RequestBatch } from '../../shared/lanes/request-batches.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
 import { type EdgeListener, type EdgeOutage, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
@@ -31,6 +32,7 @@ export type NodeEdgeOptions = {
   /** Opens the file that keeps the routes and the certificates. */
   readonly openFile: (encode: () => Uint8Array) => SavedRoutes;
   readonly onRequests: (batch: RequestBatch) => void;
+  readonly onCounted: (added: readonly RequestTotals[]) => void;
   readonly log: Log;
 };
 
@@ -50,6 +52,9 @@ export class NodeEdge {
       if (thread === undefined) throw threadStopped('edge');
       return { node: '', checks: await Promise.all(routes.map((route) => thread.check(route))) };
     },
+    GetResponseSamples: async ({ serviceIds }) => ({
+      services: (await this.#thread?.samples(serviceIds)) ?? [],
+    }),
     GetRequestCounts: () => ({ services: this.#thread?.counts ?? [], shed: this.#overload.counts }),
   });
   readonly #options: NodeEdgeOptions;
@@ -190,6 +195,7 @@ export class NodeEdge {
       state: () => this.#state,
       onListeners: (listeners) => this.#setListeners(listeners),
       onRequests: this.#options.onRequests,
+      onCounted: this.#options.onCounted,
       onOutages: (outages) => this.#setOutages(outages),
       log,
     });

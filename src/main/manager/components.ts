@@ -45,6 +45,7 @@ import type { RegistriesContext } from '../images/registries/context.ts';
 import { MixedImages } from '../images/registries/mixed-images.ts';
 import { registriesJobs, registriesService } from '../images/registries/component.ts';
 import { readEdgeSupply } from '../https/supply.ts';
+import { responseSamples } from '../https/response-samples.ts';
 import { EdgeService } from '../https/edge-service.ts';
 import { MeshService } from '../mesh/service.ts';
 import type { Listener } from '../rpc/listener.ts';
@@ -248,6 +249,7 @@ export class ManagerComponents {
       wallMs: env.nowMs,
       turns: REAL_TURNS,
       mixedImages: () => images.find([]),
+      responseSamples: (nodeIds, serviceIds) => responseSamples(this.links, nodeIds, serviceIds),
       hosts: async () => (await this.usage.hosts(env.nowMs)).answers,
     });
   }

@@ -299,6 +299,7 @@ export class WorkerPart implements Component {
       peers: mesh.thread.peers,
       security,
       onRequests: (batch) => this.#requestLog?.logRequests(batch),
+      onCounted: (added) => this.#requestLog?.countRequests(added),
       openFile: (encode) =>
         new CacheFile({ directory: this.#directory, name: 'edge.bin', key, encode, log }),
       log,
@@ -341,7 +342,7 @@ export class WorkerPart implements Component {
     const disks = (this.#disks = new Disks({ directory, engineSocket: undefined, log }));
     return this.#components.start({
       name: 'telemetry',
-      services: [...services, diskUsageService(disks, this.#oomKills)],
+      services: [...services, diskUsageService(telemetry, disks, this.#oomKills)],
       start: () => telemetry.start(),
       stop: () => telemetry.stop(),
     });

@@ -19,6 +19,7 @@ import { Ports } from './ports.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
 import { RouteCertificates } from './route-certificates.ts';
+import { RouteErrors } from './route-errors.ts';
 import { ServiceProblems } from './services/source.ts';
 import type { ProblemSource } from './source.ts';
 import { splitData } from './split-data.ts';
@@ -55,6 +56,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   new SplitNetworks(context),
   listenerProblems(context),
   unreachableRoutes(context),
+  new RouteErrors(context),
   dnsProblems(context),
   storedImages(context),
   unreachableManagers(context),

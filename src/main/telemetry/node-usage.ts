@@ -28,6 +28,15 @@ const hostReport = async (
   oomKills: oomKills?.report() ?? [],
 });
 
+async function history(telemetry: Telemetry, request: GetNodeHistoryRequest) {
+  if (!isValidWindow(request, request.ids.length)) {
+    throw new RpcError(Code.INVALID_ARGUMENT, 'invalid range of usage history');
+  }
+  if (!telemetry.isStarted) return { series: [] };
+  const message = GetNodeHistoryRequest.encode(request);
+  return new Encoded(await telemetry.calls.call('usageHistory', message));
+}
+
 export const nodeUsageService = (telemetry: Telemetry, oomKills?: OomKills): Implementation =>
   implement('NodeUsage', {
     async GetNodeUsage() {
@@ -37,21 +46,18 @@ export const nodeUsageService = (telemetry: Telemetry, oomKills?: OomKills): Imp
       ]);
       return { ...GetNodeUsageResponse.decode(message), disks };
     },
-    async GetNodeHistory(request) {
-      if (!isValidWindow(request, request.ids.length)) {
-        throw new RpcError(Code.INVALID_ARGUMENT, 'invalid range of usage history');
-      }
-      if (!telemetry.isStarted) return { series: [] };
-      const message = GetNodeHistoryRequest.encode(request);
-      return new Encoded(await telemetry.calls.call('usageHistory', message));
-    },
+    GetNodeHistory: (request) => history(telemetry, request),
     GetNodeDisks: () => hostReport(telemetry.disks, telemetry.logLoss.current, oomKills),
   });
 
-/** For a node without an executor. It samples nothing, but a manager stops when its disk is full. */
-export const diskUsageService = (disks: Disks, oomKills?: OomKills): Implementation =>
+/** For a node without an executor. It has no tasks, but can be an entry node, and a manager stops when its disk is full. */
+export const diskUsageService = (
+  telemetry: Telemetry,
+  disks: Disks,
+  oomKills?: OomKills,
+): Implementation =>
   implement('NodeUsage', {
     GetNodeUsage: async () => GetNodeUsageResponse.create({ disks: await disks.read() }),
-    GetNodeHistory: () => ({ series: [] }),
+    GetNodeHistory: (request) => history(telemetry, request),
     GetNodeDisks: () => hostReport(disks, undefined, oomKills),
   });

@@ -11,6 +11,7 @@ import { RequestBacklog, type RequestBatch } from '../../shared/lanes/request-ba
 import type {
   FromTelemetry,
   RecordedTask,
+  RequestTotals,
   TelemetryCalls,
   TelemetryThreadData,
   ToTelemetry,
@@ -152,6 +153,11 @@ export class Telemetry {
     if (!this.hasLogStore || this.#isStopped) return;
     if (this.#pool === undefined) this.#startThread();
     this.#requests.add(batch);
+  }
+
+  countRequests(added: readonly RequestTotals[]): void {
+    if (this.#pool === undefined) this.#startThread();
+    this.send({ t: 'counted', added });
   }
 
   /** Sets how long logs are kept, also after a restart. */

@@ -188,6 +188,18 @@ export type UsageSeries = {
   readonly memory: readonly (number | null)[];
 };
 
+/** Across all entry nodes. */
+export type TrafficSeries = {
+  readonly times: readonly number[];
+  /** Per minute. Errors are responses with a 5xx status. */
+  readonly requests: readonly (number | null)[];
+  readonly errors: readonly (number | null)[];
+  /** The mean time until a response began, in milliseconds. */
+  readonly latency: readonly (number | null)[];
+  /** Those of the stack that began in this period. */
+  readonly releases: readonly { readonly number: number; readonly time: number }[];
+};
+
 export type ServiceDetail = ServiceRow & {
   readonly createdAt: number | null;
   readonly labels: readonly (readonly [key: string, value: string])[];
@@ -213,6 +225,8 @@ export type ServiceView = {
   readonly historyCount: number;
   /** The sum over its tasks. */
   readonly usage: UsageSeries | null;
+  /** Null without a route. */
+  readonly traffic: TrafficSeries | null;
   /** Newest first. */
   readonly events: readonly EventRow[];
   readonly notes: readonly string[];

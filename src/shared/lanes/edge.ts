@@ -2,7 +2,13 @@
  * Messages of the edge thread, which is the node's HTTP and HTTPS proxy. A new thread receives `identity`,
  * `targets` and a complete `update`.
  */
-import type { EdgeListener, EdgeOutage, RequestCounts, RouteCheck } from '../wire/gen/edge.ts';
+import type {
+  EdgeListener,
+  EdgeOutage,
+  RequestCounts,
+  RouteCheck,
+  ServiceSamples,
+} from '../wire/gen/edge.ts';
 import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { IdentityMessage } from './common.ts';
 import type { RequestBatch } from './request-batches.ts';
@@ -48,6 +54,8 @@ export type GatewayCalls = {
 export type EdgeCalls = GatewayCalls & {
   /** Requests a route, a `skein.v1.EdgeRoute`, from its service's tasks. */
   check(route: Uint8Array): RouteCheck;
+  /** Of these services, and of every other with recent errors. */
+  samples(serviceIds: readonly string[]): readonly ServiceSamples[];
 };
 
 /** A request has had no response from this node. The main thread passes this on to the mesh thread. */

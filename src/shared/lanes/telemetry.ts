@@ -68,6 +68,14 @@ export type TelemetryCalls = {
   usageHistory(request: Uint8Array): Uint8Array;
 };
 
+/** Of one service's responses. `errors` are those with a 5xx status, and `latencyMs` is a sum. */
+export type RequestTotals = {
+  readonly serviceId: string;
+  readonly requests: number;
+  readonly errors: number;
+  readonly latencyMs: number;
+};
+
 export type ToTelemetry =
   /** A task is starting, or has changed. Its container need not exist yet. */
   | { readonly t: 'task'; readonly task: RecordedTask }
@@ -77,6 +85,8 @@ export type ToTelemetry =
   | { readonly t: 'hurry'; readonly taskId: string }
   | { readonly t: 'keep'; readonly keepMs: number }
   | RequestBatch
+  /** What the proxy has counted since the last such message. */
+  | { readonly t: 'counted'; readonly added: readonly RequestTotals[] }
   | CallMessage
   | { readonly t: 'closeSearch'; readonly search: number };
 

@@ -21,6 +21,7 @@ export const PROBLEM_CODES = [
   'port-at-limit',
   'listener-closed',
   'route-unreachable',
+  'route-errors',
   'route-access',
   'maintenance',
   'overloaded',

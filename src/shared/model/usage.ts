@@ -19,6 +19,11 @@ export const USAGE = {
 /** The ID of the host's own series on a node. */
 export const HOST_SERIES = '';
 
+/** A service's requests and 5xx responses per second, on an entry node. */
+export const requestSeries = (serviceId: string): string => `requests ${serviceId}`;
+/** The sum of those requests' latencies, in milliseconds per second. */
+export const latencySeries = (serviceId: string): string => `latency ${serviceId}`;
+
 export type UsageWindow = {
   readonly startMs: number;
   readonly stepMs: number;

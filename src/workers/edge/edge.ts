@@ -75,6 +75,7 @@ export class Edge {
       {
         finish: (id) => this.#gateway.finish(id),
         check: (route) => checkRoute(this.#context, EdgeRoute.decode(route)),
+        samples: (serviceIds) => this.#recorder.samples.read(serviceIds, performance.now()),
       },
     );
     this.#shares = new Shares(limits.requests);

@@ -11,6 +11,7 @@ import type { EdgeService, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
 import { LoggedTask } from '../../shared/wire/gen/log_store.ts';
 import type { Incoming } from './incoming.ts';
 import { RequestCounter } from './request-counts.ts';
+import { ResponseSampler } from './response-sampler.ts';
 
 const BATCH_MS = 200;
 const BATCH_CHARACTERS = 128 << 10;
@@ -18,6 +19,7 @@ const BATCH_CHARACTERS = 128 << 10;
 type Batch = { readonly source: LoggedTask; readonly timesUs: number[]; readonly lines: string[] };
 
 export class RequestRecorder {
+  readonly samples = new ResponseSampler();
   readonly #counter: RequestCounter;
   readonly #backlog: RequestBacklog;
   readonly #batches = new Map<string, Batch>();
@@ -38,7 +40,9 @@ export class RequestRecorder {
     if (backends) this.#services = new Map(backends.services.map((each) => [each.id, each]));
     if (table === undefined) return;
     this.#isLogging = table.requestLog;
-    this.#counter.keepOnly(new Set(table.routes.map(({ serviceId }) => serviceId)));
+    const routed = new Set(table.routes.map(({ serviceId }) => serviceId));
+    this.#counter.keepOnly(routed);
+    this.samples.keepOnly(routed);
   }
 
   /** Call before the response begins. */
@@ -49,7 +53,9 @@ export class RequestRecorder {
     trace.observer = {
       onHead: () => {
         if (trace.serviceId === '') return;
-        this.#counter.add(trace.serviceId, trace.status, performance.now() - trace.startMs);
+        const nowMs = performance.now();
+        this.#counter.add(trace.serviceId, trace.status, nowMs - trace.startMs);
+        this.samples.add(trace, address, client.target, nowMs);
       },
       onEnd: () => {
         if (this.#isLogging) this.#log(lineOf(client, address), services.get(trace.serviceId));

@@ -90,6 +90,9 @@ export class TelemetryHost {
       case 'requests':
         this.#logs?.requests.add(message);
         break;
+      case 'counted':
+        this.#usage.requests.add(message.added);
+        break;
       case 'keep':
         this.#logs?.setKeep(message.keepMs);
         break;

@@ -81,6 +81,7 @@ export function memoryProblems(
     confirmRead: () => Promise.resolve(),
     call: reportingLeader(store, reports),
     mixedImages: () => Promise.resolve([]),
+    responseSamples: () => Promise.resolve([]),
     hosts: () => Promise.resolve(new Map()),
     ...overrides,
   });

@@ -17,6 +17,7 @@ export type Effect = (typeof ORDER)[number];
 /** Any other code degrades its service, so a new kind of problem is never green. */
 const EFFECTS: Partial<Record<ProblemCode, Effect>> = {
   'route-unreachable': 'fails-routes',
+  'route-errors': 'fails-routes',
   'route-access': 'fails-routes',
   // The previous version serves.
   'rolled-back': 'none',

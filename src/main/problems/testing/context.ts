@@ -13,5 +13,6 @@ export const labContext = (lab: LeaderLab): ProblemsContext => ({
   confirmRead: () => Promise.resolve(),
   call: () => Promise.reject(new Error('the lab has no API')),
   mixedImages: () => Promise.resolve([]),
+  responseSamples: () => Promise.resolve([]),
   hosts: () => Promise.resolve(new Map()),
 });

@@ -189,7 +189,7 @@ test("[USG4] [USG2] a service's history includes nodes that its tasks have left"
     (await history('nodes')).series.map(({ points }) => points.length),
     [2, 2, 0, 0, 0],
   );
-  await assert.rejects(history('disks'), /must be services, tasks or nodes/);
+  await assert.rejects(history('disks'), /must be services, tasks, nodes or requests/);
   await assert.rejects(bench.usage.history({ of: 'nodes', spanMs: 1e9 }), /kept for 24 hours/);
 });
 

@@ -123,15 +123,16 @@ export class ClusterUsage implements Component {
   async history(init: Init<GetUsageHistoryRequest>): Promise<GetUsageHistoryResponse> {
     const request = GetUsageHistoryRequest.create(init);
     const { of, stack, spanMs } = request;
-    if (of !== 'services' && of !== 'tasks' && of !== 'nodes') {
-      throw refusal(Code.INVALID_ARGUMENT, '"of" must be services, tasks or nodes');
+    if (of !== 'services' && of !== 'tasks' && of !== 'nodes' && of !== 'requests') {
+      throw refusal(Code.INVALID_ARGUMENT, '"of" must be services, tasks, nodes or requests');
     }
     if (of === 'nodes' && stack !== '') throw nodesOfStack();
     if (spanMs < 0 || spanMs > USAGE.dayMs) {
       throw refusal(Code.INVALID_ARGUMENT, 'history is kept for 24 hours; ask for at most that');
     }
     const plan = this.#options.store.view((view) => planHistory(view, of, request, this.#linked()));
-    const count = plan.series.length;
+    // Requests take two series of a node for each service.
+    const count = plan.series.length * (plan.isOfRequests ? 2 : 1);
     if (count > USAGE.seriesMax) {
       const cause = `${count} ${of} are selected, and the limit is ${USAGE.seriesMax}; select fewer`;
       throw refusal(Code.INVALID_ARGUMENT, cause);
@@ -143,7 +144,7 @@ export class ClusterUsage implements Component {
     const window = usageWindow(this.#options.nowMs(), spanMs || USAGE.hourMs, pointsMax);
     const read = (): Promise<GetUsageHistoryResponse> => this.#readHistory(plan, window);
     if (count * window.steps > SHARED_POINTS_MAX) return await read();
-    const key = JSON.stringify([window, plan.series, [...plan.idsByNode.keys()]]);
+    const key = JSON.stringify([of, window, plan.series, [...plan.idsByNode.keys()]]);
     if (!this.#histories.has(key) && this.#histories.size >= SHARED_HISTORIES_MAX) {
       return await read();
     }
@@ -165,8 +166,16 @@ export class ClusterUsage implements Component {
         totals.add(id === HOST_SERIES ? nodeId : id, pairs);
       }
     }).finally(() => (this.#historyRequests -= 1));
+    const empty = { ...window, series: [], requests: [], notes: notesOf(silent) };
+    if (plan.isOfRequests) {
+      const requests = plan.series.map((each) => ({
+        ...each,
+        points: totals.requestPoints(each.id),
+      }));
+      return { ...empty, requests };
+    }
     const series = plan.series.map(({ id, name }) => ({ id, name, points: totals.points(id) }));
-    return { ...window, series, notes: notesOf(silent) };
+    return { ...empty, series };
   }
 
   #linked(): string[] {

@@ -2191,6 +2191,20 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['by_latency', 'byLatency', 3, 'uint64', 'repeated'],
     ['latency_sum_ms', 'latencySumMs', 4, 'double', 'optional'],
   ],
+  'skein.v1.GetResponseSamplesRequest': [['service_ids', 'serviceIds', 1, 'string', 'repeated']],
+  'skein.v1.GetResponseSamplesResponse': [
+    ['services', 'services', 1, 'skein.v1.ServiceSamples', 'repeated'],
+  ],
+  'skein.v1.ServiceSamples': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['samples', 'samples', 2, 'skein.v1.ResponseSample', 'repeated'],
+  ],
+  'skein.v1.ResponseSample': [
+    ['client', 'client', 1, 'uint32', 'optional'],
+    ['path', 'path', 2, 'uint32', 'optional'],
+    ['failed', 'failed', 3, 'bool', 'optional'],
+    ['age_ms', 'ageMs', 4, 'uint32', 'optional'],
+  ],
   'skein.v1.ClusterEvent': [
     ['kind', 'kind', 1, 'string', 'optional'],
     ['action', 'action', 2, 'string', 'optional'],
@@ -3144,12 +3158,24 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 2, 'string', 'optional'],
     ['points', 'points', 3, 'skein.v1.UsagePoint', 'repeated'],
   ],
+  'skein.v1.RequestPoint': [
+    ['time_ms', 'timeMs', 1, 'int64', 'optional'],
+    ['requests', 'requests', 2, 'double', 'optional'],
+    ['errors', 'errors', 3, 'double', 'optional'],
+    ['latency_ms', 'latencyMs', 4, 'double', 'optional'],
+  ],
+  'skein.v1.RequestSeries': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['points', 'points', 3, 'skein.v1.RequestPoint', 'repeated'],
+  ],
   'skein.v1.GetUsageHistoryResponse': [
     ['start_ms', 'startMs', 1, 'int64', 'optional'],
     ['step_ms', 'stepMs', 2, 'int64', 'optional'],
     ['steps', 'steps', 3, 'uint32', 'optional'],
     ['series', 'series', 4, 'skein.v1.UsageSeries', 'repeated'],
     ['notes', 'notes', 5, 'skein.v1.UsageNote', 'repeated'],
+    ['requests', 'requests', 50, 'skein.v1.RequestSeries', 'repeated'],
   ],
   'skein.v1.TaskSample': [
     ['task_id', 'taskId', 1, 'string', 'optional'],

@@ -2030,3 +2030,211 @@ export const RequestCounts: Codec<RequestCounts> = {
     };
   },
 };
+
+export type GetResponseSamplesRequest = {
+  readonly serviceIds: readonly string[];
+};
+
+const KNOWN_GetResponseSamplesRequest: ReadonlySet<number> = new Set([1]);
+export const GetResponseSamplesRequest: Codec<GetResponseSamplesRequest> = {
+  name: 'skein.v1.GetResponseSamplesRequest',
+  create(init: Init<GetResponseSamplesRequest> = {}): GetResponseSamplesRequest {
+    return {
+      serviceIds: [...(init.serviceIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(GetResponseSamplesRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.GetResponseSamplesRequest', GetResponseSamplesRequest.read, bytes),
+  write(w: Writer, m: GetResponseSamplesRequest): void {
+    for (let i = m.serviceIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.serviceIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): GetResponseSamplesRequest {
+    const _serviceIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_GetResponseSamplesRequest);
+      }
+    }
+    return {
+      serviceIds: _serviceIds,
+    };
+  },
+};
+
+export type GetResponseSamplesResponse = {
+  readonly services: readonly ServiceSamples[];
+};
+
+const KNOWN_GetResponseSamplesResponse: ReadonlySet<number> = new Set([1]);
+export const GetResponseSamplesResponse: Codec<GetResponseSamplesResponse> = {
+  name: 'skein.v1.GetResponseSamplesResponse',
+  create(init: Init<GetResponseSamplesResponse> = {}): GetResponseSamplesResponse {
+    return {
+      services: (init.services ?? []).map((v) => ServiceSamples.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(GetResponseSamplesResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.GetResponseSamplesResponse', GetResponseSamplesResponse.read, bytes),
+  write(w: Writer, m: GetResponseSamplesResponse): void {
+    let mark = 0;
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ServiceSamples.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): GetResponseSamplesResponse {
+    let inner = 0;
+    const _services: ServiceSamples[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _services.push(ServiceSamples.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_GetResponseSamplesResponse);
+      }
+    }
+    return {
+      services: _services,
+    };
+  },
+};
+
+export type ServiceSamples = {
+  readonly serviceId: string;
+  readonly samples: readonly ResponseSample[];
+};
+
+const KNOWN_ServiceSamples: ReadonlySet<number> = new Set([1, 2]);
+export const ServiceSamples: Codec<ServiceSamples> = {
+  name: 'skein.v1.ServiceSamples',
+  create(init: Init<ServiceSamples> = {}): ServiceSamples {
+    return {
+      serviceId: init.serviceId ?? '',
+      samples: (init.samples ?? []).map((v) => ResponseSample.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ServiceSamples.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ServiceSamples', ServiceSamples.read, bytes),
+  write(w: Writer, m: ServiceSamples): void {
+    let mark = 0;
+    for (let i = m.samples.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ResponseSample.write(w, m.samples[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ServiceSamples {
+    let inner = 0;
+    let _serviceId: string = '';
+    const _samples: ResponseSample[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _samples.push(ResponseSample.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ServiceSamples);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      samples: _samples,
+    };
+  },
+};
+
+export type ResponseSample = {
+  readonly client: number;
+  readonly path: number;
+  readonly failed: boolean;
+  readonly ageMs: number;
+};
+
+const KNOWN_ResponseSample: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const ResponseSample: Codec<ResponseSample> = {
+  name: 'skein.v1.ResponseSample',
+  create(init: Init<ResponseSample> = {}): ResponseSample {
+    return {
+      client: init.client ?? 0,
+      path: init.path ?? 0,
+      failed: init.failed ?? false,
+      ageMs: init.ageMs ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ResponseSample.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ResponseSample', ResponseSample.read, bytes),
+  write(w: Writer, m: ResponseSample): void {
+    if (m.ageMs !== 0) {
+      w.varint(m.ageMs);
+      w.varint(32);
+    }
+    if (m.failed !== false) {
+      w.bool(m.failed);
+      w.varint(24);
+    }
+    if (m.path !== 0) {
+      w.varint(m.path);
+      w.varint(16);
+    }
+    if (m.client !== 0) {
+      w.varint(m.client);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ResponseSample {
+    let _client: number = 0;
+    let _path: number = 0;
+    let _failed: boolean = false;
+    let _ageMs: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _client = r.uint32();
+          break;
+        case 16:
+          _path = r.uint32();
+          break;
+        case 24:
+          _failed = r.bool();
+          break;
+        case 32:
+          _ageMs = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_ResponseSample);
+      }
+    }
+    return {
+      client: _client,
+      path: _path,
+      failed: _failed,
+      ageMs: _ageMs,
+    };
+  },
+};

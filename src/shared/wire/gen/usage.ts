@@ -955,15 +955,152 @@ export const UsageSeries: Codec<UsageSeries> = {
   },
 };
 
+export type RequestPoint = {
+  readonly timeMs: number;
+  readonly requests: number;
+  readonly errors: number;
+  readonly latencyMs: number;
+};
+
+const KNOWN_RequestPoint: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const RequestPoint: Codec<RequestPoint> = {
+  name: 'skein.v1.RequestPoint',
+  create(init: Init<RequestPoint> = {}): RequestPoint {
+    return {
+      timeMs: init.timeMs ?? 0,
+      requests: init.requests ?? 0,
+      errors: init.errors ?? 0,
+      latencyMs: init.latencyMs ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(RequestPoint.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RequestPoint', RequestPoint.read, bytes),
+  write(w: Writer, m: RequestPoint): void {
+    if (m.latencyMs !== 0) {
+      w.double(m.latencyMs);
+      w.varint(33);
+    }
+    if (m.errors !== 0) {
+      w.double(m.errors);
+      w.varint(25);
+    }
+    if (m.requests !== 0) {
+      w.double(m.requests);
+      w.varint(17);
+    }
+    if (m.timeMs !== 0) {
+      w.signed(m.timeMs);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): RequestPoint {
+    let _timeMs: number = 0;
+    let _requests: number = 0;
+    let _errors: number = 0;
+    let _latencyMs: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _timeMs = r.int64();
+          break;
+        case 17:
+          _requests = r.double();
+          break;
+        case 25:
+          _errors = r.double();
+          break;
+        case 33:
+          _latencyMs = r.double();
+          break;
+        default:
+          r.skip(tag, KNOWN_RequestPoint);
+      }
+    }
+    return {
+      timeMs: _timeMs,
+      requests: _requests,
+      errors: _errors,
+      latencyMs: _latencyMs,
+    };
+  },
+};
+
+export type RequestSeries = {
+  readonly id: string;
+  readonly name: string;
+  readonly points: readonly RequestPoint[];
+};
+
+const KNOWN_RequestSeries: ReadonlySet<number> = new Set([1, 2, 3]);
+export const RequestSeries: Codec<RequestSeries> = {
+  name: 'skein.v1.RequestSeries',
+  create(init: Init<RequestSeries> = {}): RequestSeries {
+    return {
+      id: init.id ?? '',
+      name: init.name ?? '',
+      points: (init.points ?? []).map((v) => RequestPoint.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(RequestSeries.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RequestSeries', RequestSeries.read, bytes),
+  write(w: Writer, m: RequestSeries): void {
+    let mark = 0;
+    for (let i = m.points.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      RequestPoint.write(w, m.points[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RequestSeries {
+    let inner = 0;
+    let _id: string = '';
+    let _name: string = '';
+    const _points: RequestPoint[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _points.push(RequestPoint.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_RequestSeries);
+      }
+    }
+    return {
+      id: _id,
+      name: _name,
+      points: _points,
+    };
+  },
+};
+
 export type GetUsageHistoryResponse = {
   readonly startMs: number;
   readonly stepMs: number;
   readonly steps: number;
   readonly series: readonly UsageSeries[];
   readonly notes: readonly UsageNote[];
+  readonly requests: readonly RequestSeries[];
 };
 
-const KNOWN_GetUsageHistoryResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_GetUsageHistoryResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 50]);
 export const GetUsageHistoryResponse: Codec<GetUsageHistoryResponse> = {
   name: 'skein.v1.GetUsageHistoryResponse',
   create(init: Init<GetUsageHistoryResponse> = {}): GetUsageHistoryResponse {
@@ -973,6 +1110,7 @@ export const GetUsageHistoryResponse: Codec<GetUsageHistoryResponse> = {
       steps: init.steps ?? 0,
       series: (init.series ?? []).map((v) => UsageSeries.create(v)),
       notes: (init.notes ?? []).map((v) => UsageNote.create(v)),
+      requests: (init.requests ?? []).map((v) => RequestSeries.create(v)),
     };
   },
   encode: (message) => encodeWith(GetUsageHistoryResponse.write, message),
@@ -980,6 +1118,12 @@ export const GetUsageHistoryResponse: Codec<GetUsageHistoryResponse> = {
     decodeWith('skein.v1.GetUsageHistoryResponse', GetUsageHistoryResponse.read, bytes),
   write(w: Writer, m: GetUsageHistoryResponse): void {
     let mark = 0;
+    for (let i = m.requests.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      RequestSeries.write(w, m.requests[i]!);
+      w.close(mark);
+      w.varint(402);
+    }
     for (let i = m.notes.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       UsageNote.write(w, m.notes[i]!);
@@ -1012,6 +1156,7 @@ export const GetUsageHistoryResponse: Codec<GetUsageHistoryResponse> = {
     let _steps: number = 0;
     const _series: UsageSeries[] = [];
     const _notes: UsageNote[] = [];
+    const _requests: RequestSeries[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1032,6 +1177,10 @@ export const GetUsageHistoryResponse: Codec<GetUsageHistoryResponse> = {
           _notes.push(UsageNote.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 402:
+          _requests.push(RequestSeries.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_GetUsageHistoryResponse);
       }
@@ -1042,6 +1191,7 @@ export const GetUsageHistoryResponse: Codec<GetUsageHistoryResponse> = {
       steps: _steps,
       series: _series,
       notes: _notes,
+      requests: _requests,
     };
   },
 };

@@ -8,6 +8,7 @@ import { clipped, timeOf } from './rows.ts';
 /** Any other code is a warning, unless it keeps all tasks of a service from running. */
 const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
   ['route-unreachable', 'critical'],
+  ['route-errors', 'critical'],
   ['route-access', 'critical'],
   ['port-not-served', 'critical'],
   ['volume-diverged', 'critical'],

@@ -10,6 +10,7 @@ import {
   type ServiceView,
   type UsageSeries,
 } from '../../../shared/console/views.ts';
+import { routedPorts } from '../../../shared/model/routed-ports.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { containerOf, withContainer, withTask } from '../../../shared/spec/edit.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -22,6 +23,7 @@ import { problemRows } from './problem-rows.ts';
 import { clipped, cores, eventRow, serviceRow, taskRow, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
+import { type Traffic, trafficOf, trafficSeries } from './traffic-series.ts';
 
 const EVENTS = { rows: 50, spanMs: 7 * 86_400_000 } as const;
 const SPAN_MS = { hour: 3_600_000, day: 86_400_000 } as const;
@@ -34,6 +36,7 @@ const MISSING: ServiceView = {
   history: [],
   historyCount: 0,
   usage: null,
+  traffic: null,
   events: [],
   notes: [],
 };
@@ -140,6 +143,7 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
   const problems = new Problems(context);
   const usage = new SideData<GetUsageResponse>(context, 'usage', USAGE_MS);
   const series = new SideData<UsageSeries>(context, 'usage', 2 * USAGE_MS);
+  const traffic = new SideData<Traffic>(context, 'requests', 2 * USAGE_MS);
   const events = new SideData<Events>(context, 'events', 1000);
   const application = new Application(context, 1000);
   let serviceId: string | undefined;
@@ -166,12 +170,21 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
       const request = { serviceIds: [id], withTasks: true };
       void usage.refresh((signal) => cluster.usage.GetUsage(request, { signal }));
       void series.refresh((signal) => seriesOf(cluster, id, SPAN_MS[query.range], signal));
+      const isRouted = routedPorts(service.spec.annotations.labels).length > 0;
+      if (isRouted)
+        void traffic.refresh((signal) => trafficOf(cluster, id, SPAN_MS[query.range], signal));
       void events.refresh((signal) => eventsOf(cluster, service.spec.annotations.name, signal));
       return () => {
         const used = new Map(usage.value?.tasks.map((each) => [each.taskId, each.used]));
         const sum = usage.value?.services.find((each) => each.serviceId === id)?.used;
         const own = problems.last?.problems.filter(({ objectId }) => objectId === id) ?? [];
-        const missing = [...series.notes, ...events.notes, ...(events.value?.warnings ?? [])];
+        const missing = [
+          ...series.notes,
+          ...traffic.notes,
+          ...(traffic.value?.notes ?? []),
+          ...events.notes,
+          ...(events.value?.warnings ?? []),
+        ];
         const parts = application.of(service);
         const downIds = new Set(row.status?.runningTasks === 0 ? [id] : []);
         return {
@@ -186,6 +199,7 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
           history: page.history.map((task) => taskRow(rowOf(task), undefined, parts.releases)),
           historyCount: page.historyTotal,
           usage: series.value ?? null,
+          traffic: isRouted ? trafficSeries(traffic.value, parts.releases) : null,
           events: events.value?.rows ?? [],
           notes: notesOf(problems, usage, ...missing, ...application.notes),
         };

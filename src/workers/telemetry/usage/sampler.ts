@@ -13,6 +13,7 @@ import { loadHistory, saveHistory } from './history-file.ts';
 import { History } from './history.ts';
 import type { Meter } from './meters.ts';
 import { Rate } from './rate.ts';
+import { RequestRates } from './request-rates.ts';
 
 /** A rate needs two samples, so whatever is new gets a few early ones. */
 const EARLY = { everyMs: 500, samples: 4 } as const;
@@ -34,6 +35,7 @@ type Sampled = { readonly rate: Rate; earlySamples: number; hasWarned: boolean }
 type SampledTask = Sampled & { readonly serviceId: string; readonly stop: AbortController };
 
 export class Sampler {
+  readonly requests = new RequestRates();
   readonly #options: SamplerOptions;
   readonly #history: History;
   readonly #host: Sampled;
@@ -132,6 +134,7 @@ export class Sampler {
   }
 
   async #round(endMs: number): Promise<void> {
+    const requests = this.requests.take();
     const late = Promise.withResolvers<void>();
     const timer = setTimeout(late.resolve, ROUND_MS);
     const reads = this.#all().map(([id, sampled]) => this.#read(id, sampled));
@@ -151,7 +154,7 @@ export class Sampler {
         memoryBytes: memoryBytes + used.memoryBytes,
       });
     }
-    this.#history.record(endMs, wholes, services);
+    this.#history.record(endMs, wholes, new Map([...services, ...requests]));
   }
 
   async #read(taskId: string, sampled: Sampled): Promise<void> {

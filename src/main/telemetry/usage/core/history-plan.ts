@@ -1,16 +1,17 @@
 /** Which series a history request selects, and which of them each node is asked for. */
-import { HOST_SERIES } from '../../../../shared/model/usage.ts';
+import { HOST_SERIES, latencySeries, requestSeries } from '../../../../shared/model/usage.ts';
 import type { View } from '../../../store/view.ts';
 import { selectNodes, type Selector, selectServices } from './selection.ts';
 
 export type HistoryPlan = {
+  readonly isOfRequests?: true;
   readonly series: readonly { readonly id: string; readonly name: string }[];
   readonly idsByNode: ReadonlyMap<string, ReadonlySet<string>>;
 };
 
 export function planHistory(
   view: View,
-  of: 'services' | 'tasks' | 'nodes',
+  of: 'services' | 'tasks' | 'nodes' | 'requests',
   selector: Selector,
   linkedNodeIds: readonly string[],
 ): HistoryPlan {
@@ -23,6 +24,12 @@ export function planHistory(
     };
   }
   const services = selectServices(view, selector);
+  if (of === 'requests') {
+    const series = services.map(({ serviceId: id, name }) => ({ id, name }));
+    const ids = new Set(series.flatMap(({ id }) => [requestSeries(id), latencySeries(id)]));
+    const nodeIds = ids.size === 0 ? [] : linkedNodeIds;
+    return { isOfRequests: true, series, idsByNode: new Map(nodeIds.map((id) => [id, ids])) };
+  }
   const tasks = services.flatMap((service) => service.tasks);
   if (of === 'tasks') {
     const idsByNode = new Map<string, Set<string>>();

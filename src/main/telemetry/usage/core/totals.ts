@@ -1,6 +1,11 @@
 /** Adds the nodes' figures up. What no node has measured stays absent, and never becomes 0. */
-import type { UsageWindow } from '../../../../shared/model/usage.ts';
-import type { ServiceUsage, TaskUsage, UsagePoint } from '../../../../shared/wire/gen/usage.ts';
+import { latencySeries, requestSeries, type UsageWindow } from '../../../../shared/model/usage.ts';
+import type {
+  RequestPoint,
+  ServiceUsage,
+  TaskUsage,
+  UsagePoint,
+} from '../../../../shared/wire/gen/usage.ts';
 import type { NodeReport } from './answers.ts';
 import { type SelectedService, sumOf } from './selection.ts';
 
@@ -44,6 +49,21 @@ export class SeriesTotals {
       const sum = sums[at] ?? Number.NaN;
       if (!Number.isNaN(value)) sums[at] = Number.isNaN(sum) ? value : sum + value;
     });
+  }
+
+  requestPoints(serviceId: string): RequestPoint[] {
+    const { startMs, stepMs, steps } = this.#window;
+    const rates = this.#sums.get(requestSeries(serviceId));
+    const latencies = this.#sums.get(latencySeries(serviceId));
+    return Array.from({ length: steps }, (_, step) => {
+      const requests = rates?.[step * 2] ?? Number.NaN;
+      return {
+        timeMs: startMs + step * stepMs,
+        requests,
+        errors: rates?.[step * 2 + 1] ?? 0,
+        latencyMs: requests > 0 ? (latencies?.[step * 2] || 0) / requests : 0,
+      };
+    }).filter(({ requests }) => !Number.isNaN(requests));
   }
 
   points(id: string): UsagePoint[] {

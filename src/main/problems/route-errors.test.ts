@@ -1,0 +1,137 @@
+/** From the responses on two entry nodes to the problem, in virtual time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SAMPLES } from '../../shared/model/response-samples.ts';
+import { ListEntryNodesResponse, ListRouteChecksResponse } from '../../shared/wire/gen/edge.ts';
+import { Service, Task } from '../../shared/wire/gen/objects.ts';
+import { SERVICES } from '../../shared/wire/gen/services.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
+import { ResponseSampler } from '../../workers/edge/response-sampler.ts';
+import { open } from '../store/testing/store-kit.ts';
+import { effectOf } from './conditions/effects.ts';
+import { RouteErrors } from './route-errors.ts';
+
+type Request = readonly [client: number, path: string, status: number, isOwn?: boolean];
+/** The requests of one of the steps of 10 seconds. */
+type Traffic = (step: number) => readonly Request[];
+
+async function setUp() {
+  const { store } = open();
+  await store.update((tx) => {
+    const labels = { 'com.skein.route.0': 'shop.test:80' };
+    tx.services.create(
+      Service.create({ id: 'web', spec: { annotations: { name: 'web', labels } } }),
+    );
+    const state = TaskState.RUNNING;
+    const task = { id: 't', serviceId: 'web', nodeId: 'a', desiredState: state, status: { state } };
+    tx.tasks.create(Task.create(task));
+  });
+  const samplers = [new ResponseSampler(), new ResponseSampler()] as const;
+  const site = { checkStatus: 200, isUnreachable: false };
+  let nowMs = 1e9;
+  const response = (path: string): Uint8Array => {
+    if (path === SERVICES.Edge.ListRouteChecks.path) {
+      const checks = [{ route: 'shop.test', status: site.checkStatus, error: '' }];
+      return ListRouteChecksResponse.encode({ node: 'a', checks });
+    }
+    const outages = site.isUnreachable ? [{ serviceId: 'web', port: 80 }] : [];
+    const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, listeners: [{ port: 80 }], outages }));
+    return ListEntryNodesResponse.encode(ListEntryNodesResponse.create({ nodes }));
+  };
+  const source = new RouteErrors({
+    store,
+    nowMs: () => nowMs,
+    call: ({ path, write }) => write(Buffer.from(response(path))),
+    responseSamples: async (_nodeIds, ids) => samplers.flatMap((each) => each.read(ids, nowMs)),
+  });
+  /** Returns one character for each step: `x` if the problem is listed after it. */
+  const run = async (minutes: number, traffic: Traffic): Promise<string> => {
+    let listed = '';
+    for (let step = 0; step < minutes * 6; step++) {
+      for (const [client, path, status, isOwn = false] of traffic(step)) {
+        const sampler = samplers[client % 2 === 0 ? 0 : 1];
+        sampler.add(
+          { serviceId: 'web', status, isOwn },
+          `10.0.${client >> 8}.${client & 255}`,
+          path,
+          nowMs,
+        );
+      }
+      nowMs += 10_000;
+      listed += (await source.read()).found.length > 0 ? 'x' : '-';
+    }
+    return listed;
+  };
+  return { site, source, run, samples: () => samplers[0].read(['web'], nowMs)[0]?.samples ?? [] };
+}
+
+const times = (count: number, request: (at: number) => Request): Request[] =>
+  Array.from({ length: count }, (_, at) => request(at));
+const crowd =
+  (status: number): Traffic =>
+  (step) =>
+    times(100, (at) => [(step * 100 + at) % 5000, `/page/${at % 7}`, status]);
+const monitor: Traffic = () => [[9001, '/up', 200]];
+const rare =
+  (status: number): Traffic =>
+  (step) =>
+    step % 3 === 0 ? [[step, '/', status], ...monitor(step)] : monitor(step);
+
+test('[PRB50] [EDG66] no single visitor, path or short outage is a problem', async () => {
+  const cases: Record<string, Traffic> = {
+    'a crawler on one broken URL': (step) => times(50, (at) => [1, `/broken?${step}-${at}`, 500]),
+    'one client on many URLs': (step) => times(200, (at) => [1, `/${step}/${at}`, 500]),
+    'many clients on one broken path': (step) => times(50, (at) => [step + at, '/broken', 500]),
+    'both of these': (step) => [
+      ...times(50, (at): Request => [1, `/${step}/${at}`, 500]),
+      [step + 2, '/broken', 500],
+    ],
+    'a maintenance page': (step) => times(50, (at) => [step + at, `/${at}`, 503, true]),
+    'errors for 40 seconds': (step) => crowd(step >= 8 && step < 12 ? 500 : 200)(step),
+  };
+  for (const [name, traffic] of Object.entries(cases)) {
+    const { run, samples } = await setUp();
+    assert.match(await run(6, traffic), /^-+$/, name);
+    assert.ok(samples().length <= SAMPLES.periods * SAMPLES.perPeriod, name);
+  }
+});
+
+test('[PRB50] [PRB51] lasting errors are listed, stay without requests, and end with the errors', async () => {
+  const cases: [string, (status: number) => Traffic, checkStatus: number][] = [
+    ['a busy site whose home page works', crowd, 200],
+    ['a few visitors and a monitor', rare, 500],
+    ['one address and one path', (status) => () => [[1, '/', status]], 500],
+  ];
+  for (const [name, traffic, checkStatus] of cases) {
+    const { site, run } = await setUp();
+    await run(2, traffic(200));
+    site.checkStatus = checkStatus;
+    assert.match(await run(4, traffic(500)), /^-{5,12}x+$/, name);
+    assert.match(await run(10, monitor), /^x+$/, name);
+    assert.match(await run(2, traffic(500)), /^x+$/, name);
+    site.checkStatus = 200;
+    assert.match(await run(6, traffic(200)), /^x{0,9}-+$/, name);
+  }
+});
+
+test('[PRB51] a crawler on a broken URL does not keep the problem', async () => {
+  const { site, run } = await setUp();
+  site.checkStatus = 500;
+  assert.match(await run(3, crowd(500)), /x$/);
+  site.checkStatus = 200;
+  assert.match(await run(8, () => [[1, '/broken', 500]]), /^x{0,9}-+$/);
+});
+
+test('[PRB50] the problem makes routes fail, and an outage is not listed twice', async () => {
+  const { site, source, run } = await setUp();
+  site.checkStatus = 500;
+  await run(2, crowd(500));
+  const [found] = (await source.read()).found;
+  assert.match(
+    found?.reason ?? '',
+    /^100% of a sample .* for 7 paths and \d+ clients; Skein's own request for shop.test got 500$/,
+  );
+  assert.equal(effectOf({ ...(found ?? assert.fail()), isProblem: true }), 'fails-routes');
+  site.isUnreachable = true;
+  assert.match(await run(1, crowd(502)), /^-+$/);
+});
