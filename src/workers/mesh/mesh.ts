@@ -152,6 +152,7 @@ export class Mesh {
       networks,
       lane,
     });
+    if (!isLoopback(data.listen.host)) void this.#filter.adopt();
   }
 
   handle(messages: readonly ToMesh[]): void {

@@ -3,11 +3,11 @@ import { test } from 'node:test';
 import { Nftables } from '../../shared/host/nftables.ts';
 import { SourceFilter } from './source-filter.ts';
 
-function setUp() {
+function setUp(listed = 'table inet skein_sources {') {
   const batches: string[] = [];
   const nftables = new Nftables(async (_args, input) => {
     if (input !== undefined) batches.push(input);
-    return 'table inet skein_sources {';
+    return listed;
   });
   const sources = new Set<string>();
   const filter = new SourceFilter({
@@ -52,4 +52,18 @@ test('[MSH33] the rules wait for the sources, include tunnel peers, and outlast 
   assert.match(await written('10.0.0.1/32'), /drop/);
   await filter.close(false);
   assert.deepEqual(batches, []);
+});
+
+test("[MSH33] a node without tunnels updates an earlier process's rules, and creates none", async () => {
+  const restarted = setUp();
+  await restarted.filter.adopt();
+  restarted.set('10.0.0.1/32', '10.0.0.2/32');
+  await restarted.filter.close(false);
+  assert.match(restarted.batches.join(''), /10.0.0.2\/32/);
+
+  const fresh = setUp('');
+  await fresh.filter.adopt();
+  fresh.set('10.0.0.1/32');
+  await fresh.filter.close(false);
+  assert.deepEqual(fresh.batches, []);
 });

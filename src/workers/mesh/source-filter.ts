@@ -23,6 +23,7 @@ export class SourceFilter {
   /** The sources that are not a single host. */
   #subnets: readonly Subnet[] | undefined;
   #hasTunnels = false;
+  #isClosed = false;
   #table: NftTable | undefined;
   #content: string | undefined;
   #written: Promise<unknown> = Promise.resolve();
@@ -52,6 +53,13 @@ export class SourceFilter {
     await this.#written;
   }
 
+  /** Keeps an earlier process's rules current. A node without tasks sets up no tunnel that would do so. */
+  async adopt(): Promise<void> {
+    // A process that cannot list tables cannot write them either, and `HostRules` reports that.
+    const tables: readonly string[] = await this.#options.nftables.list().catch(() => []);
+    if (tables.includes(TABLE) && !this.#isClosed) await this.guardTunnels();
+  }
+
   /** Until the sources are known, the rules of an earlier process are left alone. */
   update(): void {
     const { nftables, sources, tunnelPeers, onProblem } = this.#options;
@@ -72,6 +80,7 @@ export class SourceFilter {
 
   /** The rules stay as long as the node's containers may be running. */
   async close(hasLeft: boolean): Promise<void> {
+    this.#isClosed = true;
     this.#hasTunnels = false;
     await this.#written;
     if (hasLeft) await this.#table?.remove();
