@@ -111,6 +111,9 @@ async function addSettings(a: StoredHost, undo: Undo): Promise<string> {
     ${readImage('note')}`);
   await a.sh(`echo 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIIxBGwEANW66Iu4yQtvOuscy+YrruHqKlwVZOSEc3BEL' |
     skein token create ci --role deployer --stack shop --ssh-key - --hosts shop.test,:8080 --images-from staging`);
+  // No such user exists, so the manager stores its record and writes no authorized_keys.
+  await a.sh('echo ssh://absent@a.invalid >a/state/ssh-address');
+  await a.until('skein problems | grep ssh-keys');
   return a.sh('skein token create ana --role operator --allow exec --stack shop --expires 90d -q');
 }
 

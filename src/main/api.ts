@@ -10,7 +10,7 @@
  */
 import type { WithAccess } from '../shared/client/access.ts';
 import type { Cluster } from '../shared/client/cluster.ts';
-import { isSshAddress, sshAddress } from './ssh/address.ts';
+import { isSshAddress, sshAddresses } from './ssh/address.ts';
 import { SshDialer } from './ssh/dialer.ts';
 import { Channel } from './rpc/client.ts';
 import { clusterOver } from './rpc/cluster.ts';
@@ -151,7 +151,7 @@ export type Client = Cluster & WithAccess & Disposable;
 export function connect(socketPath: string): Client {
   const channel = new Channel(
     isSshAddress(socketPath)
-      ? new SshDialer({ addresses: [sshAddress(socketPath)] }).target
+      ? new SshDialer({ addresses: sshAddresses(socketPath) }).target
       : { to: 'socket', path: socketPath },
   );
   return { ...clusterOver(channel), [Symbol.dispose]: () => channel.close() };

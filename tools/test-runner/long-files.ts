@@ -37,6 +37,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/regressions.test.ts',
   'test/e2e/remote.test.ts',
   'test/e2e/stacks.test.ts',
+  'test/e2e/team-access.test.ts',
   'test/e2e/tutorial.test.ts',
   'test/e2e/waiting.test.ts',
 ]);

@@ -51,7 +51,10 @@ export async function withCluster<T>(
   use: (cluster: Clients) => Promise<T>,
 ): Promise<T> {
   if (isRemoteSocket(socketPath)) {
-    return withRemote(await remoteOf(socketPath), (cluster) => use(cluster));
+    const { besideCommand } = await import('./remote/follow-managers.ts');
+    return withRemote(await remoteOf(socketPath), (cluster, reached) =>
+      besideCommand(socketPath, cluster, reached(), () => use(cluster)),
+    );
   }
   socketIsThere(socketPath);
   using channel = new Channel({ to: 'socket', path: socketPath });

@@ -13,6 +13,7 @@ import { waitFlags } from './service/flags.ts';
 import { timeoutMsOf } from './wait.ts';
 import { twoManagersWarning } from './present/cluster-status.ts';
 import { type HostChange, recordHosts } from './remote/context-hosts.ts';
+import { accessWarnings, newManagerWarnings } from './hosts/key-access.ts';
 
 const CALL = { timeoutMs: 5000 } as const;
 
@@ -78,6 +79,7 @@ export abstract class RoleCommand extends ClientCommand {
     const isOwn = ({ id }: Node): boolean => id === manager.nodeId;
     const report = (line: string): void => this.terminal.err(`${line}\n`);
     const inOrder = [...nodes].toSorted(([, a], [, b]) => Number(isOwn(a)) - Number(isOwn(b)));
+    if (role === 'worker') this.terminal.err(await accessWarnings(cluster, [...nodes.values()]));
     for (const [reference, node] of inOrder) {
       try {
         const subject = { reference, node, role: this.role, isOwn: isOwn(node) };
@@ -93,6 +95,10 @@ export abstract class RoleCommand extends ClientCommand {
         if (wait?.signal.aborted === true) throw error;
         failures.push(failureOf(error));
       }
+    }
+    if (role === 'manager' && wait !== undefined) {
+      const promoted = changes.map(({ node }) => node.id);
+      notes += await newManagerWarnings(cluster, promoted);
     }
     this.terminal.err(notes);
     if (managers.size !== manager.members.length)

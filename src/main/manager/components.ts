@@ -54,6 +54,7 @@ import { implement, type Implementation } from '../rpc/service.ts';
 import type { Job, JobTerm } from '../store/controller.ts';
 import type { ReplicatedStore } from '../store/store.ts';
 import type { TermStore } from '../store/term-store.ts';
+import { SshKeys } from '../tokens/ssh-keys.ts';
 import { tokensService } from '../tokens/service.ts';
 import { ClusterUsage } from '../telemetry/usage/service.ts';
 import { withLoginOfImage } from '../images/registries/stored.ts';
@@ -114,6 +115,8 @@ export type ComponentContext = {
   readonly isRemoved: (nodeId: string) => boolean;
   readonly history: History;
   readonly imagesDirectory: string;
+  readonly sshAddressFile?: string | undefined;
+  readonly controlSocket: string;
   readonly hasLostAccess: (nodeId: string) => boolean;
 };
 
@@ -291,6 +294,7 @@ export class ManagerComponents {
       { name: 'volumes API', services: [volumes, consequences, mountsService(store, env)] },
       { name: 'task access', services: [taskAccess({ store, links: this.links, hasLostAccess })] },
       { name: 'tokens', services: [tokensService({ store, nowMs: env.nowMs })] },
+      new SshKeys({ ...this.#context, nowMs: env.nowMs }),
       { name: 'registries', services: [registriesService(this.#registries())] },
       { name: 'releases', services: [releasesService({ store, env, hasImage })] },
       {

@@ -63,6 +63,8 @@ export type ManagerOptions = {
   readonly raftLog: LmdbLog;
   readonly historyFiles: HistoryFiles;
   readonly imagesDirectory: string;
+  /** If this file exists, the manager installs the SSH keys of tokens on its host. */
+  readonly sshAddressFile?: string | undefined;
   /** Replaces the key of this manager's log; resolves when the old one is gone. */
   readonly rotateDataKey: () => Promise<void>;
   readonly listen: { readonly host: string; readonly port: number };

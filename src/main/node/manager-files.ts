@@ -41,6 +41,7 @@ import {
 } from './data-key.ts';
 import { readPeers } from './peers-file.ts';
 import { loadTaskKey } from './task-key.ts';
+import { SSH_ADDRESS_FILE } from '../../shared/model/tokens.ts';
 
 /** A manager's raft log is missing, and with it this manager's copy of the cluster state. */
 export class LogLostError extends Error {
@@ -174,6 +175,10 @@ export class ManagerFiles {
 
   get imagesDirectory(): string {
     return blobsDirectory(this.#stateDir);
+  }
+
+  get sshAddressFile(): string {
+    return join(this.#stateDir, SSH_ADDRESS_FILE);
   }
 
   reserve(log: Log): Reserve {

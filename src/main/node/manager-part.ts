@@ -185,6 +185,7 @@ export class ManagerPart {
       raftLog,
       historyFiles,
       imagesDirectory: files.imagesDirectory,
+      sshAddressFile: files.sshAddressFile,
       founds: bootstrapped && {
         root: bootstrapped,
         availability,

@@ -29,6 +29,7 @@ import { VolumeProblems } from './volumes.ts';
 import { tunnelProblems } from './tunnels.ts';
 import { mixedVersions } from './versions.ts';
 import { dnsProblems } from './dns.ts';
+import { missingSshKeys } from './ssh-keys.ts';
 
 const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSource[] => [
   new ServiceProblems(context),
@@ -61,6 +62,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   storedImages(context),
   unreachableManagers(context),
   failingAlerts(context),
+  missingSshKeys(context),
 ];
 
 export const startTracker = (context: ProblemsContext): ProblemTracker =>

@@ -126,6 +126,7 @@ const REPEATABLE: ReadonlySet<string> = new Set([
   SERVICES.Operator.SetUnlockKey.path,
   SERVICES.Registries.ResolveImage.path,
   ...Object.values(SERVICES.Releases).map(({ path }) => path),
+  SERVICES.Tokens.ReportSshHost.path,
   SERVICES.Routes.Report.path,
   SERVICES.Edge.Report.path,
   SERVICES.Routes.SyncNetworks.path,

@@ -34,6 +34,19 @@ export function sshAddress(text: string): SshAddress {
   );
 }
 
+/** One address, or several that are separated by commas. @throws ClientError */
+export const sshAddresses = (text: string): readonly SshAddress[] =>
+  text.split(/\s*,\s*(?=ssh:\/\/)/i).map(sshAddress);
+
+export function addressText({
+  user,
+  host,
+  port,
+}: Pick<SshAddress, 'user' | 'host' | 'port'>): string {
+  const name = host.includes(':') ? `[${host}]` : host;
+  return `ssh://${user ? `${user}@` : ''}${name}${port ? `:${port}` : ''}`;
+}
+
 /** The arguments of `ssh` that select the host. */
 export const destinationOf = ({ user, host, port }: SshAddress): readonly string[] => [
   ...(port === undefined ? [] : ['-p', String(port)]),

@@ -23,20 +23,27 @@ function isWhole(type: string, bytes: Buffer): boolean {
   return at === bytes.length && at > typeEnd && bytes.toString('latin1', 4, typeEnd) === type;
 }
 
-/** @throws ClientError unless the text is one public key in OpenSSH's format, without options */
-export function publicKeyOf(text: string): PublicKey {
+/** Undefined unless the text is one public key in OpenSSH's format, without options. */
+export function keyIn(text: string): PublicKey | undefined {
   const [, type = '', encoded = ''] = KEY.exec(text.trim()) ?? [];
   const bytes = Buffer.from(encoded, 'base64');
-  if (!isWhole(type, bytes)) {
-    throw new ClientError(
-      'refused',
-      text.includes('PRIVATE KEY')
-        ? 'cannot use the SSH key: it is a private key; use the .pub file'
-        : 'cannot use the SSH key: expected one line such as "ssh-ed25519 AAAA...", as in a .pub file of ssh-keygen',
-    );
-  }
+  if (!isWhole(type, bytes)) return undefined;
   const hash = createHash('sha256').update(bytes).digest('base64').replace('=', '');
   return { type, base64: bytes.toString('base64'), fingerprint: `SHA256:${hash}` };
+}
+
+export const keyText = ({ type, base64 }: PublicKey): string => `${type} ${base64}`;
+
+/** @throws ClientError where `keyIn` finds none */
+export function publicKeyOf(text: string): PublicKey {
+  const key = keyIn(text);
+  if (key !== undefined) return key;
+  throw new ClientError(
+    'refused',
+    text.includes('PRIVATE KEY')
+      ? 'cannot use the SSH key: it is a private key; use the .pub file'
+      : 'cannot use the SSH key: expected one line such as "ssh-ed25519 AAAA...", as in a .pub file of ssh-keygen',
+  );
 }
 
 /** With the fingerprint, a line that is left on some host does not work for a later token of the same name. */
@@ -49,19 +56,22 @@ export function authorizedLine(token: string, key: PublicKey, socket?: string): 
     ...(socket === undefined ? [] : ['--socket', socket]),
   ];
   const command = `skein dial-stdio ${words.map(shellQuote).join(' ')}`.replaceAll('"', '\\"');
-  return `restrict,command="${command}" ${key.type} ${key.base64}`;
+  return `restrict,command="${command}" ${keyText(key)}`;
 }
 
 /** Only sshd can evaluate `Match` blocks. `-C` needs `-T`, which needs root unless `-G` (OpenSSH 9.3) is given. */
-const REQUIRE_FILE = `user=$(id -un); set -- $SSH_CONNECTION
+export const SSHD_SETTINGS = `set -- $SSH_CONNECTION
 login="user=$user,host=$1,addr=$1,laddr=$3,lport=$4"
-setting=$({ sshd -T -C "$login" || sshd -G -T -C "$login" || cat /etc/ssh/sshd_config.d/*.conf /etc/ssh/sshd_config; } 2>/dev/null |
-  grep -i '^[[:space:]]*AuthorizedKeysFile' | head -n 1)
+settings() { sshd -T -C "$login" || sshd -G -T -C "$login" || cat /etc/ssh/sshd_config.d/*.conf /etc/ssh/sshd_config; } 2>/dev/null`;
+
+/** Fails unless sshd reads `~/.ssh/authorized_keys` for `$user`. */
+export const REQUIRE_FILE = `${SSHD_SETTINGS}
+setting=$(settings | grep -i '^[[:space:]]*AuthorizedKeysFile' | head -n 1)
 [ -z "$setting" ] || printf '%s\\n' "$setting" | tr -s '="[:space:]' '\\n' | sed "s|%u|$user|g; s|^%h/||; s|^[~.]/||" |
   grep -qxF -e .ssh/authorized_keys -e ~/.ssh/authorized_keys || { echo "sshd reads another file: $setting" >&2; exit 1; }`;
 
 /** The file may be a link, so it is replaced where that leads. A full disk must not cost the user's own key. */
-const INSTALL = `read -r key; read -r line; umask 077
+const INSTALL = `read -r key; read -r line; umask 077; user=$(id -un)
 ${REQUIRE_FILE}
 mkdir -p ~/.ssh; touch ~/.ssh/authorized_keys
 file=$(readlink -f ~/.ssh/authorized_keys)

@@ -34,6 +34,7 @@ export type Reached = {
   readonly address: SshAddress;
   /** Undefined for a locked manager. */
   readonly clusterId: string | undefined;
+  readonly nodeId: string;
   /** An unlocked manager. */
   readonly canServe: boolean;
   /** The SSH user; undefined if the host's version does not report it. */
@@ -90,9 +91,10 @@ async function connectTo(
     const certificate = socket.getPeerX509Certificate();
     const [organization] = certificate === undefined ? [] : subjectField(certificate, 'O');
     const [role] = certificate === undefined ? [] : subjectField(certificate, 'OU');
+    const [nodeId = ''] = certificate === undefined ? [] : subjectField(certificate, 'CN');
     const clusterId = organization === LOCKED ? undefined : organization;
     const canServe = clusterId !== undefined && role === 'swarm-manager';
-    return { socket, address, clusterId, canServe, login };
+    return { socket, address, clusterId, nodeId, canServe, login };
   } catch (error) {
     session.close();
     throw error;

@@ -31,7 +31,7 @@ export function sshFailure(address: SshAddress, { code, stderr }: Exit): string 
   }
   const denied = /Permission denied \(.*\)|Too many authentication failures/.exec(stderr)?.[0];
   if (denied !== undefined) {
-    return `the host refused the login: ${denied}. Check the user name and your key with ${login}`;
+    return `the host refused the login: ${denied}. Check the user name and your key with ${login}. A token's key is also refused on a retired or demoted host, and once the token is removed or has expired`;
   }
   if (stderr.includes('timed out during banner exchange'))
     return 'the SSH server timed out; if a proxy or a jump host needs more time, set ConnectTimeout in ~/.ssh/config';
@@ -49,7 +49,7 @@ export function dialStdioFailure(address: SshAddress, exit: Exit): string {
   if (isUnknown || exit.stderr.includes('skein: Command not found.')) {
     return (
       'Skein is not installed on the host, or is not on the PATH of SSH commands. ' +
-      '"skein cluster init" and "skein node add" install it'
+      'If the host was retired, use the address of another manager'
     );
   }
   if (exit.stderr.includes('"dial-stdio" is not a command')) {

@@ -6,6 +6,7 @@ import { existsSync, lstatSync, mkdirSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { destinationOf, type SshAddress } from './address.ts';
 import { type Exit, SSH_FAILED, SSH_MISSING } from './failures.ts';
+import { learnedOptions } from './learned.ts';
 import { showMessages } from './messages.ts';
 
 export const SSH_LIMITS = {
@@ -71,12 +72,12 @@ function keysVersion(): string {
   return JSON.stringify([process.env['SSH_AUTH_SOCK'], files]);
 }
 
-function sharing(address: SshAddress): readonly string[] {
+function sharing(address: SshAddress, learned: readonly string[]): readonly string[] {
   const directory = sharingDirectory();
   if (directory === undefined) return [];
   // %C alone is the same for two aliases that reach one private address through different jump hosts.
   const alias = createHash('sha256')
-    .update(address.host + keysVersion())
+    .update(address.host + keysVersion() + learned.join())
     .digest('hex')
     .slice(0, 8);
   return ['ControlMaster=auto', 'ControlPersist=60', `ControlPath=${directory}/${alias}%C`];
@@ -84,8 +85,10 @@ function sharing(address: SshAddress): readonly string[] {
 
 export function sshArguments(address: SshAddress, options: SessionOptions): readonly string[] {
   const { command, forward, isBatch = false, connectSeconds = SSH_LIMITS.connectSeconds } = options;
+  const learned = learnedOptions(address, sharingDirectory);
   const settings = [
-    ...sharing(address),
+    ...sharing(address, learned),
+    ...learned,
     `ConnectTimeout=${isBatch ? SSH_LIMITS.batchConnectSeconds : connectSeconds}`,
     'ServerAliveInterval=5',
     // Settings for interactive logins to the same host.

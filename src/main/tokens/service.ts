@@ -6,11 +6,14 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { invalidArgument } from '../../shared/rpc/refusals.ts';
 import type { CreateTokenRequest, CreateTokenResponse } from '../../shared/wire/gen/tokens.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
+import { keyIn, keyText } from '../ssh/authorized-key.ts';
 import type { Store } from '../store/transaction.ts';
+import { listSshManagers, storeSshHost } from './ssh-managers.ts';
 import { allTokens, newBearer, secretFor, tokenNamed } from './stored.ts';
 
 const TOKENS_MAX = 1000;
 const LIST_MAX = 100;
+const KEY_CHARS_MAX = 4096;
 const LIFETIME_DAYS_MAX = 3650;
 const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
 const NAME_RULE = 'up to 64 letters, digits, "-", "_" and ".", starting with a letter or digit';
@@ -51,6 +54,9 @@ function problemOf(request: CreateTokenRequest): string | undefined {
   }
   if (stack !== '' && !NAME.test(stack)) return `invalid stack name; use ${NAME_RULE}`;
   if (!/^(?:SHA256:[\w+/]{43})?$/.test(request.sshKey)) return 'invalid fingerprint of an SSH key';
+  const { publicKey, sshKey } = request;
+  if (publicKey.length > KEY_CHARS_MAX || (publicKey && keyIn(publicKey)?.fingerprint !== sshKey))
+    return 'the public key is invalid, or does not have the given fingerprint';
   const ms = durationMs(lifetime, 1);
   if (ms > 0 && ms <= LIFETIME_DAYS_MAX * 86_400_000) return undefined;
   return `its lifetime must be more than 0 and at most ${LIFETIME_DAYS_MAX} days`;
@@ -65,7 +71,7 @@ async function create(
   const { name, role, allow, stack, lifetime, sshKey, hosts, imagesFrom } = request;
   const bearer = newBearer();
   const now = nowMs();
-  const { secret, token } = secretFor(bearer, {
+  const settings = {
     name,
     role,
     allow: TOKEN_PERMISSIONS.filter((each) => allow.includes(each)),
@@ -75,7 +81,9 @@ async function create(
     imagesFrom,
     createdAt: timestampOf(now),
     expiresAt: lifetime && timestampOf(now + durationMs(lifetime)),
-  });
+  };
+  const key = keyIn(request.publicKey);
+  const { secret, token } = secretFor(bearer, settings, 'token', key && keyText(key));
   await store.update((tx) => {
     if (tokenNamed(tx, name) !== undefined) {
       throw new RpcError(
@@ -111,6 +119,13 @@ export function tokensService(context: Context): Implementation {
     ListTokens: () => ({
       tokens: store.view(allTokens).toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     }),
+    ListSshManagers: (request) =>
+      store.view((view) => listSshManagers(view, request, context.nowMs())),
+    ReportSshHost: (request) =>
+      store.update((tx) => {
+        storeSshHost(tx, request);
+        return {};
+      }),
     RemoveToken: ({ name }) =>
       store.update((tx) => {
         const token = tokenNamed(tx, name);

@@ -10,6 +10,7 @@ import type { Codec } from '../../shared/wire/runtime.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { grants } from '../../shared/model/tokens.ts';
+import { seenBy } from './ssh-managers.ts';
 
 type Owned = Parameters<typeof stackOf>[0];
 
@@ -111,6 +112,7 @@ const {
 
 /** These also apply to a token without a stack. */
 export const ALL_TOKEN_RULES: ReadonlyMap<string, StackRule> = new Map([
+  rule(SERVICES.Tokens.ListSshManagers, { response: (list, { token }) => seenBy(token, list) }),
   rule(SERVICES.Consequences.ListConsequences, {
     request: (change, scope) => {
       // A comparison with the stored spec would confirm a guess of its hidden variables.

@@ -1,11 +1,14 @@
 /** How tokens are stored. The ID of a token's secret is derived from its hash, so a lookup needs no index. */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { idFrom } from '../../shared/kit/base36.ts';
+import { millisOf } from '../../shared/model/time.ts';
 import { TOKEN_SECRET_PREFIX } from '../../shared/model/tokens.ts';
 import type { Secret } from '../../shared/wire/gen/objects.ts';
 import { ApiToken, StoredApiToken } from '../../shared/wire/gen/tokens.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
+import type { TokenKey } from '../ssh/token-lines.ts';
 import { SecretKind } from '../store/secret-kind.ts';
+import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 
 const SESSIONS = 'com.skein.session/';
@@ -33,12 +36,13 @@ export function secretFor(
   bearer: string,
   settings: Init<ApiToken>,
   kind: Kind = 'token',
+  publicKey = '',
 ): { readonly secret: Secret; readonly token: ApiToken } {
   const sha256 = hashOf(bearer);
   const token = ApiToken.create({ ...settings, id: idFrom(sha256) });
   // Only the names of API tokens are unique.
   const key = kind === 'token' ? token.name : token.id;
-  return { secret: KINDS[kind].secretOf(token.id, { token, sha256 }, key), token };
+  return { secret: KINDS[kind].secretOf(token.id, { token, sha256, publicKey }, key), token };
 }
 
 /** Includes expired tokens. */
@@ -59,3 +63,21 @@ export const tokenNamed = (view: View, name: string): ApiToken | undefined =>
 
 export const allTokens = (view: View, kind: Kind = 'token'): ApiToken[] =>
   KINDS[kind].all(view).map(({ token }) => token);
+
+/** The SSH keys of the tokens that have not expired, ordered by name. */
+export const validKeys = (view: View, nowMs: number): TokenKey[] =>
+  KINDS.token
+    .all(view)
+    .filter(
+      ({ token: { sshKey, expiresAt } }) =>
+        sshKey !== '' && !(expiresAt && millisOf(expiresAt) <= nowMs),
+    )
+    .map(({ token, publicKey }) => ({ token: token.name, fingerprint: token.sshKey, publicKey }))
+    .toSorted((a, b) => (a.token < b.token ? -1 : 1));
+
+/** Completes a token that has only this key's fingerprint. */
+export function storePublicKey(tx: Transaction, fingerprint: string, publicKey: string): void {
+  const stored = KINDS.token.all(tx).find(({ token }) => token.sshKey === fingerprint);
+  if (stored?.publicKey !== '') return;
+  KINDS.token.write(tx, stored.token.id, { ...stored, publicKey }, stored.token.name);
+}

@@ -15,6 +15,8 @@ export type TokenOptions = {
   readonly stack?: string | undefined;
   /** The fingerprint of the SSH key that is bound to the token. */
   readonly sshKey?: string | undefined;
+  /** That key, as in a .pub file. The managers install it. */
+  readonly publicKey?: string | undefined;
   /** The host names and ports (`:8080`) that a deployer may add to its stack. */
   readonly hosts?: readonly string[] | undefined;
   /** The stacks whose images a deployer may run too. */

@@ -26,13 +26,15 @@ type WriteOptions = {
   readonly uniqueSuffix?: string;
   /** If false, an existing file is an error with the code EEXIST. */
   readonly overwrite?: boolean;
+  /** Called at the last moment. If it throws, the file stays as it is. */
+  readonly beforeRename?: () => void;
 };
 
 /** Creates or replaces a file. A crash leaves the old content or the new, and an error leaves no temporary file. */
 export async function writeFileAtomic(
   path: string,
   content: string | Uint8Array | ((file: FileHandle) => Promise<unknown>),
-  { mode = 0o600, uniqueSuffix, overwrite = true }: WriteOptions = {},
+  { mode = 0o600, uniqueSuffix, overwrite = true, beforeRename }: WriteOptions = {},
 ): Promise<void> {
   const temporary = `${path}${uniqueSuffix ?? '.new'}`;
   await using file = await open(temporary, uniqueSuffix === undefined ? 'w' : 'wx', mode);
@@ -40,6 +42,7 @@ export async function writeFileAtomic(
     await (typeof content === 'function' ? content(file) : file.writeFile(content));
     await file.sync();
     await file.close();
+    beforeRename?.();
     await (overwrite ? rename(temporary, path) : link(temporary, path).then(() => rm(temporary)));
   } catch (error) {
     await rm(temporary, { force: true });

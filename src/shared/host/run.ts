@@ -16,6 +16,8 @@ type SyncOptions = {
 
 type RunOptions = SyncOptions & {
   readonly cwd?: string;
+  /** Runs the program as this user, without supplementary groups. It needs root. */
+  readonly user?: { readonly uid: number; readonly gid: number };
   readonly signal?: AbortSignal;
   /** For standard output and standard error together. Default: 256 MiB. */
   readonly outputBytesMax?: number;
@@ -81,7 +83,8 @@ export async function run(
   const [file, words] =
     options.isUnprotected === true ? withOomScore([program, ...args], options) : [program, args];
   // In a process group of its own, so that the children of a wrapper script can be killed too.
-  const child = spawn(file, words, { env, cwd, detached: true });
+  const { uid, gid } = options.user ?? {};
+  const child = spawn(file, words, { env, cwd, uid, gid, detached: true });
   child.on('error', (error) => reject(startError(program, error)));
   // It has not started, and may have no streams.
   const { pid } = child;

@@ -74,6 +74,7 @@ export const PROBLEM_CODES = [
   'dns-records',
   'dns-provider',
   'alert-failing',
+  'ssh-keys',
 ] as const;
 
 export type ProblemCode = (typeof PROBLEM_CODES)[number];

@@ -29,3 +29,6 @@ export function grants({ role, allow }: Pick<ApiToken, 'role' | 'allow'>, access
 
 /** Tokens are stored as internal secrets with this prefix in their name. */
 export const TOKEN_SECRET_PREFIX = 'com.skein.token/';
+
+/** In the state directory of a node that was set up over SSH. It contains `ssh://USER@HOST[:PORT]`. */
+export const SSH_ADDRESS_FILE = 'ssh-address';

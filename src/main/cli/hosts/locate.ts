@@ -5,10 +5,10 @@ import { nodeName } from '../../../shared/client/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { isSshAddress, type SshAddress, sshAddress } from '../../ssh/address.ts';
+import { addressText, type SshAddress, sshAddress } from '../../ssh/address.ts';
 import { runScript } from '../../ssh/script.ts';
 import { findContext, readContexts } from '../remote/contexts.ts';
-import { contextOfSocket } from '../remote/selection.ts';
+import { contextOfSocket, isRemoteSocket, remoteOf } from '../remote/selection.ts';
 import { identityIn, PRINT_CERTIFICATE, STATE_DIR, valuesOf } from '../setup/facts.ts';
 import { ROLES, unitName } from '../setup/units.ts';
 
@@ -66,7 +66,7 @@ export class Locator {
   static async of(socket: string, given: readonly string[] = []): Promise<Locator> {
     const name = contextOfSocket(socket);
     const context = name === undefined ? undefined : findContext(await readContexts(), name);
-    const managers = (context?.addresses ?? [socket].filter(isSshAddress)).map(sshAddress);
+    const managers = isRemoteSocket(socket) ? (await remoteOf(socket)).addresses : [];
     return new Locator({ managers, given: given.map(sshAddress), byNode: context?.hosts ?? {} });
   }
 
@@ -74,8 +74,7 @@ export class Locator {
   #guess({ status: { addr } }: Node): readonly SshAddress[] {
     if (isIP(addr) === 0 || addr.includes('%')) return [];
     const { user, port } = this.#known.managers[0] ?? {};
-    const host = isIP(addr) === 6 ? `[${addr}]` : addr;
-    return [sshAddress(`ssh://${user ? `${user}@` : ''}${host}${port ? `:${port}` : ''}`)];
+    return [sshAddress(addressText({ user, host: addr, port }))];
   }
 
   /** Whether set-up may have logged in to the node's host. */

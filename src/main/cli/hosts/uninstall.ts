@@ -1,5 +1,6 @@
 /** What `node retire` does on the host. Each script can be repeated. */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 import { runScript } from '../../ssh/script.ts';
 import { STATE_DIR, valuesOf } from '../setup/facts.ts';
@@ -84,7 +85,7 @@ if dpkg-query -s skein >/dev/null 2>&1; then dpkg --purge skein >&2; fi
 for unit in ${UNITS}; do
   rm -rf /etc/systemd/system/$unit.service /etc/systemd/system/$unit.service.d /etc/default/$unit
 done
-rm -rf ${BINARY_PATH} /usr/bin/skein ${NEEDRESTART_PATH} ${WORK_DIR} ${RUN_DIR}
+rm -rf ${BINARY_PATH} /usr/bin/skein ${NEEDRESTART_PATH} ${WORK_DIR} ${RUN_DIR} ${STATE_DIR}/${SSH_ADDRESS_FILE}
 # It may still have data, or be a mount point.
 rmdir ${STATE_DIR} 2>/dev/null || true
 [ ! -d /run/systemd/system ] || systemctl daemon-reload`;

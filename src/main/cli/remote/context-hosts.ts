@@ -45,9 +45,13 @@ export async function recordHosts(socket: string, changes: readonly HostChange[]
   const name = contextOfSocket(socket);
   if (name === undefined) return '';
   const before = findContext(await readContexts(), name);
-  const after = changes.reduce(withHost, before);
-  if (!isDeepStrictEqual(before, after))
-    await updateContexts(({ current, all }) => ({ current, all: new Map(all).set(name, after) }));
+  let after = before;
+  await updateContexts((contexts) => {
+    const latest = findContext(contexts, name);
+    after = changes.reduce(withHost, latest);
+    if (isDeepStrictEqual(latest, after)) return contexts;
+    return { ...contexts, all: new Map(contexts.all).set(name, after) };
+  });
   const add = (addresses: readonly string[]): string =>
     `"skein context add --force ${[name, ...addresses].join(' ')} ssh://USER@HOST"`;
   const noteOf = ({ node, role, address = addressOf(before, node) }: HostChange): string => {

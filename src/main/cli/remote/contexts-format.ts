@@ -2,6 +2,7 @@
 import * as v from 'valibot';
 import { parse, stringify } from 'yaml';
 import { whyOf } from '../../../shared/kit/why.ts';
+import type { Learned } from '../../ssh/learned.ts';
 import { CommandError } from '../command-error.ts';
 
 export type Context = {
@@ -11,6 +12,8 @@ export type Context = {
   readonly cluster?: string | undefined;
   /** `ssh://` addresses by node ID, also of workers. */
   readonly hosts?: Readonly<Record<string, string>> | undefined;
+  /** For each address that came from the cluster, and not from the user. */
+  readonly learned?: Readonly<Record<string, Learned>> | undefined;
 };
 
 export type Contexts = {
@@ -18,12 +21,17 @@ export type Contexts = {
   readonly all: ReadonlyMap<string, Context>;
 };
 
+const LEARNED = v.object({
+  hostKeys: v.array(v.string()),
+  settings: v.exactOptional(v.array(v.string())),
+});
 /** Loose, so that a context keeps the keys of a later version. */
 const ENTRY = v.looseObject({
   name: v.string(),
   addresses: v.pipe(v.array(v.string()), v.minLength(1, 'expected at least one address')),
   cluster: v.optional(v.string()),
   hosts: v.optional(v.record(v.string(), v.string())),
+  learned: v.optional(v.record(v.string(), LEARNED)),
 });
 const FILE = v.object({
   current: v.optional(v.string()),
@@ -50,4 +58,7 @@ export function parseContexts(text: string, path: string, defaultContext: string
 }
 
 export const formatContexts = ({ current, all }: Contexts): string =>
-  stringify({ current, contexts: [...all].map(([name, context]) => ({ name, ...context })) });
+  stringify(
+    { current, contexts: [...all].map(([name, context]) => ({ name, ...context })) },
+    { aliasDuplicateObjects: false, lineWidth: 0 },
+  );

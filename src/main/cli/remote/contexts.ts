@@ -1,5 +1,6 @@
 /** The user's contexts: names for remote clusters, in `~/.config/skein/contexts.yaml`. */
-import { mkdirSync, readFileSync, realpathSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { writeFileAtomic } from '../../../shared/host/files.ts';
@@ -47,20 +48,49 @@ function canResolve(path: string): boolean {
   }
 }
 
-/** Reads the file, and replaces it in one step with what `change` returns. */
-export async function updateContexts(
+const WRITE_ATTEMPTS = 5;
+
+class Overtaken extends Error {}
+
+let queue: Promise<unknown> = Promise.resolve();
+
+/**
+ * Reads the file, and replaces it in one step with what `change` returns, unless that is its argument.
+ * Any command may refresh a context, so `change` runs again if another process has written meanwhile.
+ */
+export function updateContexts(
   change: (contexts: Contexts) => Contexts,
   path = contextsFile(),
 ): Promise<void> {
+  const updated = queue.then(() => update(change, path));
+  queue = Promise.allSettled([updated]);
+  return updated;
+}
+
+async function update(change: (contexts: Contexts) => Contexts, path: string): Promise<void> {
   const { formatContexts } = await import('./contexts-format.ts');
-  const text = formatContexts(change(await readContexts(path)));
-  try {
-    mkdirSync(dirname(path), { recursive: true });
-    // The file may be a link into a repository of dotfiles.
-    const file = canResolve(path) ? realpathSync(path) : path;
-    await writeFileAtomic(file, text, { uniqueSuffix: `.${process.pid}.${Date.now()}` });
-  } catch (error) {
-    throw new CommandError(`cannot write ${path}: ${whyOf(error)}`);
+  const version = (): string => {
+    const stat = canResolve(path) ? statSync(path, { throwIfNoEntry: false }) : undefined;
+    return `${stat?.ino} ${stat?.ctimeMs}`;
+  };
+  for (let attempt = 1; ; attempt += 1) {
+    const read = version();
+    const before = await readContexts(path);
+    const after = change(before);
+    if (after === before) return;
+    try {
+      mkdirSync(dirname(path), { recursive: true });
+      // The file may be a link into a repository of dotfiles.
+      const file = canResolve(path) ? realpathSync(path) : path;
+      const beforeRename = (): void => {
+        if (version() !== read) throw new Overtaken('other commands keep changing it');
+      };
+      const uniqueSuffix = `.${randomUUID()}`;
+      return await writeFileAtomic(file, formatContexts(after), { uniqueSuffix, beforeRename });
+    } catch (error) {
+      if (error instanceof Overtaken && attempt < WRITE_ATTEMPTS) continue;
+      throw new CommandError(`cannot write ${path}: ${whyOf(error)}`);
+    }
   }
 }
 

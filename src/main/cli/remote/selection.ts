@@ -1,6 +1,6 @@
 /** Which cluster a command addresses. */
 import { Flags } from '@oclif/core';
-import { isSshAddress, loginCommand, sshAddress } from '../../ssh/address.ts';
+import { isSshAddress, loginCommand, sshAddress, sshAddresses } from '../../ssh/address.ts';
 import type { Remote } from '../../ssh/dialer.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { Places } from '../places.ts';
@@ -50,19 +50,25 @@ const CONTEXT_SCHEME = 'context://';
 export const isRemoteSocket = (socket: string): boolean =>
   isSshAddress(socket) || socket.startsWith(CONTEXT_SCHEME);
 
+export const socketOfContext = (name: string): string => `${CONTEXT_SCHEME}${name}`;
+
 export const contextOfSocket = (socket: string): string | undefined =>
   socket.startsWith(CONTEXT_SCHEME) ? socket.slice(CONTEXT_SCHEME.length) : undefined;
 
-/** The addresses behind a remote `Selection.socket`. */
+/** The addresses behind a remote `Selection.socket`. It also makes their learned host keys available to ssh. */
 export async function remoteOf(socket: string): Promise<Remote> {
   const name = contextOfSocket(socket);
-  if (name === undefined) return { addresses: [sshAddress(socket)] };
-  const { addresses, cluster } = findContext(await readContexts(), name);
+  if (name === undefined) return { addresses: sshAddresses(socket) };
+  const { addresses, cluster, learned } = findContext(await readContexts(), name);
+  if (learned !== undefined) {
+    const { useLearned } = await import('../../ssh/learned.ts');
+    for (const [address, what] of Object.entries(learned)) useLearned(address, what);
+  }
   return { addresses: addresses.map(sshAddress), clusterId: cluster };
 }
 
 const ofSocket = (socket: string, source: string): Selection => {
-  const addresses = isSshAddress(socket) ? [sshAddress(socket).text] : [];
+  const addresses = isSshAddress(socket) ? sshAddresses(socket).map(({ text }) => text) : [];
   return { socket, context: undefined, addresses, source };
 };
 
@@ -77,7 +83,7 @@ export async function select(
       return { socket: new Places(environment).socketThere, context, addresses: [], source };
     }
     const { addresses } = findContext(await contexts(), context, source);
-    return { socket: `${CONTEXT_SCHEME}${context}`, context, addresses, source };
+    return { socket: socketOfContext(context), context, addresses, source };
   };
   const { SKEIN_SOCKET = '', SKEIN_CONTEXT = '' } = environment;
   if (given.socket !== undefined) return ofSocket(given.socket, '--socket');

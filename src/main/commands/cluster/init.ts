@@ -7,6 +7,7 @@ import { argument } from '../../cli/arguments.ts';
 import { OutputCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withRemote } from '../../cli/connection.ts';
+import { recordAddress } from '../../cli/hosts/key-access.ts';
 import { withHost } from '../../cli/remote/context-hosts.ts';
 import type { Context } from '../../cli/remote/contexts-format.ts';
 import {
@@ -107,6 +108,7 @@ export class ClusterInitCommand extends OutputCommand {
       }),
     );
 
+    this.terminal.err(await recordAddress(address, 'replace'));
     const updated = withHost(
       { addresses: [], ...context, cluster: clusterId },
       { node, role: 'manager', address: address.text },

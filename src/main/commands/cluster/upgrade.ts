@@ -19,6 +19,7 @@ import { newPassphraseOf, passphraseFlag } from '../../cli/passphrase.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 import { Builds } from '../../cli/setup/builds.ts';
+import { recordAddress } from '../../cli/hosts/key-access.ts';
 
 export class ClusterUpgradeCommand extends ClientCommand {
   static override summary = 'Upgrade Skein on every host over SSH';
@@ -98,6 +99,8 @@ export class ClusterUpgradeCommand extends ClientCommand {
           address: host.address.text,
         })),
       );
+      for (const { host } of plan.steps)
+        this.terminal.err(await recordAddress(host.address, 'keep'));
       const options = { timeoutMs, allowsDowngrade: flags['allow-downgrade'], report };
       const upgraded = await new Upgrade(cluster, plan, options).run();
       const versions = [...new Set(upgraded.values())].join(', ');

@@ -5,13 +5,18 @@ import { OutputCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withRemote } from '../../cli/connection.ts';
 import { checkContextName, readContexts, updateContexts } from '../../cli/remote/contexts.ts';
+import { followManagers } from '../../cli/remote/follow-managers.ts';
+import { remoteOf, socketOfContext } from '../../cli/remote/selection.ts';
 import { type SshAddress, sshAddress } from '../../ssh/address.ts';
+
+const LIST_TIMEOUT_MS = 5000;
 
 export class ContextAddCommand extends OutputCommand {
   static override summary = 'Add a context for a remote cluster';
   static override description =
     'Give the ssh:// address of one or more managers; commands try them in order. Connects to ' +
-    "each and stores the cluster's ID, so that the context never leads to another cluster.";
+    "each and stores the cluster's ID, so that the context never leads to another cluster. " +
+    'The context then learns of the other managers.';
 
   static override usage = 'context add [FLAGS] NAME ADDRESS...';
   static override examples = [
@@ -48,6 +53,12 @@ export class ContextAddCommand extends OutputCommand {
         cluster,
       }),
     }));
+    if (cluster !== undefined) {
+      const socket = socketOfContext(name);
+      await withRemote(await remoteOf(socket), (clients, reached) =>
+        followManagers(socket, clients, reached(), AbortSignal.timeout(LIST_TIMEOUT_MS)),
+      );
+    }
     this.print(name);
   }
 }

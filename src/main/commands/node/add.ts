@@ -1,16 +1,19 @@
 /** `skein node add`. */
 import { Flags } from '@oclif/core';
+import type { Cluster } from '../../../shared/client/cluster.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster, withRemote } from '../../cli/connection.ts';
+import { newManagerWarnings, recordAddress } from '../../cli/hosts/key-access.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { readContexts } from '../../cli/remote/contexts.ts';
 import { contextOfSocket, isRemoteSocket, remoteOf } from '../../cli/remote/selection.ts';
-import { addNode } from '../../cli/setup/add-node.ts';
+import { type Added, addNode } from '../../cli/setup/add-node.ts';
 import { HostSetup, setupFlags } from '../../cli/setup/host-setup.ts';
 import { twoManagersWarning } from '../../cli/present/cluster-status.ts';
+import type { SshAddress } from '../../ssh/address.ts';
 
 export class NodeAddCommand extends ClientCommand {
   static override summary = 'Install Skein on a host over SSH and join it to the cluster';
@@ -43,13 +46,21 @@ export class NodeAddCommand extends ClientCommand {
     const hosts =
       (name === undefined ? undefined : (await readContexts()).all.get(name)?.hosts) ?? {};
     const wanted = { setup, hosts, role: flags.manager ? 'manager' : 'worker' } as const;
+    const add = async (cluster: Cluster, manager?: SshAddress): Promise<Added> => {
+      const { control, operations } = cluster;
+      const added = await addNode({ ...wanted, control, operations, manager });
+      this.terminal.err(await recordAddress(setup.address, 'replace'));
+      if (added.node.role !== NodeRole.MANAGER) return added;
+      // A manager that an older version has set up holds the only copy of that version's keys.
+      if (manager !== undefined) this.terminal.err(await recordAddress(manager, 'keep'));
+      this.terminal.err(await newManagerWarnings(cluster, [added.node.id]));
+      return added;
+    };
     const { node, clusterId, isNew, managers, closedPorts, addresses } = isRemoteSocket(socket)
-      ? await withRemote(await remoteOf(socket), ({ control, operations }, reached) =>
-          addNode({ ...wanted, control, operations, manager: reached().address }),
+      ? await withRemote(await remoteOf(socket), (cluster, reached) =>
+          add(cluster, reached().address),
         )
-      : await withCluster(socket, ({ control, operations }) =>
-          addNode({ ...wanted, control, operations, manager: undefined }),
-        );
+      : await withCluster(socket, (cluster) => add(cluster));
 
     const role = node.role === NodeRole.MANAGER ? 'manager' : 'worker';
     await recordHosts(socket, [{ node, role, address: args.address }]);

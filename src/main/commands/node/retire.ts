@@ -9,6 +9,7 @@ import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster, withRemote } from '../../cli/connection.ts';
+import { accessWarnings } from '../../cli/hosts/key-access.ts';
 import { hostFlag, Locator } from '../../cli/hosts/locate.ts';
 import { isUp } from '../../cli/hosts/readiness.ts';
 import {
@@ -76,6 +77,7 @@ export class NodeRetireCommand extends ClientCommand {
       const isOwn = (await cluster.operations.Status({})).manager.nodeId === node.id;
       const other = isOwn ? await otherManager(node, managers, locator) : undefined;
       if (node.managerStatus !== undefined) terminal.err(twoManagersWarning(managers.length));
+      terminal.err(await accessWarnings(cluster, [node], true));
       const retirement = { node, host, locator, force, deletesData, timeoutMs, terminal };
       const consequence = await consequenceOf(retirement);
       if (flags.yes) terminal.err(`${consequence}\n`);

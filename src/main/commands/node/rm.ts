@@ -5,6 +5,7 @@ import { findNode } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
+import { accessWarnings } from '../../cli/hosts/key-access.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { withdrawBeforeRemoval } from '../../cli/dns/wait.ts';
 import { forgottenNotes } from '../../cli/volume/notes.ts';
@@ -33,7 +34,9 @@ export class NodeRmCommand extends RemovalCommand {
     const name = description?.hostname || id;
     const isRemovable =
       node.managerStatus === undefined && (force || node.status.state === NodeStatusState.DOWN);
-    const warnings = isRemovable ? await withdrawBeforeRemoval(cluster, id) : '';
+    const warnings = isRemovable
+      ? (await withdrawBeforeRemoval(cluster, id)) + (await accessWarnings(cluster, [node]))
+      : '';
     const volumes = isRemovable ? await allVolumes(cluster) : [];
     await control.RemoveNode({ nodeId: id, force }).catch((error: unknown) => {
       if (!hasCode(error, Code.FAILED_PRECONDITION)) throw error;

@@ -9,16 +9,27 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { forFlag } from '../../cli/flag-map.ts';
+import { managersWithout } from '../../cli/hosts/key-access.ts';
 import { tokenJson } from '../../cli/present/tokens.ts';
 import { isRemoteSocket, remoteOf } from '../../cli/remote/selection.ts';
 import { secretFile } from '../../cli/secret-file.ts';
 import {
   authorizedLine,
   installKey,
+  keyText,
   type PublicKey,
   publicKeyOf,
 } from '../../ssh/authorized-key.ts';
+import { isLearned } from '../../ssh/learned.ts';
 import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
+import type { SshManager } from '../../../shared/wire/gen/tokens.ts';
+
+function refusalOf({ hostname, isDown, host }: SshManager): string {
+  if (host === undefined) return '';
+  return isDown
+    ? `${hostname} is down, and installs the key when it is back\n`
+    : `Warning: ${hostname} has not installed the key; "skein problems" has the cause\n`;
+}
 
 export class TokenCreateCommand extends ClientCommand {
   static override summary = "Create a token for the managers' HTTP API, or for an SSH key";
@@ -101,28 +112,37 @@ export class TokenCreateCommand extends ClientCommand {
         hosts,
         imagesFrom,
         sshKey: key?.fingerprint,
+        publicKey: key && keyText(key),
       }),
     );
     const line = key && (await this.#install(flags.socket, token.name, key));
+    const lacking =
+      key && (await withCluster(flags.socket, (cluster) => managersWithout(cluster, token.name)));
+    this.terminal.err(lacking?.map(refusalOf).join('') ?? '');
     if (flags.quiet) this.print(bearer);
     else if (flags.format === 'json') {
       this.print(JSON.stringify({ ...tokenJson(token), token: bearer, authorizedKey: line }));
     } else if (line !== undefined) {
       this.print(`Created token ${token.name} with the role ${token.role}.`);
-      this.print(
-        `On each manager that does not have it yet, add this line to ~/.ssh/authorized_keys:\n\n${line}`,
-      );
+      const isAutomatic = lacking?.every(({ host }) => host !== undefined) === true;
+      if (!isAutomatic) {
+        this.print(
+          `On each manager that does not have it yet, add this line to ~/.ssh/authorized_keys:\n\n${line}`,
+        );
+      } else if (lacking.length === 0) {
+        this.print('Every manager accepts the key, and new managers will install it.');
+      }
     } else {
       this.print(`Created token ${token.name} with the role ${token.role}:\n\n    ${bearer}\n`);
       this.print('Store it now: it cannot be shown again.');
     }
   }
 
-  /** Installs the key at the context's addresses. Returns its line for the other managers. */
+  /** Installs the key at the user's own addresses, whose managers may not do it for that SSH user. Returns its line. */
   async #install(socket: string, name: string, key: PublicKey): Promise<string> {
     if (!isRemoteSocket(socket)) return authorizedLine(name, key, resolve(socket));
     const { addresses } = await remoteOf(socket);
-    for (const address of addresses) {
+    for (const address of addresses.filter((each) => !isLearned(each))) {
       const isInstalled = await installKey(address, name, key).catch((error: unknown) => {
         if (!(error instanceof ClientError)) throw error;
         this.terminal.err(`Warning: ${error.message}\n`);

@@ -3051,6 +3051,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.StoredApiToken': [
     ['token', 'token', 1, 'skein.v1.ApiToken', 'optional'],
     ['sha256', 'sha256', 2, 'bytes', 'optional'],
+    ['public_key', 'publicKey', 75, 'string', 'optional'],
   ],
   'skein.v1.CreateTokenRequest': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -3061,6 +3062,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['ssh_key', 'sshKey', 6, 'string', 'optional'],
     ['hosts', 'hosts', 7, 'string', 'repeated'],
     ['images_from', 'imagesFrom', 8, 'string', 'repeated'],
+    ['public_key', 'publicKey', 75, 'string', 'optional'],
   ],
   'skein.v1.CreateTokenResponse': [
     ['token', 'token', 1, 'skein.v1.ApiToken', 'optional'],
@@ -3081,6 +3083,34 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['ssh_key', 'sshKey', 2, 'string', 'optional'],
   ],
   'skein.v1.OpenTokenSocketResponse': [['path', 'path', 1, 'string', 'optional']],
+  'skein.v1.SshHost': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['address', 'address', 2, 'string', 'optional'],
+    ['host_keys', 'hostKeys', 3, 'string', 'repeated'],
+    ['accepted', 'accepted', 4, 'string', 'repeated'],
+    ['unknown_keys', 'unknownKeys', 5, 'string', 'repeated'],
+    ['unlimited_keys', 'unlimitedKeys', 6, 'string', 'repeated'],
+    ['error', 'error', 7, 'string', 'optional'],
+  ],
+  'skein.v1.ReportSshHostRequest': [
+    ['host', 'host', 1, 'skein.v1.SshHost', 'optional'],
+    ['found_keys', 'foundKeys', 2, 'string', 'repeated'],
+  ],
+  'skein.v1.ReportSshHostResponse': [],
+  'skein.v1.SshManager': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['hostname', 'hostname', 2, 'string', 'optional'],
+    ['addr', 'addr', 3, 'string', 'optional'],
+    ['is_down', 'isDown', 4, 'bool', 'optional'],
+    ['host', 'host', 5, 'skein.v1.SshHost', 'optional'],
+  ],
+  'skein.v1.ListSshManagersRequest': [['node_ids', 'nodeIds', 1, 'string', 'repeated']],
+  'skein.v1.ListSshManagersResponse': [
+    ['managers', 'managers', 1, 'skein.v1.SshManager', 'repeated'],
+    ['worker_ids', 'workerIds', 2, 'string', 'repeated'],
+    ['tokens', 'tokens', 3, 'string', 'repeated'],
+    ['is_token_caller', 'isTokenCaller', 4, 'bool', 'optional'],
+  ],
   'skein.v1.CpuAndMemory': [
     ['cpus', 'cpus', 1, 'double', 'optional'],
     ['memory_bytes', 'memoryBytes', 2, 'int64', 'optional'],

@@ -159,21 +159,27 @@ export const ApiToken: Codec<ApiToken> = {
 export type StoredApiToken = {
   readonly token: ApiToken;
   readonly sha256: Uint8Array;
+  readonly publicKey: string;
 };
 
-const KNOWN_StoredApiToken: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_StoredApiToken: ReadonlySet<number> = new Set([1, 2, 75]);
 export const StoredApiToken: Codec<StoredApiToken> = {
   name: 'skein.v1.StoredApiToken',
   create(init: Init<StoredApiToken> = {}): StoredApiToken {
     return {
       token: ApiToken.create(init.token),
       sha256: init.sha256 ?? EMPTY_BYTES,
+      publicKey: init.publicKey ?? '',
     };
   },
   encode: (message) => encodeWith(StoredApiToken.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredApiToken', StoredApiToken.read, bytes),
   write(w: Writer, m: StoredApiToken): void {
     let mark = 0;
+    if (m.publicKey !== '') {
+      w.string(m.publicKey);
+      w.varint(602);
+    }
     if (m.sha256.length > 0) {
       w.bytes(m.sha256);
       w.varint(18);
@@ -187,6 +193,7 @@ export const StoredApiToken: Codec<StoredApiToken> = {
     let inner = 0;
     let _token: ApiToken | undefined;
     let _sha256: Uint8Array = EMPTY_BYTES;
+    let _publicKey: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -197,6 +204,9 @@ export const StoredApiToken: Codec<StoredApiToken> = {
         case 18:
           _sha256 = r.bytes();
           break;
+        case 602:
+          _publicKey = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_StoredApiToken);
       }
@@ -204,6 +214,7 @@ export const StoredApiToken: Codec<StoredApiToken> = {
     return {
       token: _token ?? ApiToken.create(),
       sha256: _sha256,
+      publicKey: _publicKey,
     };
   },
 };
@@ -217,9 +228,10 @@ export type CreateTokenRequest = {
   readonly sshKey: string;
   readonly hosts: readonly string[];
   readonly imagesFrom: readonly string[];
+  readonly publicKey: string;
 };
 
-const KNOWN_CreateTokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_CreateTokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 75]);
 export const CreateTokenRequest: Codec<CreateTokenRequest> = {
   name: 'skein.v1.CreateTokenRequest',
   create(init: Init<CreateTokenRequest> = {}): CreateTokenRequest {
@@ -232,12 +244,17 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
       sshKey: init.sshKey ?? '',
       hosts: [...(init.hosts ?? [])],
       imagesFrom: [...(init.imagesFrom ?? [])],
+      publicKey: init.publicKey ?? '',
     };
   },
   encode: (message) => encodeWith(CreateTokenRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.CreateTokenRequest', CreateTokenRequest.read, bytes),
   write(w: Writer, m: CreateTokenRequest): void {
     let mark = 0;
+    if (m.publicKey !== '') {
+      w.string(m.publicKey);
+      w.varint(602);
+    }
     for (let i = m.imagesFrom.length - 1; i >= 0; i -= 1) {
       w.string(m.imagesFrom[i]!);
       w.varint(66);
@@ -283,6 +300,7 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
     let _sshKey: string = '';
     const _hosts: string[] = [];
     const _imagesFrom: string[] = [];
+    let _publicKey: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -311,6 +329,9 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
         case 66:
           _imagesFrom.push(r.string());
           break;
+        case 602:
+          _publicKey = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_CreateTokenRequest);
       }
@@ -324,6 +345,7 @@ export const CreateTokenRequest: Codec<CreateTokenRequest> = {
       sshKey: _sshKey,
       hosts: _hosts,
       imagesFrom: _imagesFrom,
+      publicKey: _publicKey,
     };
   },
 };
@@ -739,6 +761,389 @@ export const OpenTokenSocketResponse: Codec<OpenTokenSocketResponse> = {
     }
     return {
       path: _path,
+    };
+  },
+};
+
+export type SshHost = {
+  readonly nodeId: string;
+  readonly address: string;
+  readonly hostKeys: readonly string[];
+  readonly accepted: readonly string[];
+  readonly unknownKeys: readonly string[];
+  readonly unlimitedKeys: readonly string[];
+  readonly error: string;
+};
+
+const KNOWN_SshHost: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+export const SshHost: Codec<SshHost> = {
+  name: 'skein.v1.SshHost',
+  create(init: Init<SshHost> = {}): SshHost {
+    return {
+      nodeId: init.nodeId ?? '',
+      address: init.address ?? '',
+      hostKeys: [...(init.hostKeys ?? [])],
+      accepted: [...(init.accepted ?? [])],
+      unknownKeys: [...(init.unknownKeys ?? [])],
+      unlimitedKeys: [...(init.unlimitedKeys ?? [])],
+      error: init.error ?? '',
+    };
+  },
+  encode: (message) => encodeWith(SshHost.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SshHost', SshHost.read, bytes),
+  write(w: Writer, m: SshHost): void {
+    if (m.error !== '') {
+      w.string(m.error);
+      w.varint(58);
+    }
+    for (let i = m.unlimitedKeys.length - 1; i >= 0; i -= 1) {
+      w.string(m.unlimitedKeys[i]!);
+      w.varint(50);
+    }
+    for (let i = m.unknownKeys.length - 1; i >= 0; i -= 1) {
+      w.string(m.unknownKeys[i]!);
+      w.varint(42);
+    }
+    for (let i = m.accepted.length - 1; i >= 0; i -= 1) {
+      w.string(m.accepted[i]!);
+      w.varint(34);
+    }
+    for (let i = m.hostKeys.length - 1; i >= 0; i -= 1) {
+      w.string(m.hostKeys[i]!);
+      w.varint(26);
+    }
+    if (m.address !== '') {
+      w.string(m.address);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SshHost {
+    let _nodeId: string = '';
+    let _address: string = '';
+    const _hostKeys: string[] = [];
+    const _accepted: string[] = [];
+    const _unknownKeys: string[] = [];
+    const _unlimitedKeys: string[] = [];
+    let _error: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _address = r.string();
+          break;
+        case 26:
+          _hostKeys.push(r.string());
+          break;
+        case 34:
+          _accepted.push(r.string());
+          break;
+        case 42:
+          _unknownKeys.push(r.string());
+          break;
+        case 50:
+          _unlimitedKeys.push(r.string());
+          break;
+        case 58:
+          _error = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_SshHost);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      address: _address,
+      hostKeys: _hostKeys,
+      accepted: _accepted,
+      unknownKeys: _unknownKeys,
+      unlimitedKeys: _unlimitedKeys,
+      error: _error,
+    };
+  },
+};
+
+export type ReportSshHostRequest = {
+  readonly host: SshHost;
+  readonly foundKeys: readonly string[];
+};
+
+const KNOWN_ReportSshHostRequest: ReadonlySet<number> = new Set([1, 2]);
+export const ReportSshHostRequest: Codec<ReportSshHostRequest> = {
+  name: 'skein.v1.ReportSshHostRequest',
+  create(init: Init<ReportSshHostRequest> = {}): ReportSshHostRequest {
+    return {
+      host: SshHost.create(init.host),
+      foundKeys: [...(init.foundKeys ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ReportSshHostRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ReportSshHostRequest', ReportSshHostRequest.read, bytes),
+  write(w: Writer, m: ReportSshHostRequest): void {
+    let mark = 0;
+    for (let i = m.foundKeys.length - 1; i >= 0; i -= 1) {
+      w.string(m.foundKeys[i]!);
+      w.varint(18);
+    }
+    mark = w.length;
+    SshHost.write(w, m.host);
+    w.close(mark);
+    w.varint(10);
+  },
+  read(r: Reader, end: number): ReportSshHostRequest {
+    let inner = 0;
+    let _host: SshHost | undefined;
+    const _foundKeys: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _host = SshHost.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 18:
+          _foundKeys.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ReportSshHostRequest);
+      }
+    }
+    return {
+      host: _host ?? SshHost.create(),
+      foundKeys: _foundKeys,
+    };
+  },
+};
+
+export type ReportSshHostResponse = {};
+
+const KNOWN_ReportSshHostResponse: ReadonlySet<number> = new Set([]);
+export const ReportSshHostResponse: Codec<ReportSshHostResponse> = {
+  name: 'skein.v1.ReportSshHostResponse',
+  create(_init: Init<ReportSshHostResponse> = {}): ReportSshHostResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(ReportSshHostResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ReportSshHostResponse', ReportSshHostResponse.read, bytes),
+  write(_w: Writer, _m: ReportSshHostResponse): void {},
+  read(r: Reader, end: number): ReportSshHostResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ReportSshHostResponse);
+      }
+    }
+    return {};
+  },
+};
+
+export type SshManager = {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly addr: string;
+  readonly isDown: boolean;
+  readonly host: SshHost | undefined;
+};
+
+const KNOWN_SshManager: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const SshManager: Codec<SshManager> = {
+  name: 'skein.v1.SshManager',
+  create(init: Init<SshManager> = {}): SshManager {
+    return {
+      nodeId: init.nodeId ?? '',
+      hostname: init.hostname ?? '',
+      addr: init.addr ?? '',
+      isDown: init.isDown ?? false,
+      host: init.host === undefined ? undefined : SshHost.create(init.host),
+    };
+  },
+  encode: (message) => encodeWith(SshManager.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SshManager', SshManager.read, bytes),
+  write(w: Writer, m: SshManager): void {
+    let mark = 0;
+    if (m.host !== undefined) {
+      mark = w.length;
+      SshHost.write(w, m.host);
+      w.close(mark);
+      w.varint(42);
+    }
+    if (m.isDown !== false) {
+      w.bool(m.isDown);
+      w.varint(32);
+    }
+    if (m.addr !== '') {
+      w.string(m.addr);
+      w.varint(26);
+    }
+    if (m.hostname !== '') {
+      w.string(m.hostname);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SshManager {
+    let inner = 0;
+    let _nodeId: string = '';
+    let _hostname: string = '';
+    let _addr: string = '';
+    let _isDown: boolean = false;
+    let _host: SshHost | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _hostname = r.string();
+          break;
+        case 26:
+          _addr = r.string();
+          break;
+        case 32:
+          _isDown = r.bool();
+          break;
+        case 42:
+          _host = SshHost.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_SshManager);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      hostname: _hostname,
+      addr: _addr,
+      isDown: _isDown,
+      host: _host,
+    };
+  },
+};
+
+export type ListSshManagersRequest = {
+  readonly nodeIds: readonly string[];
+};
+
+const KNOWN_ListSshManagersRequest: ReadonlySet<number> = new Set([1]);
+export const ListSshManagersRequest: Codec<ListSshManagersRequest> = {
+  name: 'skein.v1.ListSshManagersRequest',
+  create(init: Init<ListSshManagersRequest> = {}): ListSshManagersRequest {
+    return {
+      nodeIds: [...(init.nodeIds ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ListSshManagersRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListSshManagersRequest', ListSshManagersRequest.read, bytes),
+  write(w: Writer, m: ListSshManagersRequest): void {
+    for (let i = m.nodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.nodeIds[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListSshManagersRequest {
+    const _nodeIds: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeIds.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ListSshManagersRequest);
+      }
+    }
+    return {
+      nodeIds: _nodeIds,
+    };
+  },
+};
+
+export type ListSshManagersResponse = {
+  readonly managers: readonly SshManager[];
+  readonly workerIds: readonly string[];
+  readonly tokens: readonly string[];
+  readonly isTokenCaller: boolean;
+};
+
+const KNOWN_ListSshManagersResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const ListSshManagersResponse: Codec<ListSshManagersResponse> = {
+  name: 'skein.v1.ListSshManagersResponse',
+  create(init: Init<ListSshManagersResponse> = {}): ListSshManagersResponse {
+    return {
+      managers: (init.managers ?? []).map((v) => SshManager.create(v)),
+      workerIds: [...(init.workerIds ?? [])],
+      tokens: [...(init.tokens ?? [])],
+      isTokenCaller: init.isTokenCaller ?? false,
+    };
+  },
+  encode: (message) => encodeWith(ListSshManagersResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListSshManagersResponse', ListSshManagersResponse.read, bytes),
+  write(w: Writer, m: ListSshManagersResponse): void {
+    let mark = 0;
+    if (m.isTokenCaller !== false) {
+      w.bool(m.isTokenCaller);
+      w.varint(32);
+    }
+    for (let i = m.tokens.length - 1; i >= 0; i -= 1) {
+      w.string(m.tokens[i]!);
+      w.varint(26);
+    }
+    for (let i = m.workerIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.workerIds[i]!);
+      w.varint(18);
+    }
+    for (let i = m.managers.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SshManager.write(w, m.managers[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListSshManagersResponse {
+    let inner = 0;
+    const _managers: SshManager[] = [];
+    const _workerIds: string[] = [];
+    const _tokens: string[] = [];
+    let _isTokenCaller: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _managers.push(SshManager.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _workerIds.push(r.string());
+          break;
+        case 26:
+          _tokens.push(r.string());
+          break;
+        case 32:
+          _isTokenCaller = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_ListSshManagersResponse);
+      }
+    }
+    return {
+      managers: _managers,
+      workerIds: _workerIds,
+      tokens: _tokens,
+      isTokenCaller: _isTokenCaller,
     };
   },
 };
