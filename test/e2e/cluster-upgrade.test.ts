@@ -286,7 +286,17 @@ async function threeManagers(t: TestContext): Promise<void> {
       assert.equal(await rows(home), 'also\nkept\n');
       assert.equal(await lab.host(home).sh(`docker ps -aq; ${LEFTOVERS}`), '');
       assert.match(await lab.skein('service ls'), /app_web .* 3\/3/);
-      assert.match(await lab.skein('context ls'), /^only +\* +ssh:\S+$/m);
+      const [, only = ''] = /^only +\* +(.*)$/m.exec(await lab.skein('context ls')) ?? [];
+      assert.deepEqual(
+        only
+          .split(', ')
+          .map((address) => address.replace(/^.*@/, ''))
+          .toSorted(),
+        names
+          .filter((name) => name !== home)
+          .map((name) => lab.host(name).address)
+          .toSorted(),
+      );
       assert.equal((await lab.nodes()).length, 2);
     },
   );
