@@ -3,6 +3,7 @@ import { escapeNewlines, printedLines } from '../../shared/kit/message-lines.ts'
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Judgement } from '../../shared/client/convergence.ts';
 import { wordFor } from '../../shared/spec/message-json.ts';
+import { briefOf, type BriefTerminal } from './brief-terminal.ts';
 import { wrap } from './present/table.ts';
 import { paint, type Terminal } from './terminal.ts';
 
@@ -12,6 +13,8 @@ export type Progress = {
   readonly note: (text: string) => void;
   /** Nothing more will be shown; what was shown stays. */
   readonly end: () => void;
+  /** Where a rollout is summarised instead. */
+  readonly brief?: BriefTerminal | undefined;
 };
 
 /** Above so many tasks their transitions would drown the counts. */
@@ -27,8 +30,11 @@ const BESIDE_BAR = 2 * '  '.length + 11;
 
 /** For a terminal, a file, or nobody. */
 export function progressOn(terminal: Terminal, isQuiet: boolean): Progress {
-  if (isQuiet)
-    return { update: () => undefined, note: (text) => terminal.err(text), end: () => undefined };
+  const brief = briefOf(terminal);
+  if (isQuiet || brief !== undefined) {
+    const note = (text: string): void => terminal.err(text);
+    return { update: () => undefined, note, end: () => brief?.endStatus(), brief };
+  }
   return terminal.live ? new Bars(terminal) : new Lines(terminal);
 }
 

@@ -15,6 +15,7 @@ import { machine } from './machine.ts';
 import { Outside, type RelativeBinds } from '../../shared/stack/outside.ts';
 import { ConfigError, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
+import { printFileNotes } from './brief-plan.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
 import type { Terminal } from './terminal.ts';
 import { composeFiles, projectContext, type ProjectFlags, projectFlags } from './project.ts';
@@ -125,7 +126,7 @@ export async function desiredStack(
   if (flags.strict && notes.length > 0) {
     throw new CommandError(['--strict: the files contain keys that have no effect', ...notes]);
   }
-  for (const line of notes) terminal.err(`${line}\n`);
+  printFileNotes(terminal, notes);
   return desired;
 }
 

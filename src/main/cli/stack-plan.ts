@@ -6,9 +6,9 @@ import { planDeploy } from '../../shared/client/deploy/plan.ts';
 import type { DesiredStack, Plan } from '../../shared/client/deploy/steps.ts';
 import type { Build } from '../../shared/stack/build.ts';
 import type { RelativeBinds } from '../../shared/stack/outside.ts';
+import { printPlanWarnings } from './brief-plan.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
-import { warningsOf } from './present/plan.ts';
 import { planBinds } from './remote/files.ts';
 import { type Resolving, withDigests } from './service/image-digests.ts';
 import type { Terminal } from './terminal.ts';
@@ -53,6 +53,6 @@ export async function planStack(
   requireAccepted(plan);
   if (flags.isRemote) await requireApproved(cluster, plan);
   const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
-  terminal.err(warningsOf([...warnings, ...cautions]));
+  await printPlanWarnings(cluster, terminal, plan, [...warnings, ...cautions]);
   return { desired, plan: { ...plan, changes: describe(plan.changes) } };
 }

@@ -23,10 +23,13 @@ import { hasClientCode } from '../../shared/client/errors.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
 import { userName } from '../ssh/user-name.ts';
+import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
+import { briefErrorLines } from './brief-rollout.ts';
+import { briefOf } from './brief-terminal.ts';
 import { asCommandError, CommandError, ExitCode } from './command-error.ts';
 import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
-import { planOf, summaryOf, warningsOf } from './present/plan.ts';
+import { summaryOf, warningsOf } from './present/plan.ts';
 import { releaseText } from './present/releases.ts';
 import { progressOn } from './progress.ts';
 import { waitFlags } from './service/flags.ts';
@@ -51,6 +54,10 @@ export const releaseFlags = {
   'dry-run': Flags.boolean({ description: 'Print the planned changes without applying them' }),
   ...yesFlag,
   ...refuseDangerousFlag,
+  verbose: Flags.boolean({
+    description: "Print Docker's build output, the whole plan and the states of all tasks",
+    exclusive: ['quiet'],
+  }),
   ...waitFlags,
 };
 
@@ -83,7 +90,8 @@ export async function preparedRollback(
   requireAccepted(plan);
   await requireApproved(cluster, plan);
   const warnings = await deployWarnings(cluster, desired).beforeApply(plan);
-  terminal.err(`Rollback to ${releaseText(release)}\n${warningsOf(warnings)}`);
+  terminal.err(`Rollback to ${releaseText(release)}\n`);
+  await printPlanWarnings(cluster, terminal, plan, warnings);
   return rollback;
 }
 
@@ -117,7 +125,17 @@ export class LockedStack {
   }
 
   async rollBack(number: number | undefined): Promise<void> {
-    await this.#finish(await this.#restore(number, this.#flags.message));
+    const applied = await this.#restore(number, this.#flags.message).catch((error: unknown) => {
+      throw this.#shortened(error);
+    });
+    await this.#finish(applied);
+  }
+
+  /** The release has stored the whole error by then. */
+  #shortened(error: unknown): unknown {
+    return error instanceof NotConverged && briefOf(this.#terminal) !== undefined
+      ? new CommandError(briefErrorLines(error.lines, error.services), error.exitCode)
+      : error;
   }
 
   #resuming<T>(work: () => Promise<T>): Promise<T> {
@@ -159,7 +177,7 @@ export class LockedStack {
     };
     const checkProtection = await protectionCheck(cluster, desired.services);
     const known = await this.#resuming(() => knownRisks(cluster, desired.services));
-    terminal.err(planOf(planned.plan.changes));
+    printPlan(terminal, planned.plan);
     await confirmDangers(planned.plan, consent, terminal);
     const { applied, release } = await applyRelease(cluster, this.#lock, {
       message,
@@ -168,28 +186,30 @@ export class LockedStack {
       verify,
     });
     terminal.err(warningsOf(await warnings.afterRollout(known)));
-    if (release !== undefined && !quiet && !detach)
+    if (release !== undefined && !quiet && !detach && briefOf(terminal)?.hasFailed !== true)
       terminal.err(`Recorded as release ${release.number}\n`);
     return { ...applied, checkProtection };
   }
 
-  async #finish({ services, checkProtection }: Result): Promise<void> {
+  async #finish({ services, changes, checkProtection }: Result): Promise<void> {
     const { detach, quiet } = this.#flags;
     if (!detach) await checkProtection();
     const count = services.length === 1 ? '1 service is' : `${services.length} services are`;
     if (!detach && !quiet) this.#terminal.err(`${this.#lock.stack}: ${count} up to date\n`);
     const ids = services.map(({ id }) => id);
+    const isRepeat = briefOf(this.#terminal) !== undefined && !hasNewRoutes(changes);
     await this.#resuming(() =>
-      printRouteAddresses(this.#cluster, ids, this.#flags, this.#terminal),
+      printRouteAddresses(this.#cluster, ids, { detach, quiet, isRepeat }, this.#terminal),
     );
   }
 
   /** Rolls back, or says how to. Returns the error with which the deploy ends. */
   async #afterFailure(error: unknown, isAtomic: boolean): Promise<unknown> {
     const { stack, signal } = this.#lock;
-    const failure = asCommandError(error);
+    const failure = asCommandError(this.#shortened(error));
     const hasFailed = error instanceof NotConverged || hasClientCode(error, 'failed');
     if (failure === undefined || !hasFailed || signal.aborted) return error;
+    briefOf(this.#terminal)?.markFailed();
     const good = (await this.#resuming(() => listReleases(this.#cluster, stack))).find(
       isSuccessful,
     );
@@ -199,7 +219,7 @@ export class LockedStack {
           `To return to the last successful release: skein stack rollback ${stack} ${good.number}\n`,
         );
       }
-      return error;
+      return this.#shortened(error);
     }
     const ending = (text: string, exitCode: ExitCode) =>
       new CommandError([...failure.lines, ...text.split('\n')], exitCode);
@@ -216,7 +236,7 @@ export class LockedStack {
       );
     } catch (cause) {
       return ending(
-        `the rollback to release ${good.number} did not finish: ${whyOf(cause)}`,
+        `the rollback to release ${good.number} did not finish: ${whyOf(this.#shortened(cause))}`,
         ExitCode.FAILED,
       );
     }

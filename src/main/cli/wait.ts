@@ -6,6 +6,7 @@ import {
   type RolloutTarget,
 } from '../../shared/client/rollout.ts';
 import { durationMsOf } from '../../shared/spec/syntax/quantities.ts';
+import { BriefRollout, type Failure } from './brief-rollout.ts';
 import { asCommandError, CommandError } from './command-error.ts';
 import { forFlag } from './flag-map.ts';
 import { hintLine, lastLinesText } from './present/diagnoses.ts';
@@ -28,8 +29,6 @@ export type WaitOptions = {
 export function timeoutMsOf(text: string): number {
   return forFlag('timeout', () => durationMsOf(text));
 }
-
-type Failure = Extract<RolloutEvent, { type: 'failed' }>;
 
 /** One line for each service that did not converge. The exit code is that of the first. */
 export class NotConverged extends CommandError {
@@ -55,6 +54,10 @@ export async function waitForServices(
   { timeoutMs, progress, ...options }: WaitOptions,
 ): Promise<void> {
   const failures = new Map<string, Failure>();
+  const brief = progress.brief && new BriefRollout(progress.brief);
+  const hasHint = (failure: Failure): boolean =>
+    !isConsequence(failure) &&
+    (failure.diagnosis?.code !== 'update-paused' || options.suggestsRollback !== true);
   try {
     await untilInterrupted(async (interrupted) => {
       const signal = AbortSignal.any([interrupted, ...(options.signal ? [options.signal] : [])]);
@@ -64,21 +67,22 @@ export async function waitForServices(
         rechecks: true,
         rollsBackRoutes: options.rollsBackRoutes === true,
       })) {
-        const isPaused = event.type === 'failed' && event.diagnosis?.code === 'update-paused';
-        if (!isPaused || options.suggestsRollback !== true) show(event, progress);
+        if (event.type === 'converged' && event.warning !== undefined)
+          progress.note(`Warning: ${event.service.name}: ${event.warning.message}\n`);
+        if (brief !== undefined) brief.take(event);
+        else if (event.type !== 'failed' || hasHint(event)) show(event, progress);
         if (event.type === 'failed') failures.set(event.service.id, event);
       }
     });
   } finally {
     progress.end();
   }
-  if (failures.size === 0) return;
   // Causes come before their consequences, and so decide the exit code.
-  throw new NotConverged(
-    services
-      .flatMap(({ id }) => failures.get(id) ?? [])
-      .toSorted((a, b) => Number(isConsequence(a)) - Number(isConsequence(b))),
-  );
+  const failed = services
+    .flatMap(({ id }) => failures.get(id) ?? [])
+    .toSorted((a, b) => Number(isConsequence(a)) - Number(isConsequence(b)));
+  await brief?.conclude(cluster, failed, failed.find(hasHint));
+  if (failed.length > 0) throw new NotConverged(failed);
 }
 
 /** Runs `work` with a signal that the first Ctrl-C aborts. */
@@ -97,10 +101,7 @@ function show(event: RolloutEvent, progress: Progress): void {
   const { name } = event.service;
   if (event.type === 'progress') progress.update(name, event.progress);
   if (event.type === 'task-failed') progress.note(lastLinesText(event.task.name, event.output));
-  if (event.type === 'converged' && event.warning !== undefined) {
-    progress.note(`Warning: ${name}: ${event.warning.message}\n`);
-  }
-  if (event.type === 'failed' && event.diagnosis !== undefined && !isConsequence(event)) {
+  if (event.type === 'failed' && event.diagnosis !== undefined) {
     progress.note(hintLine(name, event.diagnosis));
   }
 }

@@ -65,6 +65,8 @@ export type Judgement = {
   readonly recheckAtMs?: number | undefined;
   /** The failed task that is the problem. Tasks of earlier versions of the service do not count. */
   readonly failedTask?: Task | undefined;
+  /** Of the tasks of the newest spec that have been started, the one with the lowest slot. */
+  readonly startedTask?: Task | undefined;
   readonly transitions: readonly Transition[];
 };
 
@@ -97,6 +99,8 @@ const isCurrent = ({ id, jobIteration }: Task, { service, upToDate }: Observatio
 
 const hasFailed = ({ status: { state } }: Task): boolean =>
   state === TaskState.FAILED || state === TaskState.REJECTED;
+const wasStarted = ({ status: { state } }: Task): boolean =>
+  (state >= TaskState.STARTING && state <= TaskState.COMPLETE) || state === TaskState.FAILED;
 const isMeantToRun = ({ desiredState }: Task): boolean => desiredState <= TaskState.COMPLETE;
 /** Is running, or on its way to running. */
 const isLive = (task: Task): boolean =>
@@ -133,7 +137,10 @@ export class Convergence {
     const failedTask = failedTaskOf(current);
     const waitsFor = awaitedBy(seen.service, current);
     const older = runningOlder(seen);
-    const base = { ready, wanted, older, ...cause, waitsFor, failedTask, transitions };
+    const startedTask = isIdle
+      ? undefined
+      : current.filter(wasStarted).toSorted((a, b) => a.slot - b.slot)[0];
+    const base = { ready, wanted, older, ...cause, waitsFor, failedTask, startedTask, transitions };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // Wait for an update's own outcome, which is more informative: it may be rolled back.

@@ -6,6 +6,7 @@ import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import type { EdgeListener } from '../../../shared/wire/gen/edge.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { withStatus } from '../brief-terminal.ts';
 import type { Terminal } from '../terminal.ts';
 import { singleLine } from '../terminal-text.ts';
 import { unreachableTaskWarnings } from './engine-tasks.ts';
@@ -59,11 +60,18 @@ function listenerWarning(scheme: string, listeners: readonly EdgeListener[]): st
   return [`Warning: no node listens for ${scheme.toUpperCase()}: ${cause}`];
 }
 
-/** Unless the command is detached, it waits for the first attempt at each missing certificate. */
+/**
+ * Unless the command is detached, it waits for the first attempt at each missing certificate. With `isRepeat`, it
+ * leaves out the note that an earlier deploy of these routes has printed.
+ */
 export async function routeAddresses(
   cluster: Cluster,
   services: readonly Service[],
-  { detach, quiet }: { readonly detach: boolean; readonly quiet: boolean },
+  {
+    detach,
+    quiet,
+    isRepeat = false,
+  }: { readonly detach: boolean; readonly quiet: boolean; readonly isRepeat?: boolean },
   terminal: Terminal,
 ): Promise<RouteAddresses> {
   const routes = routesAmong(services);
@@ -88,7 +96,9 @@ export async function routeAddresses(
   if (!detach && first.length > 0) {
     if (!quiet)
       terminal.err(`Waiting for the certificate of ${first.map(({ name }) => name).join(', ')}\n`);
-    await settledCertificates(cluster, isMissing, CERTIFICATE_WAIT_MS);
+    await withStatus(terminal, 'Waiting for the certificate', () =>
+      settledCertificates(cluster, isMissing, CERTIFICATE_WAIT_MS),
+    );
   }
   const certificates = (await listCertificates(cluster)).filter(isOurs);
   const schemes = detach ? [] : [...new Set(routes.map(({ route }) => schemeOf(route)))];
@@ -98,7 +108,7 @@ export async function routeAddresses(
     ...schemes.flatMap((scheme) => listenerWarning(scheme, listeners)),
     ...(detach ? [] : await unreachableTaskWarnings(cluster, services)),
     ...certificates.flatMap((each) => certificateWarning(each, hosts, cluster.clock.nowMs())),
-    ...(!quiet && certificates.some(({ source }) => source === 'local')
+    ...(!quiet && !isRepeat && certificates.some(({ source }) => source === 'local')
       ? [
           'Local names have certificates of the cluster\'s local CA; "skein cert root" prints its root',
         ]

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { whyOf } from '../../../shared/kit/why.ts';
+import { briefOf } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
 import { field } from '../docker-config.ts';
 import { findEngine } from '../engine.ts';
@@ -15,6 +16,17 @@ type Environment = Readonly<Record<string, string | undefined>>;
 
 /** How much of the end of a quiet command's output is kept for its error. */
 const TAIL_LENGTH = 8192;
+
+/** Enough for BuildKit's summary of a failed step: its last output, and the lines of the Dockerfile. */
+const BRIEF_TAIL_LINES = 22;
+
+function briefTail(tail: string): string {
+  const lines = tail.split('\n').filter((line) => line.trim() !== '');
+  return [
+    ...lines.slice(-BRIEF_TAIL_LINES).map((line) => `    ${line}`),
+    "No service was changed. Correct the error and deploy again; --verbose shows all of Docker's output",
+  ].join('\n');
+}
 
 export type DockerOptions = {
   readonly terminal: Terminal;
@@ -102,10 +114,15 @@ export class DockerCli {
       createInterface({ input: stream, crlfDelay: Infinity }).on('line', (line) => {
         if (isQuiet) tail = `${tail}${line}\n`.slice(-TAIL_LENGTH);
         else terminal.err(`${line}\n`);
+        // The title of a step, from BuildKit or the legacy builder.
+        const step = /^(?:#\d+ (?=\[[^\]]*\d\])|(?=Step \d))(.*)/.exec(line)?.[1];
+        if (step !== undefined) briefOf(terminal)?.status(`Building: ${step.slice(0, 200)}`);
       });
     }
     const failure = await failureOf(child, args);
-    if (failure !== undefined) throw new DockerError(`${failure}\n${tail}`.trimEnd());
+    if (failure === undefined) return;
+    const shown = briefOf(terminal) === undefined ? tail : briefTail(tail);
+    throw new DockerError(`${failure}\n${shown}`.trimEnd());
   }
 
   /** Undefined if the engine has no such image. @throws DockerError */

@@ -5,6 +5,7 @@ import { createZstdCompress } from 'node:zlib';
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { IMAGE_STORE, storedImageReference } from '../../../shared/model/stored-images.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { briefOf } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import type { Terminal } from '../terminal.ts';
@@ -32,6 +33,8 @@ type Options = {
 };
 
 export class Sender {
+  /** What has been uploaded for all images. */
+  readonly uploaded = { layers: 0, bytes: 0 };
   readonly #cluster: Cluster & WithUploads;
   readonly #options: Options;
   /** Of the images whose layers have been sent, by ID and platform. Services often share an image. */
@@ -73,6 +76,8 @@ export class Sender {
     }
     const { image } = await this.#cluster.images.Commit({ name, tag, configs }, this.#call);
     assert.ok(image, 'the manager returned no image');
+    this.uploaded.layers += total.sent;
+    this.uploaded.bytes += total.bytes;
     const size = total.sent === 0 ? '' : ` (${sizeText(total.bytes)})`;
     this.#report(`${name}: sent ${total.sent} of ${total.layers} layers${size}\n`);
     return image.reference;
@@ -167,6 +172,7 @@ export class Sender {
     return (bytes) => {
       done += bytes;
       const percent = Math.floor((100 * done) / size);
+      briefOf(terminal)?.status(`${line} ${percent}%`);
       if (isQuiet || !terminal.live || !fits || percent === shown) return;
       shown = percent;
       terminal.redraw(1, `${line} ${percent}%\n`);

@@ -15,7 +15,10 @@ import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { Build } from '../../../shared/stack/build.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { sizeText } from '../../../shared/kit/size-text.ts';
+import { briefOf, withStatus } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
+import { namesText } from '../present/plan.ts';
 import { Builder } from './builder.ts';
 import { DockerError, type DockerOptions, type LocalImage } from './docker-cli.ts';
 import type { BuildFlags } from './flags.ts';
@@ -65,7 +68,10 @@ export async function builtSpecs(
   ]);
   const stored = new Map(services.map(({ spec }) => [spec.annotations.name, spec]));
   const written = new Map(desired.services.map((spec) => [spec.annotations.name, spec]));
-  const images = new StackImages(cluster, nodes, desired.builds, options);
+  const { terminal, flags } = options;
+  const isBrief = briefOf(terminal) !== undefined;
+  const isQuiet = options.isQuiet || isBrief;
+  const images = new StackImages(cluster, nodes, desired.builds, { ...options, isQuiet });
   // Every platform is checked before the first build starts.
   const jobs = [...desired.builds, ...sharedBuilds(desired)].flatMap((build) => {
     const spec = written.get(build.service);
@@ -74,7 +80,18 @@ export async function builtSpecs(
     return [{ build, spec, stored: stored.get(build.service), platforms }];
   });
   const specs = new Map<string, ServiceSpec>();
-  for (const job of jobs) specs.set(job.build.service, await images.specOf(job));
+  if (isBrief && jobs.length > 0 && flags['no-build'] !== true && !onlyProcesses(nodes))
+    terminal.err(`Building ${namesText(jobs.map(({ build }) => build.key))}\n`);
+  for (const job of jobs) {
+    const { service, key } = job.build;
+    specs.set(
+      service,
+      await withStatus(terminal, `Preparing the image of ${key}`, () => images.specOf(job)),
+    );
+  }
+  const { layers, bytes } = images.uploaded;
+  if (isBrief && layers > 0)
+    terminal.err(`Sent ${layers} layer${layers === 1 ? '' : 's'} (${sizeText(bytes)})\n`);
   return specs;
 }
 
@@ -126,6 +143,10 @@ class StackImages {
     this.#builder = new Builder(options, builds);
     this.#origins = new Origins(options.terminal);
     this.#sender = new Sender(cluster, { ...options, docker: this.#builder.docker });
+  }
+
+  get uploaded(): Sender['uploaded'] {
+    return this.#sender.uploaded;
   }
 
   /** Empty for that of the local engine. @throws CommandError if no node could run the image */

@@ -10,7 +10,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 export const noteLines = (diagnoses: readonly Diagnosis[]): string =>
   printedLines(diagnoses.map(({ object, message }) => `${object.name}: ${message}`));
 
-export const hintLine = (service: string, { command }: Diagnosis): string =>
+export const hintLine = (service: string, { command }: Pick<Diagnosis, 'command'>): string =>
   printedLines([`${service}: try: ${command}`]);
 
 /** The codes whose command removes the cause. The others only show more, which `ps` has just done. */
@@ -41,9 +41,12 @@ export function updateNote(service: Service): string {
   return printedLines([`${subject} is paused: ${message}`]) + hintLine(object.name, diagnosis);
 }
 
+export const indented = (lines: readonly string[]): string =>
+  lines.map((line) => `    ${line}`).join('');
+
 export function lastLinesText(task: string, { lines, error }: LastLines): string {
   if (lines.length > 0) {
-    return `${task} failed; its last log lines:\n${lines.map((line) => `    ${line}`).join('')}`;
+    return `${task} failed; its last log lines:\n${indented(lines)}`;
   }
   return error === undefined
     ? `${task} failed without any output\n`

@@ -2,6 +2,7 @@
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
+import { parseStoredImage } from '../../../shared/model/stored-images.ts';
 import type { Terminal } from '../terminal.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
@@ -15,6 +16,81 @@ export const planOf = (changes: readonly Change[]): string =>
   textOf(changes, ({ action, kind, name }) =>
     action === 'unchanged' ? '' : `${TO_DO[action]} ${kind} ${name}`,
   );
+
+const NAMES_SHOWN = 8;
+/** Above so many lines, the updates of services name only the keys that change. */
+const UPDATE_LINES_MAX = 6;
+
+/** Such as `a, b and 3 more`. */
+export const namesText = (names: readonly string[], shown = NAMES_SHOWN): string =>
+  names.length <= shown + 1
+    ? names.join(', ')
+    : `${names.slice(0, shown).join(', ')} and ${names.length - shown} more`;
+
+/** The planned changes in a few lines. Objects with the same change share a line. */
+export function briefPlanOf(changes: readonly Change[]): string {
+  const shown = changes
+    .filter(({ action }) => action !== 'unchanged')
+    .map((change) => ({ ...change, details: (change.details ?? []).flatMap(briefDetail) }));
+  const builds = new Set(
+    shown.flatMap(({ details }) => details.filter((each) => BUILDS.test(each))),
+  );
+  const same = (detail: string): string =>
+    builds.size > 1 && builds.has(detail) ? 'image: another build' : detail;
+  const alike = grouped(shown.map((each) => ({ ...each, details: each.details.map(same) })));
+  const updates = alike.filter(isUpdate);
+  if (updates.flatMap(({ details }) => ['', ...details]).length <= UPDATE_LINES_MAX)
+    return planOf(alike);
+  const keys = new Set(
+    updates.flatMap(({ details }) => details.flatMap((each) => keyOf(each) ?? [])),
+  );
+  const withoutKeys = shown.map((each) =>
+    isUpdate(each)
+      ? { ...each, details: each.details.filter((text) => keyOf(text) === undefined) }
+      : each,
+  );
+  const summary = `The updates change ${namesText([...keys])}; "skein stack diff" shows the values before a deploy`;
+  return planOf(grouped(withoutKeys)) + printedLines(keys.size === 0 ? [] : [summary]);
+}
+
+type Detailed = Change & { readonly details: readonly string[] };
+
+const isUpdate = ({ action, kind }: Change): boolean => action === 'updated' && kind === 'service';
+
+/** The setting of a detail such as `image: a -> b`. Undefined for a sentence. */
+const keyOf = (detail: string): string | undefined => /^(\S+): /.exec(detail)?.[1];
+
+/** Every object that is removed keeps its name. */
+const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
+  [
+    ...Map.groupBy(changes, ({ action, kind, details }) =>
+      JSON.stringify([action, kind, details]),
+    ).values(),
+  ].flatMap((group) =>
+    group.slice(0, 1).map((first) => ({
+      ...first,
+      name: namesText(
+        group.map(({ name }) => name),
+        first.action === 'removed' ? Infinity : NAMES_SHOWN,
+      ),
+    })),
+  );
+
+const BUILDS = /^image: build \w+ -> build \w+$/;
+/** Labels that follow from other settings, or in which Skein keeps its own records. */
+const INTERNAL_LABEL =
+  /^labels\.com\.(?:docker\.|skein\.(?:cluster|skipped-jobs|stopped-replicas|update-defaults)\b)/;
+
+function briefDetail(detail: string): readonly string[] {
+  if (INTERNAL_LABEL.test(detail)) return [];
+  if (!detail.startsWith('image: ')) return [detail.replace(/^labels\.com\.skein\./, '')];
+  const shorten = (image: string): string => {
+    const [, name, digest] = /^(.*)@sha256:(\w{12})/.exec(image) ?? [];
+    if (digest === undefined) return image;
+    return parseStoredImage(image) === undefined ? `${name}@${digest}` : `build ${digest}`;
+  };
+  return [detail.split(' ').map(shorten).join(' ')];
+}
 
 export const warningsOf = (warnings: readonly Warning[] = []): string =>
   printedLines(

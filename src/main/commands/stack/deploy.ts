@@ -9,6 +9,7 @@ import { limitedTo } from '../../../shared/client/deploy/selection.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { stackArgument } from '../../cli/arguments.ts';
+import { releaseTerminal } from '../../cli/brief-terminal.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { reportDangers } from '../../cli/confirm.ts';
@@ -62,6 +63,7 @@ export class StackDeployCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackDeployCommand);
+    this.terminal = releaseTerminal(this.terminal, flags);
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
     const paths = composeFiles(flags);

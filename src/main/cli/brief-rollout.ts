@@ -1,0 +1,128 @@
+/** A rollout in a few lines: the start of each changed service, and for a failure its log and the next step. */
+import type { Cluster } from '../../shared/client/cluster.ts';
+import type { Judgement } from '../../shared/client/convergence.ts';
+import { skeinCommand } from '../../shared/client/diagnosis.ts';
+import { excerptOf, type LastLines, lastLines } from '../../shared/client/last-lines.ts';
+import type { RolloutEvent, RolloutTarget } from '../../shared/client/rollout.ts';
+import { slotName } from '../../shared/client/task-order.ts';
+import { printedLines } from '../../shared/kit/message-lines.ts';
+import { labelledRoutes } from '../../shared/model/http-routes.ts';
+import type { Task } from '../../shared/wire/gen/objects.ts';
+import type { BriefTerminal } from './brief-terminal.ts';
+import { hintLine, indented, lastLinesText } from './present/diagnoses.ts';
+import { namesText } from './present/plan.ts';
+
+export type Failure = Extract<RolloutEvent, { type: 'failed' }>;
+
+const STARTS_MAX = 5;
+const WAITS_SHOWN = 3;
+const ERRORS_MAX = 3;
+/** The lines of a failed deploy: in all, and after the log, for the next steps, a rollback and the errors. */
+const FAILURE_LINES = { all: 30, afterLog: 4 + ERRORS_MAX } as const;
+const LOG_LINES = { min: 6, max: 15 } as const;
+
+type Log = { readonly task: string; readonly output: LastLines; readonly hasFailed: boolean };
+
+export class BriefRollout {
+  readonly #terminal: BriefTerminal;
+  /** These three are by service name. */
+  readonly #waiting = new Map<string, Judgement>();
+  readonly #firstTasks = new Map<string, Task>();
+  readonly #logs = new Map<string, Log>();
+
+  constructor(terminal: BriefTerminal) {
+    this.#terminal = terminal;
+  }
+
+  take(event: RolloutEvent): void {
+    const { name } = event.service;
+    if (event.type === 'task-failed')
+      this.#logs.set(name, { task: event.task.name, output: event.output, hasFailed: true });
+    if (event.type === 'progress') this.#noteStart(event.service, event.progress);
+    if (event.type === 'progress' && event.progress.outcome === 'waiting')
+      this.#waiting.set(name, event.progress);
+    else if (event.type !== 'task-failed') this.#waiting.delete(name);
+    this.#terminal.status(this.#statusText());
+  }
+
+  /**
+   * Prints what explains the first failure. Without one, a task may still have failed on the way.
+   *
+   * @param failures with the causes before their consequences
+   * @param hint the failure whose command is the next step; otherwise that is to list the tasks
+   */
+  async conclude(cluster: Cluster, failures: readonly Failure[], hint?: Failure): Promise<void> {
+    const terminal = this.#terminal;
+    if (terminal.hasFailed) return;
+    const names = failures.length > 0 ? failures.map(({ service }) => service.name) : undefined;
+    const logs = [...(names ?? this.#logs.keys())].flatMap((name) => this.#logs.get(name) ?? []);
+    const log = logs[0] ?? (await this.#runningLog(cluster, names?.[0] ?? ''));
+    if (log !== undefined) terminal.err(this.#logText(log));
+    const name = hint?.service.name ?? names?.[0];
+    if (name === undefined) return;
+    const command = hint?.diagnosis?.command ?? skeinCommand('service', 'ps', '--no-trunc', name);
+    terminal.err(hintLine(name, { command }));
+  }
+
+  #noteStart({ name, acceptsRollback }: RolloutTarget, { startedTask }: Judgement): void {
+    const { started, hasFailed } = this.#terminal;
+    if (startedTask === undefined || acceptsRollback === true || hasFailed) return;
+    this.#firstTasks.getOrInsert(name, startedTask);
+    if (started.has(name)) return;
+    // The service with the site often starts last.
+    const isRouted = labelledRoutes(startedTask.serviceAnnotations.labels).length > 0;
+    const isSite = isRouted && !started.values().some((each) => each.isRouted);
+    started.set(name, { isRouted });
+    if (started.size > STARTS_MAX && !isSite) return;
+    const more = started.size === STARTS_MAX ? ' (later starts are not listed)' : '';
+    this.#terminal.err(printedLines([`${slotName(startedTask)}: starting${more}`]));
+  }
+
+  /** Services that are not ready come first, and one with a problem before the others. */
+  #statusText(): string {
+    const rank = ({ problem, ready, wanted, waitsFor = [] }: Judgement): number =>
+      ready >= wanted ? 3 : waitsFor.length > 0 ? 2 : problem === '' ? 1 : 0;
+    const waiting = [...this.#waiting].toSorted(([, a], [, b]) => rank(a) - rank(b));
+    const [first] = waiting;
+    if (first === undefined) return 'Checking the services';
+    const counts = waiting.map(([name, { ready, wanted }]) => `${name} (${ready}/${wanted} ready)`);
+    const { problem } = first[1];
+    return `Waiting for ${namesText(counts, WAITS_SHOWN)}${problem === '' ? '' : `: ${problem}`}`;
+  }
+
+  /** A release that answers with errors, or never becomes healthy, has no failed task. */
+  async #runningLog(cluster: Cluster, service: string): Promise<Log | undefined> {
+    const task = this.#firstTasks.get(service);
+    if (task === undefined) return undefined;
+    const output = await lastLines(cluster, task.id);
+    return output.lines.length === 0
+      ? undefined
+      : { task: slotName(task), output, hasFailed: false };
+  }
+
+  #logText({ task, output, hasFailed }: Log): string {
+    const left = FAILURE_LINES.all - FAILURE_LINES.afterLog - this.#terminal.printed - 1;
+    const room = Math.min(LOG_LINES.max, Math.max(LOG_LINES.min, left));
+    // Two earlier lines that look like the cause, each with a gap after it.
+    const lines =
+      output.lines.length <= room
+        ? output.lines
+        : excerptOf(output.lines, { end: room - 4, causes: 1 });
+    return hasFailed
+      ? lastLinesText(task, { ...output, lines })
+      : `The last log lines of ${task}:\n${indented(lines)}`;
+  }
+}
+
+/** The error lines of these failures, of which only the first few are spelled out. */
+export function briefErrorLines(
+  lines: readonly string[],
+  services: readonly RolloutTarget[],
+): readonly string[] {
+  if (services.length <= ERRORS_MAX) return lines;
+  const others = services.slice(ERRORS_MAX - 1).map(({ name }) => name);
+  return [
+    ...lines.slice(0, ERRORS_MAX - 1),
+    `${others.length} more services are not up to date: ${namesText(others)}`,
+  ];
+}
