@@ -74,10 +74,10 @@ describe("the README's file", { skip }, () => {
 
   const skein = (...args: readonly string[]) => start(...args).result();
 
-  function deploy(program: string, more = '') {
+  function deploy(program: string, more = '', flags: readonly string[] = []) {
     write('app.js', SERVER + program);
     write('compose.yaml', README_FILE + more);
-    return skein('stack', 'deploy', '-c', 'compose.yaml', 'shop');
+    return skein('stack', 'deploy', ...flags, '-c', 'compose.yaml', 'shop');
   }
 
   /** Deploys while a client holds an event stream and sends requests, none of which may fail. */

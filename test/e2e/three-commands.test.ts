@@ -25,6 +25,7 @@ const WAIT_MS = 180_000;
 const DEPLOY = [
   'stack',
   'deploy',
+  '--verbose',
   '-c',
   'shop/compose.https.yaml',
   '--strict',
@@ -280,7 +281,7 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
       assert.match(await skein(...create.split(' ')), /Installed the key on/);
       const asCi = '--socket=ssh://ci';
       const deploy = ['stack', 'deploy', asCi, '-c', 'app/compose.yaml', '--timeout=5m', 'app'];
-      const output = await skein(...deploy);
+      const output = await skein(...deploy, '--verbose');
       assert.doesNotMatch(output, /cannot|token ci/);
       assert.match(output, /exporting to image[^]*https:\/\/app\.test/);
       await until('the line is collected', WAIT_MS, async () =>

@@ -107,7 +107,7 @@ async function setUp(t: TestContext, architectures: readonly string[] = ['x86_64
 test('a deploy sends only missing layers, and an unchanged image is no update', async (t) => {
   const { docker, store, deploy, service } = await setUp(t);
   const text = 'services: { web: { build: . }, job: { build: . } }';
-  const { stderr } = await deploy(text);
+  const { stderr } = await deploy(text, '--verbose');
   assert.match(
     stderr,
     /shop\/web: sent 2 of 2 layers \(768[.\d]*KiB\)\nshop\/job: sent 0 of 2 layers\n/,
@@ -297,7 +297,7 @@ test("the build's own result is deployed, although its tag names an earlier one"
   docker.write('keeps-tag', '');
   docker.write('progress', '1kB\r2kB\r\n');
   await docker.prepare([BASE, SECOND]);
-  assert.match((await deploy(WEB)).stderr, /\n1kB\n2kB\n/);
+  assert.match((await deploy(WEB, '--verbose')).stderr, /\n1kB\n2kB\n/);
   assert.equal(store.received.at(-1), digestOf(SECOND));
   assert.deepEqual(
     docker.takeCalls(/^build /).map((call) => call.includes('--load')),

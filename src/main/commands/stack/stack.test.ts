@@ -62,7 +62,7 @@ describe('stack commands', () => {
     const plan = 'create network shop_default\ncreate service shop_web\ncreate service shop_old\n';
     assert.equal((await run('deploy', FILE, '--dry-run')).stdout, plan);
     assert.equal((await run('diff', FILE)).stdout, plan);
-    const { stdout, stderr } = await run('deploy', FILE, '--detach');
+    const { stdout, stderr } = await run('deploy', FILE, '--detach', '--verbose');
     assert.deepEqual([stdout, stderr.startsWith(plan)], ['', true]);
     assert.match((await run('diff', FILE)).stdout, /^nothing to change/);
     assert.match(
