@@ -23,6 +23,10 @@ const LOG_LINES = { min: 6, max: 15 } as const;
 
 type Log = { readonly task: string; readonly output: LastLines; readonly hasFailed: boolean };
 
+/** Services that are not ready come first, and one with a problem before the others. */
+const rank = ({ problem, ready, wanted, waitsFor = [] }: Judgement): number =>
+  ready >= wanted ? 3 : waitsFor.length > 0 ? 2 : problem === '' ? 1 : 0;
+
 export class BriefRollout {
   readonly #terminal: BriefTerminal;
   /** These three are by service name. */
@@ -78,10 +82,7 @@ export class BriefRollout {
     this.#terminal.err(printedLines([`${slotName(startedTask)}: starting${more}`]));
   }
 
-  /** Services that are not ready come first, and one with a problem before the others. */
   #statusText(): string {
-    const rank = ({ problem, ready, wanted, waitsFor = [] }: Judgement): number =>
-      ready >= wanted ? 3 : waitsFor.length > 0 ? 2 : problem === '' ? 1 : 0;
     const waiting = [...this.#waiting].toSorted(([, a], [, b]) => rank(a) - rank(b));
     const [first] = waiting;
     if (first === undefined) return 'Checking the services';

@@ -81,14 +81,15 @@ const BUILDS = /^image: build \w+ -> build \w+$/;
 const INTERNAL_LABEL =
   /^labels\.com\.(?:docker\.|skein\.(?:cluster|skipped-jobs|stopped-replicas|update-defaults)\b)/;
 
+const shorten = (image: string): string => {
+  const [, name, digest] = /^(.*)@sha256:(\w{12})/.exec(image) ?? [];
+  if (digest === undefined) return image;
+  return parseStoredImage(image) === undefined ? `${name}@${digest}` : `build ${digest}`;
+};
+
 function briefDetail(detail: string): readonly string[] {
   if (INTERNAL_LABEL.test(detail)) return [];
   if (!detail.startsWith('image: ')) return [detail.replace(/^labels\.com\.skein\./, '')];
-  const shorten = (image: string): string => {
-    const [, name, digest] = /^(.*)@sha256:(\w{12})/.exec(image) ?? [];
-    if (digest === undefined) return image;
-    return parseStoredImage(image) === undefined ? `${name}@${digest}` : `build ${digest}`;
-  };
   return [detail.split(' ').map(shorten).join(' ')];
 }
 

@@ -50,6 +50,10 @@ const many = (version: number, more: object = { deploy: QUICK }): object =>
     Array.from({ length: 30 }, (_, at) => [`s${at}`, { image: `app:${version}`, ...more }]),
   );
 
+const web = (image: string, labels = {}) => ({
+  web: { image, labels, deploy: { ...QUICK, replicas: 50 } },
+});
+
 /** The lines that a user sees, including the error. */
 async function deploy(stack: string, services: object, ...flags: readonly string[]) {
   await using project = await openProject(nodes.socket('a'));
@@ -116,9 +120,6 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
   });
 
   longTest('fifty replicas, and a timeout', async () => {
-    const web = (image: string, labels = {}) => ({
-      web: { image, labels, deploy: { ...QUICK, replicas: 50 } },
-    });
     await deploy('wide', web('web:1'));
     const good = await deploy('wide', web('web:2'));
     assert.ok(good.lines < 13, good.text);
