@@ -81,7 +81,7 @@ describe("the README's file", { skip }, () => {
   }
 
   /** Deploys while a client holds an event stream and sends requests, none of which may fail. */
-  async function deployInUse(program: string, more?: string) {
+  async function deployInUse(program: string, more?: string, flags?: readonly string[]) {
     using client = new HttpsClient(site, 'HTTP/2');
     const stream = client.open('/events');
     stream.upload.end();
@@ -90,7 +90,7 @@ describe("the README's file", { skip }, () => {
       .on('error', () => (isCut = true))
       .on('close', () => (isCut = true))
       .resume();
-    const deployed = deploy(program, more);
+    const deployed = deploy(program, more, flags);
     const answers = [];
     while ((await Promise.race([deployed, sleep(100)])) === undefined) {
       answers.push(client.fetch('/').then((response) => response.text, String));
@@ -184,7 +184,9 @@ describe("the README's file", { skip }, () => {
   ] as const) {
     if (!RUNS_LONG && what !== 'exits at its start') continue;
     test(`[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`, async () => {
-      const { code, stdout, stderr, isCut } = await deployInUse(program, more);
+      // Only --verbose has the states of the task.
+      const flags = what === 'never listens' ? ['--verbose'] : [];
+      const { code, stdout, stderr, isCut } = await deployInUse(program, more, flags);
       assert.deepEqual([code, stdout, isCut], [5, '', false], stderr);
       assert.match(stderr, reason);
     });
