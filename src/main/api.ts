@@ -53,6 +53,7 @@ export {
   type Released,
   type ReleaseOptions,
 } from '../shared/client/deploy/record.ts';
+export type { StoredPhase } from '../shared/client/deploy/apply-phases.ts';
 export { listReleases } from '../shared/client/deploy/releases.ts';
 export { planRollback, type Rollback } from '../shared/client/deploy/rollback.ts';
 export { removeStack } from '../shared/client/deploy/remove.ts';

@@ -158,18 +158,20 @@ export class LockedStack {
     const [cluster, terminal] = [this.#cluster, this.#terminal];
     const { detach, quiet, timeout, message = '' } = this.#flags;
     const warnings = deployWarnings(cluster, desired);
-    const verify = async ({ services }: Applied): Promise<void> => {
-      terminal.err(warningsOf(await warnings.afterApply(services.map(({ id }) => id))));
-      terminal.err(warningsOf(await warnings.ofEntryNodes()));
-      if (detach) return;
-      const { signal, lockId } = this.#lock;
-      await waitForServices(cluster, services, {
-        timeoutMs: timeoutMsOf(timeout),
+    const { signal, lockId } = this.#lock;
+    const wait = (services: Applied['services'], timeoutMs: number): Promise<void> =>
+      waitForServices(cluster, services, {
+        timeoutMs,
         progress: progressOn(terminal, quiet),
         signal,
         rollsBackRoutes: true,
         suggestsRollback: lockId !== undefined,
-      }).catch(async (error: unknown) => {
+      });
+    const verify = async ({ services }: Applied, timeoutMs: number): Promise<void> => {
+      terminal.err(warningsOf(await warnings.afterApply(services.map(({ id }) => id))));
+      terminal.err(warningsOf(await warnings.ofEntryNodes()));
+      if (detach) return;
+      await wait(services, timeoutMs).catch(async (error: unknown) => {
         if (error instanceof NotConverged)
           terminal.err(warningsOf(await undoneWarnings(cluster, updatedSpecs(planned.plan))));
         throw error;
@@ -183,6 +185,8 @@ export class LockedStack {
       message,
       ...planned,
       isDetached: detach,
+      timeoutMs: timeoutMsOf(timeout),
+      awaitPhase: ({ services, timeoutMs }) => wait(services, timeoutMs),
       verify,
     });
     terminal.err(warningsOf(await warnings.afterRollout(known)));
@@ -207,7 +211,10 @@ export class LockedStack {
   async #afterFailure(error: unknown, isAtomic: boolean): Promise<unknown> {
     const { stack, signal } = this.#lock;
     const failure = asCommandError(this.#shortened(error));
-    const hasFailed = error instanceof NotConverged || hasClientCode(error, 'failed');
+    const hasFailed =
+      error instanceof NotConverged ||
+      hasClientCode(error, 'failed') ||
+      hasClientCode(error, 'timeout');
     if (failure === undefined || !hasFailed || signal.aborted) return error;
     briefOf(this.#terminal)?.markFailed();
     const good = (await this.#resuming(() => listReleases(this.#cluster, stack))).find(

@@ -4,7 +4,6 @@ import {
   specAfterRestart,
   specAfterScale,
   specAfterStart,
-  specAfterStop,
 } from '../../shared/rpc/operator-changes.ts';
 import { found, required } from '../../shared/rpc/refusals.ts';
 import { UpdateServiceRequestRollback } from '../../shared/wire/gen/control.ts';
@@ -15,6 +14,7 @@ import { setUnlockKey } from './clusters.ts';
 import type { ControlContext } from './context.ts';
 import { getRebalancePlan, moveTask } from './rebalance.ts';
 import { updateService } from './services.ts';
+import { stoppedSpec } from '../../shared/model/stopped.ts';
 
 const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
@@ -24,7 +24,7 @@ export function operatorHandlers(context: ControlContext): Handlers<'Operator'> 
     ScaleService: ({ serviceId, replicas }) =>
       changeService(context, serviceId, (spec) => specAfterScale(spec, replicas)),
     RestartService: ({ serviceId }) => changeService(context, serviceId, specAfterRestart),
-    StopService: ({ serviceId }) => changeService(context, serviceId, specAfterStop),
+    StopService: ({ serviceId }) => changeService(context, serviceId, stoppedSpec),
     StartService: ({ serviceId }) => changeService(context, serviceId, specAfterStart),
     RollbackService: ({ serviceId }) => changeService(context, serviceId, (spec) => spec, PREVIOUS),
     DrainNode: ({ nodeId }) => setAvailability(context, nodeId, DRAIN),

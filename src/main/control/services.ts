@@ -52,6 +52,7 @@ import { noteNewBinds } from '../volumes/node-data/stored.ts';
 import { withRouteFallbacks } from '../../shared/model/route-fallbacks.ts';
 import { isRun } from '../../shared/model/runs.ts';
 import { refuseUnfenceable } from '../volumes/leases/refusals.ts';
+import { hasSucceeded, withNextRun } from '../releases/jobs.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
@@ -155,6 +156,7 @@ export function updateService(
     refuseInCluster(tx, stored, changed.spec);
     tx.services.update({
       ...changed,
+      spec: withNextRun(tx, stored, changed.spec),
       meta: { ...stored.meta, version },
       ...nextRun(context, tx, stored, changed),
     });
@@ -215,7 +217,7 @@ function rolledBack({ env }: ControlContext, view: View, stored: Service): Servi
   };
 }
 
-/** An update reruns a job. A scheduled job reruns only if the update is forced. */
+/** An update reruns a job, unless it leaves it stopped. A scheduled job reruns only if the update is forced. */
 function nextRun(
   context: ControlContext,
   view: View,
@@ -224,10 +226,12 @@ function nextRun(
 ): Pick<Service, 'jobStatus' | 'updateStatus'> {
   if (!isJob(spec)) return { jobStatus: stored.jobStatus, updateStatus };
   if (scheduleOf(spec) === undefined) {
-    return { jobStatus: nextIteration(context, stored), updateStatus };
+    const jobStatus = isStopped(spec) ? stored.jobStatus : nextIteration(context, stored);
+    return { jobStatus, updateStatus };
   }
   const isRollback = updateStatus !== undefined;
-  const isForced = !isRollback && spec.task.forceUpdate !== stored.spec.task.forceUpdate;
+  const isForced =
+    !isRollback && !isStopped(spec) && spec.task.forceUpdate !== stored.spec.task.forceUpdate;
   const startedAt = timestampOf(context.env.nowMs());
   return {
     jobStatus: isForced ? nextIteration(context, stored) : runAfterChange(view, stored, spec),
@@ -235,13 +239,18 @@ function nextRun(
   };
 }
 
-/** More completions would reopen a finished run, so the job waits for its next one instead. */
+/** More completions would reopen a finished run, and a start a stopped one, so the job waits for its next run instead. */
 function runAfterChange(view: View, stored: Service, spec: ServiceSpec): JobStatus | undefined {
   const { id, jobStatus } = stored;
-  if (awaitsFirstRun(stored) || completionsOf(spec) <= completionsOf(stored.spec)) return jobStatus;
+  const next = JobStatus.create({
+    jobIteration: { index: (jobStatus?.jobIteration.index ?? 0) + 1 },
+  });
+  if (awaitsFirstRun(stored)) return jobStatus;
+  if (isStopped(stored.spec) && !isStopped(spec) && !hasSucceeded(view, stored)) return next;
+  if (completionsOf(spec) <= completionsOf(stored.spec)) return jobStatus;
   if (view.tasks.byService(id).some((row) => isWanted(row) && row.state !== TaskState.COMPLETE))
     return jobStatus;
-  return JobStatus.create({ jobIteration: { index: (jobStatus?.jobIteration.index ?? 0) + 1 } });
+  return next;
 }
 
 const completionsOf = ({ mode }: ServiceSpec): bigint =>

@@ -19,6 +19,7 @@ import type { VolumeWork } from './volume-moves/context.ts';
 import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
 import { Volumes } from './volumes/volumes.ts';
 import { runs } from './runs/runs.ts';
+import { releases } from '../releases/controller.ts';
 
 /** The controllers that need only the store. */
 export const controllersOf = (
@@ -29,6 +30,7 @@ export const controllersOf = (
   new Services(leading),
   schedule(leading),
   runs(leading),
+  releases(leading),
   new History(leading),
   new Volumes(leading),
   new BindMounts(leading),

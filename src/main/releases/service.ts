@@ -1,5 +1,5 @@
 /** Stores, lists and expires releases. A transaction writes one release at most, since each may fill a raft entry. */
-import { jobTest, OUTCOMES, RELEASES } from '../../shared/model/releases.ts';
+import { jobsSince, jobTest, OUTCOMES, RELEASES } from '../../shared/model/releases.ts';
 import { specReferences } from '../../shared/model/spec-references.ts';
 import { storedImageOf } from '../../shared/model/stored-images.ts';
 import { timestampOf } from '../../shared/model/time.ts';
@@ -18,6 +18,7 @@ import {
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import type { ReleasesContext } from './context.ts';
+import { abandonJob } from './jobs.ts';
 import { liveLock, requireLock } from './locks.ts';
 import { digestsOf, isRunning, servicesOf, specsOf, withSnapshot } from './snapshot.ts';
 import { RELEASE, releaseKey, releasesOf } from './stored.ts';
@@ -99,10 +100,52 @@ function recordPrevious(
     return;
   }
   const { release, unscaledDigest } = newest;
+  if (repeats(tx, request, newest)) {
+    put(context, tx, { ...newest, lockId, release: { ...release, outcome: 'deploying' } });
+    return;
+  }
   if (newest.lockId === lockId || ['succeeded', 'failed'].includes(release.outcome)) return;
   if (unscaledDigest !== digestsOf(tx, stack).unscaledDigest || !isRunning(tx, stack)) return;
   put(context, tx, { ...newest, release: { ...release, outcome: 'succeeded', error: '' } });
 }
+
+async function abandonJobs(
+  { store }: ReleasesContext,
+  request: LockedStackRequest,
+  names: Iterable<string>,
+): Promise<void> {
+  for (const name of names) {
+    await store.update((tx) => {
+      requireLock(tx, request);
+      abandonJob(tx, request.stack, name);
+    });
+  }
+}
+
+/** Abandons the jobs that a rollback undoes, and those of gone clients before the new release can run them again. */
+async function endEarlierJobs(
+  context: ReleasesContext,
+  request: BeginReleaseRequest,
+): Promise<void> {
+  const { store } = context;
+  const all = store.view((view) => releasesOf(view, request.stack));
+  if (request.restores > 0) {
+    const releases = all.map(({ release }) => release);
+    await abandonJobs(context, request, jobsSince({ number: request.restores }, releases));
+  }
+  for (const { release, lockId, openJobs } of all) {
+    if (lockId === request.lockId || openJobs.length === 0) continue;
+    await abandonJobs(context, request, openJobs);
+    await store.update((tx) => put(context, tx, { ...storedRelease(tx, release), openJobs: [] }));
+  }
+}
+
+/** Whether a deploy has changed nothing, and has only waited for the newest release, which had no outcome (RLS6). */
+const repeats = (view: View, request: BeginReleaseRequest, newest: StoredRelease): boolean =>
+  request.changed.length + request.jobs.length + request.restores === 0 &&
+  ['deploying', 'interrupted', 'unverified'].includes(newest.release.outcome) &&
+  newest.release.commit === request.commit &&
+  newest.digest === digestsOf(view, request.stack).digest;
 
 export async function begin(
   context: ReleasesContext,
@@ -116,6 +159,7 @@ export async function begin(
   const { commit, dirty } =
     store.view((view) => RELEASE.get(view, releaseKey({ stack, number: restores })))?.release ??
     request;
+  await endEarlierJobs(context, request);
   await store.update((tx) => recordPrevious(context, tx, request));
   // Also here, because a client may never finish its release.
   await expire(context, stack);
@@ -124,6 +168,9 @@ export async function begin(
     const [newest] = releasesOf(tx, stack);
     if (newest?.lockId === lockId && newest.release.outcome === 'deploying')
       return { release: newest.release };
+    const jobs = request.jobs
+      .slice(0, RELEASES.jobsMax)
+      .map((name) => clipped(name, NAME_LENGTH_MAX));
     const release = {
       stack,
       number: (newest?.release.number ?? 0) + 1,
@@ -136,12 +183,13 @@ export async function begin(
         .slice(0, RELEASES.changedMax)
         .map((name) => clipped(name, NAME_LENGTH_MAX)),
       restores,
+      jobs,
       answered: request.answered
         .filter(({ serviceId, route }) => serviceId.length + route.length <= NAME_LENGTH_MAX)
         .slice(0, RELEASES.changedMax),
       outcome: 'deploying',
     };
-    return put(context, tx, StoredRelease.create({ lockId, release }));
+    return put(context, tx, StoredRelease.create({ lockId, release, openJobs: jobs }));
   });
 }
 
@@ -152,6 +200,9 @@ export async function update(
   const { stack, number, lockId, outcome } = request;
   if (!OUTCOMES.some((each) => each === outcome))
     throw invalidArgument(`invalid outcome; use ${OUTCOMES.join(', ')}`);
+  const before = context.store.view((view) => RELEASE.get(view, releaseKey(request)));
+  if (before?.lockId === lockId && (outcome === 'failed' || outcome === 'interrupted'))
+    await abandonJobs(context, request, before.openJobs);
   const response = await context.store.update((tx) => {
     requireLock(tx, request);
     const stored = storedRelease(tx, request);
@@ -163,6 +214,7 @@ export async function update(
       return digest === '' ? put(context, tx, withSnapshot(tx, stored)) : { release };
     return put(context, tx, {
       ...stored,
+      openJobs: [],
       release: { ...release, outcome, error: clipped(request.error) },
     });
   });

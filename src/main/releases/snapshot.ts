@@ -113,7 +113,7 @@ export function withSnapshot(view: View, stored: StoredRelease): StoredRelease {
   const jobs = specs
     .filter(jobTest(specs))
     .map(({ annotations }) => annotations.name)
-    .filter((name) => release.changed.includes(name));
+    .filter((name) => release.changed.includes(name) || release.jobs.includes(name));
   const whole = {
     ...brief,
     release: { ...release, services, jobs, payloads: payloadsOf(view, specs), restorable: true },

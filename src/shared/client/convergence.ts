@@ -17,10 +17,12 @@ import {
 } from '../wire/gen/types.ts';
 import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { dataAfterRollback, diagnoseUpdate } from './diagnose-update.ts';
-import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
+import { type Diagnosis, serviceObject, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
 import { awaitsService, taskCause, wasInterrupted } from '../model/task-cause.ts';
 import { isServing, isUp, taskCondition } from '../model/task-condition.ts';
+import { isAbandoned } from '../model/job-runs.ts';
+import { isStopped } from '../model/stopped.ts';
 
 /** A snapshot of a service. */
 export type Observation = {
@@ -79,6 +81,8 @@ export type ConvergenceOptions = {
   readonly acceptsRollback?: boolean;
   /** Wait for the run of a scheduled job. Otherwise such a job counts as converged. */
   readonly followsRun?: boolean;
+  /** Judge a service that runs once as a job: it is not ready while it runs, and its update does not matter. */
+  readonly awaitsCompletion?: boolean;
 };
 
 export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failuresMax: 3 };
@@ -130,8 +134,9 @@ export class Convergence {
     const current = seen.tasks.filter((task) => isCurrent(task, seen));
     const transitions = this.#transitions(seen);
     this.#countFailures(seen.service, current);
+    const { awaitsCompletion = false } = this.#options;
     const isIdle = !this.#isToRun(seen.service);
-    const count = isIdle ? NOTHING_ASKED : counted(seen, current);
+    const count = isIdle ? NOTHING_ASKED : counted(seen, current, awaitsCompletion);
     const cause = causeOf(diagnosisOf(seen, current) ?? downNodeOf(seen, current));
     const { ready, wanted } = count;
     const failedTask = failedTaskOf(current);
@@ -144,7 +149,7 @@ export class Convergence {
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // Wait for an update's own outcome, which is more informative: it may be rolled back.
-    const isOpen = isUpdating(seen.service);
+    const isOpen = !awaitsCompletion && isUpdating(seen.service);
     const failure = isIdle || isOpen ? undefined : this.#failureOf(seen, current, count);
     if (failure !== undefined) return { ...base, ...causeOf(failure), outcome: 'failed' };
     const blocked = isIdle ? undefined : current.find(waitsInVain);
@@ -165,6 +170,7 @@ export class Convergence {
   }
 
   #isToRun(service: Service): boolean {
+    if (isJob(service) && isStopped(service.spec)) return this.#options.awaitsCompletion === true;
     if (!isJob(service) || scheduleOf(service.spec) === undefined) return true;
     return this.#options.followsRun === true && !awaitsFirstRun(service);
   }
@@ -200,6 +206,12 @@ export class Convergence {
 
   /** Why the service will not converge; undefined while it still may. */
   #failureOf(seen: Observation, current: readonly Task[], count: Count): Diagnosis | undefined {
+    if (this.#isHalted(seen.service, current, count)) {
+      const message = 'it was stopped, or its deploy ended, before it completed';
+      const object = serviceObject(seen.service);
+      const command = skeinCommand('service', 'restart', object.name);
+      return diagnosisOf(seen, current) ?? { code: 'task-stopped', object, message, command };
+    }
     if (this.#keepsFailing(seen, current)) {
       return diagnosisOf(seen, current.filter(hasFailed)) ?? this.#lastFailure;
     }
@@ -212,10 +224,17 @@ export class Convergence {
     );
   }
 
+  /** Whether an unfinished run starts no further task. Without its waiting tasks, a global one only looks complete. */
+  #isHalted(service: Service, current: readonly Task[], { complete }: Count): boolean {
+    if (isStopped(service.spec)) return this.#options.awaitsCompletion === true;
+    return isAbandoned(service.spec) && !current.some(isLive) && (!complete || isGlobal(service));
+  }
+
   /** Whether a slot fails repeatedly. A job with `maxAttempts` gets all of them: the last may succeed. */
   #keepsFailing({ service }: Observation, current: readonly Task[]): boolean {
     const { maxAttempts = 0, window } = service.spec.task.restart ?? {};
-    if (isJob(service) && maxAttempts > 0 && durationMs(window) === 0) return false;
+    const runsToEnd = isJob(service) || this.#options.awaitsCompletion === true;
+    if (runsToEnd && maxAttempts > 0 && durationMs(window) === 0) return false;
     const isFine = (task: Task): boolean =>
       isServing(task, undefined) ||
       (isMeantToRun(task) && isJob(service) && task.status.state === TaskState.COMPLETE);
@@ -286,7 +305,7 @@ type Count = {
 
 const NOTHING_ASKED: Count = { ready: 0, wanted: 0, complete: true, isFinal: true };
 
-function counted(seen: Observation, current: readonly Task[]): Count {
+function counted(seen: Observation, current: readonly Task[], awaitsCompletion: boolean): Count {
   const { mode } = seen.service.spec;
   if (mode?.case === 'replicatedJob') {
     const wanted = Number(mode.value.totalCompletions);
@@ -299,7 +318,7 @@ function counted(seen: Observation, current: readonly Task[]): Count {
     return { ready, wanted, complete: seen.desiredTasks === 0, isFinal: ready > 0 };
   }
   const live = current.filter(isLive);
-  const running = live.filter((task) => serves(task, seen)).length;
+  const running = awaitsCompletion ? 0 : live.filter((task) => serves(task, seen)).length;
   const done = completedSlots(seen.service, current).size;
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
   const isKept = (task: Task): boolean =>
@@ -410,11 +429,12 @@ function isUpdating(service: Service): boolean {
 
 function endOfUpdate(
   seen: Observation,
-  { acceptsRollback = false }: ConvergenceOptions,
+  { acceptsRollback = false, awaitsCompletion = false }: ConvergenceOptions,
 ): Pick<Judgement, 'outcome' | 'problem' | 'diagnosis' | 'failedTask'> | undefined {
   const diagnosis = diagnoseUpdate(seen.service);
   if (diagnosis === undefined) return undefined;
   const { code, message } = diagnosis;
+  if (awaitsCompletion && code === 'update-paused') return undefined;
   if (code === 'update-stalled') return { outcome: 'stalled', problem: message, diagnosis };
   if (code === 'update-paused') return { outcome: 'paused', diagnosis, ...whyEnded(seen) };
   return acceptsRollback ? undefined : { outcome: 'rolled-back', diagnosis, ...whyEnded(seen) };

@@ -27,6 +27,8 @@ export type RolloutTarget = {
   readonly acceptsRollback?: boolean;
   /** Whether a scheduled job was started by hand, so that its run is waited for. */
   readonly followsRun?: boolean;
+  /** Whether it has converged only when its tasks have completed, even if it is not a job. */
+  readonly awaitsCompletion?: boolean;
   /** The `specDigest` that was deployed. The rollout fails if the service converges to another. */
   readonly digest?: string;
   /** From `withRouteBaselines`. Without it, an application's 5xx is only a warning. */
@@ -182,8 +184,13 @@ class Rollout {
   }
 
   #follow(service: RolloutTarget, isTarget: boolean): void {
-    const { acceptsRollback = false, followsRun = false } = service;
-    const convergence = new Convergence({ ...CONVERGENCE_DEFAULTS, acceptsRollback, followsRun });
+    const { acceptsRollback = false, followsRun = false, awaitsCompletion = false } = service;
+    const convergence = new Convergence({
+      ...CONVERGENCE_DEFAULTS,
+      acceptsRollback,
+      followsRun,
+      awaitsCompletion,
+    });
     const routes = new RouteVerdict(this.#cluster, {
       baseline: service.baseline,
       rollsBack: this.#rollsBackRoutes,

@@ -24,6 +24,7 @@ import { IMAGE_KEEP_LABEL, IMAGE_STORE, storedImageOf } from './stored-images.ts
 import { MAINTENANCE_LABEL_PREFIX } from './maintenance.ts';
 import { optionTexts } from './route-options.ts';
 import { isRun, RUN_LABEL } from './runs.ts';
+import { STOPPED_JOB_LABEL } from './stopped.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -208,6 +209,15 @@ const TABLE = {
   'service-stop': {
     title: '"service stop"',
     without: 'stopped services stay stopped, and starting one replaces its rollback target',
+  },
+  'job-stop': {
+    title: '"service stop" for jobs',
+    without: 'stopped jobs run again',
+    inService: (spec) => labelled(spec.annotations.labels, STOPPED_JOB_LABEL),
+  },
+  'abandoned-runs': {
+    title: 'the end of the jobs of a failed deploy',
+    without: 'such jobs are retried, and new tasks of the old release wait for them',
   },
   'unlock-key': {
     title: 'unlock keys that the client generates',

@@ -1,12 +1,15 @@
 /**
  * Stopped services. The spec itself asks for no tasks, so the service stays stopped under any leader: a replicated
  * service has 0 replicas and its former count in a label, and a global service has a constraint that no node meets.
+ * A job has only a label, which the leader must know.
  */
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { Placement } from '../wire/gen/types.ts';
+import { withServiceLabel } from './job-runs.ts';
 
 const STOPPED_LABEL = 'com.skein.stopped-replicas';
+export const STOPPED_JOB_LABEL = 'com.skein.stopped-job';
 const STOPPED_CONSTRAINT = 'node.id==stopped';
 
 /** The replica count that a start restores; undefined unless this is a stopped replicated service. */
@@ -16,15 +19,20 @@ export function stoppedReplicasOf({ mode, annotations }: ServiceSpec): number | 
   return /^\d{1,9}$/.test(text) ? Number(text) : undefined;
 }
 
-export const isStopped = (spec: ServiceSpec): boolean =>
-  spec.mode?.case === 'global'
+const isJob = ({ mode }: ServiceSpec): boolean =>
+  mode?.case === 'replicatedJob' || mode?.case === 'globalJob';
+
+export function isStopped(spec: ServiceSpec): boolean {
+  if (isJob(spec)) return STOPPED_JOB_LABEL in spec.annotations.labels;
+  return spec.mode?.case === 'global'
     ? (spec.task.placement?.constraints.includes(STOPPED_CONSTRAINT) ?? false)
     : stoppedReplicasOf(spec) !== undefined;
+}
 
-/** A job's spec is returned unchanged. */
 export function stoppedSpec(spec: ServiceSpec): ServiceSpec {
   const { mode, annotations, task } = spec;
   if (isStopped(spec)) return spec;
+  if (isJob(spec)) return withServiceLabel(spec, STOPPED_JOB_LABEL, 'true');
   if (mode?.case === 'replicated') {
     const labels = { ...annotations.labels, [STOPPED_LABEL]: String(mode.value.replicas) };
     return withReplicas({ ...spec, annotations: { ...annotations, labels } }, 0);
@@ -36,6 +44,7 @@ export function stoppedSpec(spec: ServiceSpec): ServiceSpec {
 }
 
 export function startedSpec(spec: ServiceSpec): ServiceSpec {
+  if (isJob(spec)) return withServiceLabel(spec, STOPPED_JOB_LABEL, undefined);
   const replicas = stoppedReplicasOf(spec);
   if (replicas !== undefined) return withReplicas(withoutLabel(spec), replicas);
   const { task } = spec;
@@ -50,10 +59,8 @@ export function startedSpec(spec: ServiceSpec): ServiceSpec {
 export const withoutStaleStop = (spec: ServiceSpec): ServiceSpec =>
   isStopped(spec) ? spec : withoutLabel(spec);
 
-function withoutLabel(spec: ServiceSpec): ServiceSpec {
-  const { [STOPPED_LABEL]: count, ...labels } = spec.annotations.labels;
-  return count === undefined ? spec : { ...spec, annotations: { ...spec.annotations, labels } };
-}
+const withoutLabel = (spec: ServiceSpec): ServiceSpec =>
+  withServiceLabel(spec, STOPPED_LABEL, undefined);
 
 const withReplicas = (spec: ServiceSpec, replicas: number): ServiceSpec => ({
   ...spec,

@@ -1,6 +1,6 @@
 /** The spec that each `Operator` call stores. The leader uses these, and so does a client whose leader lacks the calls. */
 import { isJob } from '../model/checks/service-checks.ts';
-import { startedSpec, stoppedSpec, withoutStaleStop } from '../model/stopped.ts';
+import { isStopped, startedSpec, withoutStaleStop } from '../model/stopped.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { failedPrecondition } from './refusals.ts';
 
@@ -21,22 +21,13 @@ export function specAfterScale(spec: ServiceSpec, count: number): ServiceSpec {
 
 export function specAfterRestart(spec: ServiceSpec): ServiceSpec {
   const started = startedSpec(spec);
-  if (started !== spec) return started;
-  return { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
+  if (started !== spec && !isJob(spec)) return started;
+  return { ...started, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
 }
 
-/** @throws RpcError FailedPrecondition for a job */
-export function specAfterStop(spec: ServiceSpec): ServiceSpec {
-  if (!isJob(spec)) return stoppedSpec(spec);
-  const { name } = spec.annotations;
-  throw failedPrecondition(
-    `cannot stop service ${name}: it is a job; to end its tasks, run "skein service rm ${name}"`,
-  );
-}
-
-/** @throws RpcError FailedPrecondition for a job */
+/** @throws RpcError FailedPrecondition for a job that is not stopped */
 export function specAfterStart(spec: ServiceSpec): ServiceSpec {
-  if (!isJob(spec)) return startedSpec(spec);
+  if (!isJob(spec) || isStopped(spec)) return startedSpec(spec);
   const { name } = spec.annotations;
   throw failedPrecondition(
     `cannot start service ${name}: it is a job; to run it again, run "skein service restart ${name}"`,

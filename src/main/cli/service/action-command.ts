@@ -33,6 +33,9 @@ export abstract class ServiceActionCommand extends ClientCommand {
   /** The note for a service that was already in the requested state. */
   protected readonly unchanged: string = 'is unchanged';
 
+  /** What else the user should know about a service after the change. */
+  protected noteOf?(service: Service): string | undefined;
+
   async run(): Promise<void> {
     const { argv, flags } = await this.parse(ServiceActionCommand);
     if (argv.length === 0) {
@@ -47,6 +50,8 @@ export abstract class ServiceActionCommand extends ClientCommand {
         const { name } = service.spec.annotations;
         this.print(flags.format === 'json' ? JSON.stringify({ id, name, changed }) : name);
         if (!changed) this.terminal.err(`Service ${name} ${this.unchanged}\n`);
+        const note = this.noteOf?.(service);
+        if (note !== undefined) this.terminal.err(`${note}\n`);
         services.push(service);
       }
       if (flags.detach) return;

@@ -77,16 +77,34 @@ describe('stop, start and restart', () => {
     assert.deepEqual([specOf(name), stored(name).previousSpec], [before, undefined]);
   });
 
-  test('[CTL102] a job or an unknown name refuses the whole command', async () => {
+  test('[CTL102] an unknown name refuses the whole command', async () => {
     await create('job', '--mode', 'replicated-job');
     await create('beside');
-    await fails('service:stop', ['beside', 'job'], /^cannot stop service job: it is a job/);
     await fails('service:stop', ['beside', 'nothing'], /^service nothing not found/);
     await fails('service:start', ['job'], /skein service restart job/);
     await assert.rejects(run('service:restart', []), { exitCode: ExitCode.USAGE });
     assert.equal(isStopped(specOf('beside')), false);
     await run('service:restart', ['-d', 'job']);
     assert.equal(stored('job').jobStatus?.jobIteration.index, 1);
+  });
+
+  test('[SVC73] stopping a job starts no run, and a scheduled one starts without its stopped run', async () => {
+    await create('import', '--mode', 'replicated-job');
+    await create('report', '--mode', 'replicated-job', '--schedule', '@daily');
+    await run('service:restart', ['-d', 'report']);
+    const runs = () => ['import', 'report'].map((name) => stored(name).jobStatus);
+    const before = runs();
+    const { stderr } = await run('service:stop', ['import', 'report']);
+    assert.match(stderr, /^Job report skips its scheduled runs until "skein service start report"/);
+    assert.deepEqual([runs(), isStopped(specOf('import'))], [before, true]);
+    await run('service:start', ['-d', 'import', 'report']);
+    assert.deepEqual(
+      runs().map((status) => [status?.jobIteration.index, status?.lastExecution !== undefined]),
+      [
+        [1, true],
+        [2, false],
+      ],
+    );
   });
 
   test('stop waits for tasks that still run, except on nodes that are down', async () => {

@@ -9,6 +9,7 @@ import { findsNoNode, hasEnded, isWanted } from '../services/core/tasks.ts';
 import { readProgress } from '../services/progress.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { type Last, nextRun, seenMs, withFailure } from './run.ts';
+import { isStopped } from '../../../shared/model/stopped.ts';
 
 const asksSame = (old: Service, service: Service): boolean =>
   old.spec === service.spec &&
@@ -81,7 +82,7 @@ function* lastRun(leading: Pick<Leading, 'store'>, service: Service): Part<Last>
 /** An invalid schedule can be stored by a manager that does not support schedules. */
 function timesOfJob({ spec }: Service, log: Leading['log']): Times | undefined {
   const text = scheduleOf(spec);
-  if (text === undefined || !isJob(spec)) return undefined;
+  if (text === undefined || !isJob(spec) || isStopped(spec)) return undefined;
   try {
     return timesOf(text);
   } catch (error) {

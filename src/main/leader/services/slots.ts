@@ -123,7 +123,8 @@ export class Slots {
   /** Creates a task in each of these empty slots. */
   *fill(service: Service, slots: Iterable<SlotKey>): Part {
     const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
-    const { goal, writesData } = this.rulesOf(service);
+    const { goal, writesData, isHalted } = this.rulesOf(service);
+    if (isHalted) return;
     const desired = isHeld || writesData ? TaskState.READY : goal;
     const batch = new Batch(this.leading, service);
     for (const slot of slots) {

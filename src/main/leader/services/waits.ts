@@ -17,16 +17,22 @@ import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
+import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';
+import { hasCompletedFor } from '../../releases/jobs.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
 
 type Waiting = {
   readonly needs: readonly Need[];
+  /** The task spec, if the service awaits a job: an earlier run may have completed for it. */
+  readonly task: TaskSpec | undefined;
   /** IDs of the services that it depends on. */
   readonly ids: Set<string>;
   /** The obstacle: empty if none, undefined until it is known. */
   text: string | undefined;
 };
+
+const STOPPED = { kind: 'failed', err: 'it was stopped before it completed' } as const;
 
 const labelsOf = ({ spec }: Service): Labels => spec.annotations.labels;
 
@@ -86,7 +92,8 @@ export class Waits {
   obstacle(service: Service): string | undefined {
     const waiting = this.#waiting.get(service.id);
     if (waiting === undefined) return undefined;
-    return waiting.text ?? 'waiting while dependencies are checked';
+    const isCurrent = waiting.task === undefined || deepEqual(waiting.task, service.spec.task);
+    return (isCurrent ? waiting.text : undefined) ?? 'waiting while dependencies are checked';
   }
 
   /** Checks a service's dependencies, and enqueues the service if the obstacle has changed. */
@@ -116,8 +123,11 @@ export class Waits {
   #of(service: Service): Waiting {
     const known = this.#waiting.get(service.id);
     const needs = needsOf(labelsOf(service));
-    if (known !== undefined && deepEqual(known.needs, needs)) return known;
-    const waiting = { needs, ids: new Set<string>(), text: undefined };
+    const awaitsJob = needs.some(({ condition }) => condition === 'completed');
+    const task = awaitsJob ? service.spec.task : undefined;
+    if (known !== undefined && deepEqual(known.needs, needs) && deepEqual(known.task, task))
+      return known;
+    const waiting = { needs, task, ids: new Set<string>(), text: undefined };
     this.#waiting.set(service.id, waiting);
     return waiting;
   }
@@ -131,6 +141,8 @@ export class Waits {
     const other = store.head((view) => view.services.byName(name));
     if (other === undefined) return { is: 'missing' };
     ids.add(other.id);
+    if (condition === 'completed' && hasCompletedFor(other.spec, service.spec.task))
+      return { is: 'completed earlier' };
     const circle = store.head((view) =>
       circleOf(service.spec.annotations, (each) => view.services.byName(each)?.spec.annotations),
     );
@@ -139,7 +151,12 @@ export class Waits {
       ({ started: hasStarted, healthy: runs, completed: isBusy })[condition ?? 'healthy'];
     const { progress, outcome } = yield* readProgress(this.#leading, other, isEnough);
     const { runs, hasStarted } = progress;
-    const ends = runsToEnd(other, rulesOf(other));
+    const rules = rulesOf(other);
+    const ends = runsToEnd(other, rules);
+    // A stopped service has no replicas, all of which have completed.
+    const isOver = rules.isHalted ? outcome.kind === 'open' && !progress.isBusy : rules.isStopped;
+    if (condition === 'completed' && isOver)
+      return { is: 'there', runs, hasStarted, ends, outcome: STOPPED };
     return { is: 'there', runs, hasStarted, ends, outcome };
   }
 }

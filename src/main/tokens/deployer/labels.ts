@@ -13,6 +13,8 @@ const OF_STACK = new Set(['com.docker.stack.namespace', 'com.skein.cluster']);
 const ALLOWED = {
   service: [
     'com.docker.stack.image',
+    'com.skein.abandoned-run',
+    'com.skein.completed-for',
     'com.skein.data',
     'com.skein.data-group',
     'com.skein.data-group.constraints',
@@ -28,6 +30,7 @@ const ALLOWED = {
     'com.skein.schedule',
     'com.skein.skipped-jobs',
     'com.skein.start-timeout',
+    'com.skein.stopped-job',
     'com.skein.stopped-replicas',
     'com.skein.update-defaults',
   ],

@@ -1,12 +1,7 @@
 /** Compares services and their data before and after a change. Pure: the leader runs it, or else the client (CHG1). */
 import { isRun } from '../../model/runs.ts';
 import { isSticky } from '../../model/volumes.ts';
-import {
-  specAfterRestart,
-  specAfterScale,
-  specAfterStart,
-  specAfterStop,
-} from '../../rpc/operator-changes.ts';
+import { specAfterRestart, specAfterScale, specAfterStart } from '../../rpc/operator-changes.ts';
 import { invalidArgument } from '../../rpc/refusals.ts';
 import type { PlannedAction, PlannedChange } from '../../wire/gen/consequences.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -27,6 +22,7 @@ import {
 import { started } from './started.ts';
 import { unprotected } from './unprotected.ts';
 import type { Update } from './update.ts';
+import { stoppedSpec } from '../../model/stopped.ts';
 
 /** @throws RpcError if the action itself would be refused */
 function specAfter(
@@ -35,7 +31,7 @@ function specAfter(
 ): ServiceSpec {
   if (verb === 'scale') return specAfterScale(spec, replicas);
   if (verb === 'restart') return specAfterRestart(spec);
-  if (verb === 'stop') return specAfterStop(spec);
+  if (verb === 'stop') return stoppedSpec(spec);
   if (verb === 'start') return specAfterStart(spec);
   if (verb === 'rollback') return previousSpec ?? spec;
   throw invalidArgument('the verb must be scale, restart, stop, start, rollback, remove or move');

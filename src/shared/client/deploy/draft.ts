@@ -2,7 +2,15 @@
 import type { Problem } from '../../model/checks/problem.ts';
 import { stackOf } from '../../stack/labels.ts';
 import type { ClusterState } from './state.ts';
-import type { Change, DesiredStack, ObjectKind, Refusal, RefusalCode, Step } from './steps.ts';
+import type {
+  Change,
+  DesiredStack,
+  ObjectKind,
+  Plan,
+  Refusal,
+  RefusalCode,
+  Step,
+} from './steps.ts';
 import { PlannedChange } from '../../wire/gen/consequences.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -34,6 +42,7 @@ export class Draft {
   readonly warnings: string[] = [];
   /** What the plan does to services, for the check of their data. */
   change = PlannedChange.create();
+  runs: Pick<Plan, 'jobs' | 'phases'> = {};
   #created = 0;
 
   constructor(

@@ -48,7 +48,7 @@ function draftOf(
     secrets: planSecrets(draft),
     configs: planConfigs(draft),
   };
-  const { planned, remaining } = planServices(draft, objects);
+  const { planned, remaining } = planServices(draft, objects, isRollback);
   draft.warnings.push(...networkWarnings(draft, objects.networks, remaining));
   if (prune !== 'services') planPruning(draft, objects, remaining);
   const deploy = { ...(draft.change.deploy ?? PlannedDeploy.create()), rollback: isRollback };
@@ -72,6 +72,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
         changes,
         steps,
         services: planned,
+        ...draft.runs,
         ...(warnings.length > 0 && { warnings }),
         ...(dangers.length > 0 && { dangers }),
       };

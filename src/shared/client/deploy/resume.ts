@@ -4,8 +4,6 @@ import { DialError } from '../../rpc/errors.ts';
 import type { Cluster } from '../cluster.ts';
 import { ClientError } from '../errors.ts';
 import { isGone, Outage } from '../outage.ts';
-import { type Applied, apply } from './apply.ts';
-import type { Plan } from './steps.ts';
 
 const RETRY = { firstMs: 20, maxMs: 2000 };
 
@@ -42,29 +40,4 @@ export async function resuming<T>(
       await clock.sleep(backoffMs(RETRY, retries));
     }
   }
-}
-
-/** Like `apply`. After an outage it applies a new plan, which has only the steps that are left. */
-export async function applyResuming(
-  cluster: Cluster,
-  plan: Plan,
-  replan: () => Promise<Plan>,
-  options?: ResumeOptions,
-): Promise<Applied> {
-  const attempt = async (isRetry: boolean) => apply(cluster, isRetry ? await replan() : plan);
-  const { changes, services } = await resuming(cluster, attempt, options);
-  // To a later plan, the objects that an earlier one changed look untouched.
-  const changed = new Set(plan.services.flatMap((each) => (each.acceptsRollback ? [] : each.name)));
-  const busy = changes.filter(({ action, kind }) => action === 'kept' && kind === 'network');
-  return {
-    changes: plan.changes.map(
-      (change) =>
-        busy.find(({ kind, name }) => kind === change.kind && name === change.name) ?? change,
-    ),
-    services: services.map((each) => ({
-      ...plan.services.find(({ name }) => name === each.name),
-      ...each,
-      ...(changed.has(each.name) && { acceptsRollback: false }),
-    })),
-  };
 }

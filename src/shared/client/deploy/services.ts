@@ -26,6 +26,9 @@ import { checkMovedRoutes, releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
 import { olderDefaultsWarnings, withRoutedDefaults } from '../../model/routed-updates.ts';
 import { changeOf, earlierWriters } from './data-change.ts';
+import { withRunLabels } from '../../model/job-runs.ts';
+import { Jobs } from './jobs.ts';
+import { runsOf } from './phases.ts';
 
 const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
@@ -35,9 +38,14 @@ export type ServicesPlan = {
   readonly remaining: readonly Service[];
 };
 
-export function planServices(draft: Draft, objects: PlannedObjects): ServicesPlan {
+export function planServices(
+  draft: Draft,
+  objects: PlannedObjects,
+  isRollback: boolean,
+): ServicesPlan {
   const data = new DataDefaults(draft);
-  const transitions = transitionsOf(draft, objects, data);
+  const jobs = new Jobs(draft, isRollback);
+  const transitions = transitionsOf(draft, objects, data, jobs);
   checkServices(draft, transitions, objects.networks);
   draft.change = changeOf(draft, transitions);
   checkMovedRoutes(draft, transitions);
@@ -46,10 +54,12 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
     if (before !== undefined && before !== after)
       draft.warnings.push(...olderDefaultsWarnings(after.spec));
   }
-  const writer = new ServiceSteps(draft, objects, data);
+  const writer = new ServiceSteps(draft, objects, data, jobs);
   for (const { old, awaitsTasks } of earlierWriters(transitions))
     writer.remove(old, awaitsTasks ? { awaitsTasks } : undefined);
-  for (const move of orderOf(transitions)) {
+  const moves = orderOf(transitions);
+  draft.runs = runsOf(transitions, moves, jobs, new Set(draft.current.idle));
+  for (const move of moves) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);
     writer.add(move);
   }
@@ -60,7 +70,13 @@ export function planServices(draft: Draft, objects: PlannedObjects): ServicesPla
       draft.record('kept', subject, ['it is not in the files; --prune removes it']);
     }
   }
-  return { planned: writer.planned, remaining: [...writer.services.values()] };
+  const awaited = new Set(
+    transitions.flatMap(({ after }) => (jobs.isAwaited(after) ? after.id : [])),
+  );
+  const planned = writer.planned.map((each) =>
+    awaited.has(each.id) ? { ...each, awaitsCompletion: true } : each,
+  );
+  return { planned, remaining: [...writer.services.values()] };
 }
 
 /** One for each service that the files or the cluster have: those of the files first. */
@@ -68,6 +84,7 @@ function transitionsOf(
   draft: Draft,
   objects: PlannedObjects,
   data: DataDefaults,
+  jobs: Jobs,
 ): readonly Transition[] {
   const resolve = resolverOf(draft, objects);
   const { services } = draft.current;
@@ -77,7 +94,9 @@ function transitionsOf(
     const subject = { kind: 'service', name: desired.annotations.name } as const;
     const holder = byName.get(subject.name.toLowerCase());
     const spec = withRoutedDefaults(
-      withRouteFallbacks(withSocketGuard(resolve(draft.labelled(desired)))),
+      withRouteFallbacks(
+        withSocketGuard(resolve(draft.labelled(jobs.withDefaults(desired, holder?.spec)))),
+      ),
       holder?.spec,
     );
     if (
@@ -93,7 +112,7 @@ function transitionsOf(
       const kept = updateOf(holder, withStoredDataLabels(spec, holder.spec));
       transitions.set(
         holder.id,
-        kept.role === 'unchanged' ? kept : updateOf(holder, data.labelled(spec)),
+        jobs.withRun(kept.role === 'unchanged' ? kept : updateOf(holder, data.labelled(spec))),
       );
     }
   }
@@ -133,7 +152,9 @@ function withPast(desired: ServiceSpec, before: ServiceSpec): ServiceSpec {
   });
   const platforms = before.task.placement?.platforms ?? [];
   const placed = isSame && platforms.length > 0 ? withPlacement(pinned, { platforms }) : pinned;
-  return withTask(withStoredOrigin(placed, before), { forceUpdate: before.task.forceUpdate });
+  return withTask(withRunLabels(withStoredOrigin(placed, before), before), {
+    forceUpdate: before.task.forceUpdate,
+  });
 }
 
 const isPaused = ({ updateStatus }: Service): boolean =>
@@ -146,11 +167,13 @@ class ServiceSteps {
   readonly services: Map<string, Service>;
   readonly #draft: Draft;
   readonly #data: DataDefaults;
+  readonly #jobs: Jobs;
   readonly #networkNames: ReadonlyMap<string, string>;
   readonly #released = new Set<string>();
 
-  constructor(draft: Draft, { networks }: PlannedObjects, data: DataDefaults) {
+  constructor(draft: Draft, { networks }: PlannedObjects, data: DataDefaults, jobs: Jobs) {
     this.#data = data;
+    this.#jobs = jobs;
     this.#draft = draft;
     this.services = new Map(draft.current.services.map((service) => [service.id, service]));
     this.#networkNames = new Map(networks.map((network) => [network.id, nameOf(network)]));
@@ -213,12 +236,14 @@ class ServiceSteps {
       ? [
           ...differencesOf(
             this.#named(starts ? startedSpec(before.spec) : before.spec),
-            this.#named(spec),
+            this.#named(withTask(spec, { forceUpdate: before.spec.task.forceUpdate })),
           ),
           ...this.#data.details(spec),
         ]
       : [];
     if (starts) details.push('start the stopped service');
+    if (isChanged && details.length === 0 && this.#jobs.hasFailed(before))
+      details.push('run again: its last run did not succeed');
     if (this.#released.has(id)) {
       details.push('in two steps: first release the ports that other services take over');
     }

@@ -21,6 +21,7 @@ import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
 import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
 import { isRun } from '../../model/runs.ts';
+import { type LastRun, readJobs } from './last-runs.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
@@ -54,6 +55,10 @@ export type ClusterState = KnownVolumes & {
   readonly volumeSettings?: ReadonlyMap<string, SettingsCheck>;
   /** The hosts in maintenance. Empty if no desired route is protected. */
   readonly maintenance?: readonly string[];
+  /** By the ID of each of the stack's jobs that is awaited, or whose run was abandoned. */
+  readonly lastRuns?: ReadonlyMap<string, LastRun>;
+  /** The IDs of the stack's services without a running task. Empty if no desired service awaits a job. */
+  readonly idle?: readonly string[];
 };
 
 export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {
@@ -87,6 +92,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     volumeSettings: await checkSettings(cluster, desired),
     ...(await readKnownVolumes(cluster, desired)),
     maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
+    ...(await readJobs(control, ofStack(stack, services), desired.services)),
   };
 }
 

@@ -117,6 +117,18 @@ export type PlannedService = Target & {
   /** The `specDigest` of its stored spec. A plan has it for the services that it does not touch. */
   readonly digest?: string;
   readonly baseline?: RouteBaseline;
+  /** Another service awaits its completion. */
+  readonly awaitsCompletion?: boolean;
+};
+
+/** A part of a deploy that comes before its switch. Each list has names of services. */
+export type Phase = {
+  /** Their steps are applied. */
+  readonly services: readonly string[];
+  /** They converge before the next phase. */
+  readonly awaits: readonly string[];
+  /** The jobs among them. */
+  readonly jobs: readonly string[];
 };
 
 export type Plan = {
@@ -127,6 +139,12 @@ export type Plan = {
   readonly steps: readonly Step[];
   /** Every service of the files. */
   readonly services: readonly PlannedService[];
+  /** The jobs without a schedule that it runs, or whose unfinished run it waits for. Absent if there are none. */
+  readonly jobs?: readonly string[];
+  /** The steps of all other services come after these. Absent if no service waits for one of `jobs`. */
+  readonly phases?: readonly Phase[];
+  /** For a rollback, the jobs that later releases have run. */
+  readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */
   readonly warnings?: readonly string[];
   /** The warnings about which a user should be asked first. Absent if there are none. */

@@ -2790,6 +2790,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['specs', 'specs', 3, 'bytes', 'optional'],
     ['digest', 'digest', 4, 'string', 'optional'],
     ['unscaled_digest', 'unscaledDigest', 5, 'string', 'optional'],
+    ['open_jobs', 'openJobs', 55, 'string', 'repeated'],
   ],
   'skein.v1.StackLockHolder': [
     ['author', 'author', 1, 'string', 'optional'],
@@ -2835,6 +2836,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['message', 'message', 5, 'string', 'optional'],
     ['changed', 'changed', 6, 'string', 'repeated'],
     ['restores', 'restores', 7, 'uint32', 'optional'],
+    ['jobs', 'jobs', 55, 'string', 'repeated'],
     ['answered', 'answered', 50, 'skein.v1.AnsweredRoute', 'repeated'],
   ],
   'skein.v1.UpdateReleaseRequest': [

@@ -499,9 +499,10 @@ export type StoredRelease = {
   readonly specs: Uint8Array;
   readonly digest: string;
   readonly unscaledDigest: string;
+  readonly openJobs: readonly string[];
 };
 
-const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55]);
 export const StoredRelease: Codec<StoredRelease> = {
   name: 'skein.v1.StoredRelease',
   create(init: Init<StoredRelease> = {}): StoredRelease {
@@ -511,12 +512,17 @@ export const StoredRelease: Codec<StoredRelease> = {
       specs: init.specs ?? EMPTY_BYTES,
       digest: init.digest ?? '',
       unscaledDigest: init.unscaledDigest ?? '',
+      openJobs: [...(init.openJobs ?? [])],
     };
   },
   encode: (message) => encodeWith(StoredRelease.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredRelease', StoredRelease.read, bytes),
   write(w: Writer, m: StoredRelease): void {
     let mark = 0;
+    for (let i = m.openJobs.length - 1; i >= 0; i -= 1) {
+      w.string(m.openJobs[i]!);
+      w.varint(442);
+    }
     if (m.unscaledDigest !== '') {
       w.string(m.unscaledDigest);
       w.varint(42);
@@ -545,6 +551,7 @@ export const StoredRelease: Codec<StoredRelease> = {
     let _specs: Uint8Array = EMPTY_BYTES;
     let _digest: string = '';
     let _unscaledDigest: string = '';
+    const _openJobs: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -564,6 +571,9 @@ export const StoredRelease: Codec<StoredRelease> = {
         case 42:
           _unscaledDigest = r.string();
           break;
+        case 442:
+          _openJobs.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_StoredRelease);
       }
@@ -574,6 +584,7 @@ export const StoredRelease: Codec<StoredRelease> = {
       specs: _specs,
       digest: _digest,
       unscaledDigest: _unscaledDigest,
+      openJobs: _openJobs,
     };
   },
 };
@@ -1091,10 +1102,11 @@ export type BeginReleaseRequest = {
   readonly message: string;
   readonly changed: readonly string[];
   readonly restores: number;
+  readonly jobs: readonly string[];
   readonly answered: readonly AnsweredRoute[];
 };
 
-const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 50]);
+const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 55, 50]);
 export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
   name: 'skein.v1.BeginReleaseRequest',
   create(init: Init<BeginReleaseRequest> = {}): BeginReleaseRequest {
@@ -1106,6 +1118,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       message: init.message ?? '',
       changed: [...(init.changed ?? [])],
       restores: init.restores ?? 0,
+      jobs: [...(init.jobs ?? [])],
       answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
     };
   },
@@ -1113,6 +1126,10 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
   decode: (bytes) => decodeWith('skein.v1.BeginReleaseRequest', BeginReleaseRequest.read, bytes),
   write(w: Writer, m: BeginReleaseRequest): void {
     let mark = 0;
+    for (let i = m.jobs.length - 1; i >= 0; i -= 1) {
+      w.string(m.jobs[i]!);
+      w.varint(442);
+    }
     for (let i = m.answered.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       AnsweredRoute.write(w, m.answered[i]!);
@@ -1157,6 +1174,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
     let _message: string = '';
     const _changed: string[] = [];
     let _restores: number = 0;
+    const _jobs: string[] = [];
     const _answered: AnsweredRoute[] = [];
     while (r.position < end) {
       const tag = r.tag();
@@ -1182,6 +1200,9 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
         case 56:
           _restores = r.uint32();
           break;
+        case 442:
+          _jobs.push(r.string());
+          break;
         case 402:
           _answered.push(AnsweredRoute.read(r, (inner = r.nested(end))));
           r.leave(inner);
@@ -1198,6 +1219,7 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       message: _message,
       changed: _changed,
       restores: _restores,
+      jobs: _jobs,
       answered: _answered,
     };
   },

@@ -6,7 +6,11 @@ import {
 } from '../../../shared/client/deploy/apply.ts';
 import type { Change, DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { followRollout, type RolloutEvent } from '../../../shared/client/rollout.ts';
+import {
+  followRollout,
+  type RolloutEvent,
+  type RolloutOptions,
+} from '../../../shared/client/rollout.ts';
 import type {
   DeployedService,
   DeployOutcome,
@@ -29,6 +33,7 @@ import { applyRelease } from '../../../shared/client/deploy/record.ts';
 import { resuming } from '../../../shared/client/deploy/resume.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
+import type { StoredPhase } from '../../../shared/client/deploy/apply-phases.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
@@ -142,10 +147,22 @@ export class DeployRun implements FrameSource {
         // The plan is older than the lock. Refusing it is no release.
         await resuming(cluster, () => requireCurrent(cluster, plan));
         const known = await resuming(cluster, () => knownRisks(cluster, desired.services));
-        const verify = (applied: Applied) =>
-          this.#follow(cluster, { desired, plan, known }, applied, lock.signal);
+        const { signal } = lock;
+        const verify = (applied: Applied, timeoutMs: number) =>
+          this.#follow(cluster, { desired, plan, known }, applied, { timeoutMs, signal });
+        const awaitPhase = async ({ services, timeoutMs }: StoredPhase): Promise<void> => {
+          const error = await this.#converge(cluster, services, { timeoutMs, signal });
+          if (error !== undefined) throw error;
+        };
         const checkProtection = await protectionCheck(cluster, desired.services);
-        const { applied } = await applyRelease(cluster, lock, { plan, replan, restores, verify });
+        const { applied } = await applyRelease(cluster, lock, {
+          plan,
+          replan,
+          restores,
+          timeoutMs: TIMEOUT_MS,
+          awaitPhase,
+          verify,
+        });
         if (prune) await resuming(cluster, () => removeKeptNetworks(cluster, desired, applied));
         await checkProtection();
         const { length } = applied.services;
@@ -164,19 +181,32 @@ export class DeployRun implements FrameSource {
       known,
     }: Pick<Planned, 'desired' | 'plan'> & { readonly known: readonly Warning[] },
     applied: Applied,
-    signal: AbortSignal,
+    options: RolloutOptions,
   ): Promise<void> {
     this.#set('applied', frame({ type: 'applied', changes: applied.changes.map(changeRow) }));
     const warnings = deployWarnings(cluster, desired);
     this.#warn('entry nodes', await warnings.ofEntryNodes());
     this.#warn('ports', await warnings.afterApply(applied.services.map(({ id }) => id)));
+    const error = await this.#converge(cluster, applied.services, options);
+    if (error !== undefined) {
+      this.#warn('routes', await undoneWarnings(cluster, updatedSpecs(plan)));
+      throw error;
+    }
+    this.#warn('volumes', await warnings.afterRollout(known));
+  }
+
+  /** Returns the error if a service does not converge. */
+  async #converge(
+    cluster: Cluster,
+    targets: Applied['services'],
+    options: RolloutOptions,
+  ): Promise<ClientError | undefined> {
     const services = new Map<string, DeployedService>();
     const failures: Extract<RolloutEvent, { type: 'failed' }>[] = [];
-    for await (const event of followRollout(cluster, applied.services, {
+    for await (const event of followRollout(cluster, targets, {
       rollsBackRoutes: true,
       rechecks: true,
-      timeoutMs: TIMEOUT_MS,
-      signal,
+      ...options,
     })) {
       const { name } = event.service;
       const empty = {
@@ -196,11 +226,7 @@ export class DeployRun implements FrameSource {
     }
     const cause = failures.find(({ diagnosis }) => diagnosis?.code !== 'dependency-failed');
     const { error } = cause ?? failures[0] ?? {};
-    if (error !== undefined) {
-      this.#warn('routes', await undoneWarnings(cluster, updatedSpecs(plan)));
-      const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
-      throw new ClientError(error.code, clipped(error.message) + more);
-    }
-    this.#warn('volumes', await warnings.afterRollout(known));
+    const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
+    return error && new ClientError(error.code, clipped(error.message) + more);
   }
 }

@@ -20,6 +20,7 @@ import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
 import { gatherCommands, shareCommand } from '../../../../shared/client/consequences/fixes.ts';
+import { scheduleOf } from '../../../../shared/model/schedule.ts';
 
 type Placed = Verdict & Pick<Finding, 'hosts'>;
 
@@ -240,6 +241,22 @@ function* ofOldDefault(
   };
 }
 
+/** A scheduled job that fails after its work repeats that work until it succeeds. */
+function* ofRetries({ spec }: Service): Iterable<Placed> {
+  const { name } = spec.annotations;
+  const { condition, maxAttempts = 0 } = spec.task.restart ?? {};
+  if (scheduleOf(spec) === undefined || condition === RestartPolicyRestartCondition.NONE) return;
+  if (maxAttempts > 0) return;
+  yield {
+    code: 'endless-retries',
+    severity: 'risk',
+    hosts: [],
+    text: `scheduled job ${name} is retried without limit when it fails, and repeats its work each time`,
+    commands: [skeinCommand('service', 'update', '--restart-condition', 'none', name)],
+    compose: 'restart: "no"',
+  };
+}
+
 export const ofServices = (facts: Facts): Iterable<Finding> =>
   facts.services.flatMap((service) => {
     const name = nameOf(service);
@@ -249,5 +266,6 @@ export const ofServices = (facts: Facts): Iterable<Finding> =>
       ...ofUntracked(facts, service),
       ...ofOtherData(facts, service, data),
       ...ofOldDefault(facts, service, data),
+      ...ofRetries(service),
     ].map((each): Finding => ({ ...each, kind: 'service', name, stack: stackOf(service) ?? '' }));
   });

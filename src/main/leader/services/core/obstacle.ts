@@ -6,6 +6,8 @@ import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 /** The state of the service that is depended on. */
 export type DependencyState =
   | { readonly is: 'missing' }
+  /** A run has completed for the dependent's spec, so later runs do not concern it. */
+  | { readonly is: 'completed earlier' }
   | { readonly is: 'waiting for us'; readonly circle: string }
   | {
       readonly is: 'there';
@@ -29,6 +31,7 @@ export function obstacleOf(
 ): string | undefined {
   const but = CAUSE_WORDS.dependencyBlocked;
   if (condition === undefined) return `${name}${but}its label has no valid condition`;
+  if (dependency.is === 'completed earlier') return undefined;
   const goal = `${name} ${GOALS[condition]}`;
   if (dependency.is === 'missing') return `${goal}${but}there is no service ${name}`;
   if (dependency.is === 'waiting for us')

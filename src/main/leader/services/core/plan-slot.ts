@@ -186,6 +186,7 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   const { rows, gate, over, surplus, fresh, old, rules, nowMs } = sorted;
   const [newest] = rows;
   if (gate === 'closed') return { ...STILL, steps: close(sorted) };
+  if (rules.isHalted) return planHalted(sorted);
   const unreachable = planUnreachable(sorted);
   if (unreachable !== undefined) return unreachable;
   if (fresh !== undefined) return planFresh(sorted, fresh);
@@ -230,6 +231,17 @@ function close({ rows, rules }: Sorted): Step[] {
   // Removed, not ended: a stopped task no longer shows that it never started.
   if (next.again) return desire(wanted, TaskState.REMOVE);
   return [...end(wanted), ...reportEnd(newest, next)];
+}
+
+/** No task starts. An attempt that has started runs to its end, unless the job is stopped (SVC73). */
+function planHalted({ rows, over, rules }: Sorted): SlotPlan {
+  const live = rows.filter((row) => isWanted(row) && !hasEnded(row) && !over.includes(row));
+  const started = live.filter((row) => row.state >= TaskState.STARTING);
+  const waiting = live.filter((row) => !started.includes(row));
+  const ended = end([...over, ...(rules.isStopped ? started : [])]);
+  // Removed, not ended: the last attempt stays the newest task, and shows why the job has failed.
+  const steps = [...ended, ...desire(waiting, TaskState.REMOVE)];
+  return { ...STILL, steps, isOver: started.length === 0 };
 }
 
 /** The plan for a task on a node that timed out, while its replacement has no node; otherwise undefined. */

@@ -114,5 +114,7 @@ export function failureOf(
   if (newest === undefined || !rules.isFresh(newest, nodeOf(newest))) return undefined;
   // A dead node reports no end, and a schedule must not wait for one.
   if (!hasEnded(newest) && (isWanted(newest) || !isDead(nodeOf(newest)))) return undefined;
-  return restartOf(present, rules).again ? undefined : newest.err || newest.message;
+  return !rules.isHalted && restartOf(present, rules).again
+    ? undefined
+    : newest.err || newest.message;
 }

@@ -13,6 +13,7 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { updateConfigOf } from '../../../../shared/model/routed-updates.ts';
+import { isAbandoned } from '../../../../shared/model/job-runs.ts';
 
 /** The default monitor period. */
 const MONITOR_MS = 5000;
@@ -26,6 +27,8 @@ export type Rules = {
   readonly isJob: boolean;
   /** Stopped by the user: no node is a slot. */
   readonly isStopped: boolean;
+  /** A stopped job, or an abandoned run: no task starts. */
+  readonly isHalted: boolean;
   /** The tasks' final desired state. */
   readonly goal: TaskState;
   /** Whether the task matches the service's spec; `node` is the task's node. */
@@ -56,6 +59,7 @@ export function rulesOf(service: Service): Rules {
     isGlobal: isGlobal(service),
     isJob,
     isStopped: isStopped(spec),
+    isHalted: isAbandoned(spec) || (isJob && isStopped(spec)),
     goal: isJob ? TaskState.COMPLETE : TaskState.RUNNING,
     isFresh: isJob ? ofThisRun(service) : asSpecified(service),
     matches: constraintTest(spec.task.placement?.constraints ?? []),

@@ -54,7 +54,7 @@ export class Survey {
     const slot = slotOf(row, rules);
     const isStale = rules.isJob && !rules.isFresh(row, node);
     if (typeof slot === 'number' && !isStale) this.held.add(slot);
-    if (isStale || this.#isUpdating) this.#unsure.add(slot);
+    if (isStale || this.#isUpdating || rules.isHalted) this.#unsure.add(slot);
     else if (!isWanted(row)) this.#past.add(slot);
     else if (!this.#isGood(row, node) || !this.#good.add(slot)) this.#unsure.add(slot);
   }

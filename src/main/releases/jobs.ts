@@ -1,0 +1,77 @@
+/** What the leader records about the runs of jobs: that one is abandoned, and for whom an earlier one has completed. */
+import { valueDigest } from '../../shared/client/spec-digest.ts';
+import { isJob } from '../../shared/model/checks/service-checks.ts';
+import { dirtyTest } from '../../shared/model/dirty.ts';
+import {
+  ABANDONED_LABEL,
+  COMPLETED_FOR_LABEL,
+  isAbandoned,
+  withServiceLabel,
+} from '../../shared/model/job-runs.ts';
+import { awaitedJobs } from '../../shared/model/releases.ts';
+import { scheduleOf } from '../../shared/model/schedule.ts';
+import { isStopped } from '../../shared/model/stopped.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
+import type { Service } from '../../shared/wire/gen/objects.ts';
+import type { ServiceSpec, TaskSpec } from '../../shared/wire/gen/specs.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../shared/wire/gen/types.ts';
+import type { Transaction } from '../store/transaction.ts';
+import type { TaskRow, View } from '../store/view.ts';
+
+const { ANY } = RestartPolicyRestartCondition;
+
+const runsToEnd = (spec: ServiceSpec): boolean =>
+  isJob(spec) || (spec.task.restart?.condition ?? ANY) !== ANY;
+
+/** Whether every slot of the current run has completed. */
+export function hasSucceeded(view: View, service: Service): boolean {
+  const { id, spec, jobStatus } = service;
+  const { mode } = spec;
+  const isDirty = dirtyTest(service);
+  const isOfRun = (row: TaskRow): boolean =>
+    isJob(spec)
+      ? row.jobIteration === (jobStatus?.jobIteration.index ?? 0)
+      : !isDirty(row, view.nodes.get(row.nodeId));
+  const rows = view.tasks
+    .byService(id)
+    .filter((row) => row.desiredState < TaskState.REMOVE && isOfRun(row));
+  const slots = (some: readonly TaskRow[], key: 'slot' | 'nodeId'): number =>
+    new Set(some.map((row) => row[key])).size;
+  const done = rows.filter(({ state }) => state === TaskState.COMPLETE);
+  if (mode?.case === 'replicatedJob') return slots(done, 'slot') >= mode.value.totalCompletions;
+  if (mode?.case === 'replicated')
+    return slots(done, 'slot') >= Math.max(1, Number(mode.value.replicas));
+  return done.length > 0 && slots(done, 'nodeId') === slots(rows, 'nodeId');
+}
+
+/** Lets no further task of an unfinished run start. The spec keeps its version, so the run stays the same (RLS10). */
+export function abandonJob(tx: Transaction, stack: string, name: string): void {
+  const service = tx.services.byName(name);
+  if (service === undefined || stackOf(service) !== stack) return;
+  const { spec } = service;
+  if (!runsToEnd(spec) || scheduleOf(spec) !== undefined) return;
+  if (isAbandoned(spec) || isStopped(spec) || hasSucceeded(tx, service)) return;
+  tx.services.update({ ...service, spec: withServiceLabel(spec, ABANDONED_LABEL, 'true') });
+}
+
+/** Restarting, stopping and moving a service leave it the same. */
+const digestOf = (task: TaskSpec): string =>
+  valueDigest({ ...task, forceUpdate: 0, placement: undefined }).slice(0, 12);
+
+/** Whether a run of the job has completed while a dependent had this task spec (SVC72). */
+export const hasCompletedFor = ({ annotations }: ServiceSpec, task: TaskSpec): boolean =>
+  annotations.labels[COMPLETED_FOR_LABEL]?.includes(digestOf(task)) ?? false;
+
+/** The spec that an update stores. Whatever the client has sent, the labels about the run are the leader's. */
+export function withNextRun(view: View, stored: Service, spec: ServiceSpec): ServiceSpec {
+  const { name, labels } = stored.spec.annotations;
+  const dependents = view.services
+    .find('awaits', name.toLowerCase())
+    .filter((other) => awaitedJobs(other.spec).includes(name));
+  const digests =
+    dependents.length > 0 && runsToEnd(stored.spec) && hasSucceeded(view, stored)
+      ? [...new Set(dependents.map((other) => digestOf(other.spec.task)))].toSorted().join(',')
+      : labels[COMPLETED_FOR_LABEL];
+  const resumed = withServiceLabel(spec, ABANDONED_LABEL, undefined);
+  return withServiceLabel(resumed, COMPLETED_FOR_LABEL, digests);
+}

@@ -1,0 +1,53 @@
+/** Reads what a plan needs to know about the runs of a stack's jobs. */
+import { isJob } from '../../model/checks/service-checks.ts';
+import { isAbandoned } from '../../model/job-runs.ts';
+import { awaitedJobs } from '../../model/releases.ts';
+import { scheduleOf } from '../../model/schedule.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import type { Control } from '../cluster.ts';
+import { Convergence, CONVERGENCE_DEFAULTS, isOneOff } from '../convergence.ts';
+import { observeServices } from '../observe.ts';
+
+/** `open` means that a task runs, or that another attempt follows. */
+export type LastRun = 'succeeded' | 'failed' | 'open';
+
+/** Whether storing the service runs tasks that end. */
+export const runsWhenStored = (service: Service): boolean =>
+  (isJob(service.spec) || isOneOff(service)) && scheduleOf(service.spec) === undefined;
+
+/** By ID, for those of the stored services that these specs await or whose run was abandoned. */
+async function readLastRuns(
+  control: Control,
+  stored: readonly Service[],
+  desired: readonly ServiceSpec[],
+): Promise<ReadonlyMap<string, LastRun>> {
+  const awaited = new Set([...desired, ...stored.map(({ spec }) => spec)].flatMap(awaitedJobs));
+  const ids = stored
+    .filter(
+      (each) =>
+        runsWhenStored(each) && (awaited.has(each.spec.annotations.name) || isAbandoned(each.spec)),
+    )
+    .map(({ id }) => id);
+  const options = { acceptsRollback: true, awaitsCompletion: true };
+  const runs = new Map<string, LastRun>();
+  for await (const [id, seen] of observeServices(control, ids)) {
+    if (seen === undefined) continue;
+    const convergence = new Convergence({ ...CONVERGENCE_DEFAULTS, ...options, stableMs: 0 });
+    const { outcome } = convergence.observe(seen, 0);
+    runs.set(id, outcome === 'converged' ? 'succeeded' : outcome === 'waiting' ? 'open' : 'failed');
+  }
+  return runs;
+}
+
+export async function readJobs(
+  control: Control,
+  stored: readonly Service[],
+  desired: readonly ServiceSpec[],
+): Promise<{ readonly lastRuns: ReadonlyMap<string, LastRun>; readonly idle: readonly string[] }> {
+  const lastRuns = await readLastRuns(control, stored, desired);
+  if (desired.flatMap(awaitedJobs).length === 0) return { lastRuns, idle: [] };
+  const { statuses } = await control.ListServiceStatuses({ services: stored.map(({ id }) => id) });
+  const idle = statuses.flatMap((each) => (each.runningTasks === 0 ? each.serviceId : []));
+  return { lastRuns, idle };
+}
