@@ -9,7 +9,12 @@ import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RequestTotals } from '../../shared/lanes/telemetry.ts';
 import type { RequestBatch } from '../../shared/lanes/request-batches.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
-import { type EdgeListener, type EdgeOutage, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
+import {
+  type EdgeListener,
+  type EdgeOutage,
+  type EdgeService,
+  EdgeUpdate,
+} from '../../shared/wire/gen/edge.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
@@ -32,6 +37,8 @@ export type NodeEdgeOptions = {
   /** Opens the file that keeps the routes and the certificates. */
   readonly openFile: (encode: () => Uint8Array) => SavedRoutes;
   readonly onRequests: (batch: RequestBatch) => void;
+  /** Receives the services that routes lead to, with their ports. */
+  readonly onServices?: (services: readonly EdgeService[]) => void;
   readonly onCounted: (added: readonly RequestTotals[]) => void;
   readonly log: Log;
 };
@@ -182,6 +189,7 @@ export class NodeEdge {
     else if ((this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
     this.#options.peers.setRoutedNodes(this.#state.backends?.nodes ?? []);
     this.#tasks.setServices(this.#state.backends?.services ?? []);
+    this.#options.onServices?.(this.#state.backends?.services ?? []);
     this.#sendTargets();
   }
 

@@ -28,6 +28,7 @@ import type { NodeEdge } from '../https/node.ts';
 import { MeshThread } from './thread.ts';
 import { NetworkStream } from './network-stream.ts';
 import { wireGuardKeyPlugins } from './wireguard-keys.ts';
+import type { PortProbe } from './port-probe.ts';
 import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../agent/tasks.ts';
 import type { Channel } from '../rpc/client.ts';
@@ -58,6 +59,8 @@ export type NodeMeshOptions = {
   readonly security: SecurityContext;
   /** Keeps the leader's tables across restarts; closed when the mesh stops. */
   readonly file: MeshFile;
+  /** Its results go to the leader with the mesh's other reports. */
+  readonly probe?: Pick<PortProbe, 'watch' | 'read'> | undefined;
   readonly log: Log;
 };
 
@@ -69,6 +72,8 @@ const ANSWER_MS = 2000;
 const REQUESTS_MS = 30_000;
 /** The minimum interval between port reports. */
 const REPORT_PERIOD_MS = 1000;
+/** Shorter, because a deploy waits for the probe's result. */
+const PROBE_REPORT_MS = 500;
 
 /** Replaces `DRAIN_MS` and `REQUESTS_MS`. An invalid value, which an older leader may have stored, does not. */
 const labelledDrainMs = ({ serviceAnnotations }: Task): number | undefined =>
@@ -308,6 +313,16 @@ export class NodeMesh {
         send: routes.Report,
         pauseMs: REPORT_PERIOD_MS,
       });
+      const { probe } = this.#options;
+      if (probe !== undefined) {
+        const send = routes.ReportProbes;
+        report(stream, "the tasks' ports", {
+          watch: probe.watch,
+          read: probe.read,
+          send,
+          pauseMs: PROBE_REPORT_MS,
+        });
+      }
       try {
         for await (const changes of routes.Watch({}, { signal })) {
           this.#thread.routes(changes);

@@ -44,6 +44,7 @@ import { EngineMonitor } from './executor/engine-monitor.ts';
 import { readExecutorHistory } from './executor/record.ts';
 import { MeshFile } from '../mesh/mesh-file.ts';
 import { type MeshSettings, NodeMesh } from '../mesh/node.ts';
+import { PortProbe } from '../mesh/port-probe.ts';
 import { type NodeOffer, withOffer, withRefusals } from './offer.ts';
 import { PeersFile } from './peers-file.ts';
 import { OomKills } from '../agent/oom-kills.ts';
@@ -122,6 +123,7 @@ export class WorkerPart implements Component {
   #monitor: EngineMonitor | undefined;
   #volumeWork: VolumeWork | undefined;
   #edge: NodeEdge | undefined;
+  #probe: PortProbe | undefined;
   #requestLog: Telemetry | undefined;
   #disks: Disks | undefined;
   #oomKills: OomKills | undefined;
@@ -164,6 +166,8 @@ export class WorkerPart implements Component {
     // Before the proxy, so that it stops later and logs the last requests.
     if (executor === undefined) await this.#startWithoutTasks();
     else if (executor.kind !== 'simulated') await this.#startRecords(executor, database);
+    if (executor !== undefined && executor.kind !== 'simulated')
+      await this.#startProbe(runsContainers, database);
     if (!isRemoved) await this.#startMesh(runsContainers);
     if (runsContainers) this.mesh?.restoreNames(database.all());
     const controllers = await this.#startControllers(
@@ -256,6 +260,23 @@ export class WorkerPart implements Component {
     });
   }
 
+  #startProbe(runsContainers: boolean, database: TaskDatabase): Promise<void> {
+    const probe = (this.#probe = new PortProbe({
+      runsContainers,
+      taskOf: (id) => database.get(id),
+      turns: REAL_TURNS,
+      wallMs: this.#options.env.nowMs,
+      log: this.#options.log,
+    }));
+    return this.#components.start({
+      name: 'port probe',
+      stop: () => probe.stop(),
+      onStatuses: (updates) => probe.statuses(updates),
+      onRunning: (taskId, container) => probe.running(taskId, container),
+      onRemoved: (ids) => probe.gone(ids),
+    });
+  }
+
   async #startMesh(runsContainers: boolean): Promise<void> {
     const { mesh: settings, taskKey: key, isNewNode, security, log } = this.#options;
     if (settings === undefined) return;
@@ -268,6 +289,7 @@ export class WorkerPart implements Component {
       settings,
       security,
       file,
+      probe: this.#probe,
       log,
     });
     await this.#components.start({
@@ -300,6 +322,7 @@ export class WorkerPart implements Component {
       security,
       onRequests: (batch) => this.#requestLog?.logRequests(batch),
       onCounted: (added) => this.#requestLog?.countRequests(added),
+      onServices: (services) => this.#probe?.setRouted(services),
       openFile: (encode) =>
         new CacheFile({ directory: this.#directory, name: 'edge.bin', key, encode, log }),
       log,
@@ -389,6 +412,7 @@ export class WorkerPart implements Component {
       onOpen: (tasks: readonly OpenTask[]) => {
         this.mesh?.opened(tasks);
         this.#edge?.opened(tasks);
+        this.#probe?.opened(tasks);
       },
       onNames: (tasks: readonly NamedTask[]) => this.mesh?.named(tasks),
       onBridge: async (bridge: Bridge) => (await this.mesh?.bridge(bridge)) ?? false,

@@ -3,6 +3,7 @@ import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { portsOfService } from '../../shared/client/published-ports.ts';
 import { ANY_ROUTE } from '../../shared/model/http-routes.ts';
 import { routedPorts } from '../../shared/model/routed-ports.ts';
+import { isServing } from '../../shared/model/task-condition.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { ClosedPorts, ProbeSummary } from '../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
@@ -11,12 +12,20 @@ import type { View } from '../store/view.ts';
 import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import { aboutService } from './services/describe.ts';
-import type { Found, ProblemSource } from './source.ts';
+import type { Found, ProblemSource, SourceReport } from './source.ts';
 
 const PORTS_NAMED_MAX = 5;
+/** How long a problem stays while no node reports on the service's tasks. */
+const SILENCE_MS = 60_000;
 
 export const tcpPortsOf = (service: Service): PortConfig[] =>
   portsOfService(service).filter(({ protocol }) => protocol === PortConfigProtocol.TCP);
+
+const declaredPorts = (service: Service): ReadonlySet<number> =>
+  new Set([
+    ...routedPorts(service.spec.annotations.labels),
+    ...tcpPortsOf(service).map(({ targetPort }) => targetPort),
+  ]);
 
 /** By service ID. Without IDs, for the services that have a lasting closed port. */
 export async function reportedProbes(
@@ -58,7 +67,7 @@ export function closedPortsOf(
   if (!summaries.some(({ result }) => result?.closed.some(counts))) return undefined;
   const { name, labels } = service.spec.annotations;
   const routed = new Set(routedPorts(labels));
-  const declared = routed.union(new Set(tcpPortsOf(service).map(({ targetPort }) => targetPort)));
+  const declared = declaredPorts(service);
   const groups = summaries.flatMap(({ result, tasks }) => {
     const closed = (result?.closed ?? [])
       .map((each) => ({ ...each, ports: each.ports.filter((port) => declared.has(port)) }))
@@ -79,23 +88,59 @@ export function closedPortsOf(
   };
 }
 
+function awaitsReport(serviceId: string, view: View): boolean {
+  const service = view.services.get(serviceId);
+  if (service === undefined || declaredPorts(service).size === 0) return false;
+  return view.tasks.byService(serviceId).some((row) => isServing(row, view.nodes.get(row.nodeId)));
+}
+
 const hasEndpoints = (view: View): boolean =>
   view.services.find('route', ANY_ROUTE).length > 0 ||
   Iterator.from(view.services.all()).some((service) => portsOfService(service).length > 0);
 
-export const closedPorts = (context: Pick<ProblemsContext, 'store' | 'call'>): ProblemSource => ({
-  subject: "the tasks' ports",
-  hasStacks: true,
-  // A condition reads the reports themselves, and so has this cause before its grace period is over.
-  notInConditions: true,
-  needsLeader: true,
-  pollMs: 2000,
-  read: async () => {
-    const probes = context.store.view(hasEndpoints) ? await reportedProbes(context) : [];
-    const found = [...probes].flatMap(([id, summaries]) => {
-      const service = context.store.view((view) => view.services.get(id));
-      return (service && closedPortsOf(service, summaries, ({ isLasting }) => isLasting)) ?? [];
+type Context = Pick<ProblemsContext, 'store' | 'call' | 'turns'>;
+
+export class ClosedPortProblems implements ProblemSource {
+  readonly subject = "the tasks' ports";
+  readonly hasStacks = true;
+  /** A condition reads the reports themselves, and so has this cause before its grace period is over. */
+  readonly notInConditions = true;
+  readonly needsLeader = true;
+  readonly pollMs = 2000;
+  readonly #context: Context;
+  /** By service ID, with the time of the last report that showed it. */
+  #known = new Map<string, { readonly found: Found; readonly atMs: number }>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  async read(): Promise<SourceReport> {
+    const { store, turns } = this.#context;
+    const probes = store.view(hasEndpoints)
+      ? await reportedProbes(this.#context)
+      : new Map<string, never>();
+    const missing = [...this.#known.keys()].filter((id) => !probes.has(id));
+    const reported = missing.length === 0 ? probes : await reportedProbes(this.#context, missing);
+    const nowMs = turns.nowMs();
+    this.#known = store.view((view) => {
+      // The problem outlasts a change of the leader, or a restart of the node.
+      const known = new Map(
+        [...this.#known].filter(
+          ([id, { atMs }]) =>
+            !probes.has(id) &&
+            !reported.has(id) &&
+            nowMs - atMs < SILENCE_MS &&
+            awaitsReport(id, view),
+        ),
+      );
+      for (const [id, summaries] of probes) {
+        const service = view.services.get(id);
+        const found = service && closedPortsOf(service, summaries, ({ isLasting }) => isLasting);
+        if (found !== undefined) known.set(id, { found, atMs: nowMs });
+      }
+      return known;
     });
-    return { found };
-  },
-});
+    return { found: Array.from(this.#known.values(), ({ found }) => found) };
+  }
+}

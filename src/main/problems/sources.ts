@@ -2,7 +2,7 @@
 import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { Certificates } from './certificates.ts';
-import { closedPorts } from './closed-ports.ts';
+import { ClosedPortProblems } from './closed-ports.ts';
 import type { ProblemsContext } from './context.ts';
 import { foreignWriterProblems } from './foreign-writers.ts';
 import { Hosts } from './hosts.ts';
@@ -53,7 +53,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   splitData(context),
   foreignWriterProblems(context),
   new Ports(context),
-  closedPorts(context),
+  new ClosedPortProblems(context),
   new SplitNetworks(context),
   listenerProblems(context),
   unreachableRoutes(context),

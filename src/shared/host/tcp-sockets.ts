@@ -1,4 +1,4 @@
-/** Lists and resets the IPv4 TCP connections of other processes, through netlink. It needs root. */
+/** Lists the TCP listeners of other processes, and resets their IPv4 connections, through netlink. It needs root. */
 import { type FileHandle, open, readFile, stat } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { setImmediate as nextIteration } from 'node:timers/promises';
@@ -126,13 +126,16 @@ const diagRequest = (
   type: number,
   flags: number,
   family: number,
-  id: Buffer = Buffer.alloc(ID_BYTES),
-): Buffer =>
-  netlinkRequest(type, flags, Buffer.of(family, IPPROTO_TCP, 0, 0), uint32(STATE_MASK), id);
+  { id = Buffer.alloc(ID_BYTES), states = STATE_MASK }: { id?: Buffer; states?: number },
+): Buffer => netlinkRequest(type, flags, Buffer.of(family, IPPROTO_TCP, 0, 0), uint32(states), id);
 
 /** Yields a few hundred sockets at a time. */
-function* listSockets(diag: NonNullable<Socket>, family: number): Generator<readonly Buffer[]> {
-  diag.send(diagRequest(TYPES.list, NLM_F_DUMP, family));
+function* listSockets(
+  diag: NonNullable<Socket>,
+  family: number,
+  states = STATE_MASK,
+): Generator<readonly Buffer[]> {
+  diag.send(diagRequest(TYPES.list, NLM_F_DUMP, family, { states }));
   for (;;) {
     const messages = diag.receive();
     const last = messages.at(-1);
@@ -143,10 +146,52 @@ function* listSockets(diag: NonNullable<Socket>, family: number): Generator<read
   }
 }
 
+const SOCKETS_AT_ONCE = 20;
+const LISTEN_MASK = 1 << 10;
+const DIAG_MESSAGE_BYTES = 72;
+const INET_DIAG_SKV6ONLY = 11;
+
+export type ListenerSocket = {
+  readonly address: Buffer;
+  readonly port: number;
+  readonly isV6Only: boolean;
+};
+
+const listenerOf = (body: Buffer): ListenerSocket => ({
+  address: body.subarray(AT.local, AT.local + (body[0] === AF_INET6 ? 16 : 4)),
+  port: body.readUInt16BE(AT.localPort),
+  isV6Only: findAttribute(body.subarray(DIAG_MESSAGE_BYTES), INET_DIAG_SKV6ONLY)?.[0] === 1,
+});
+
+/**
+ * Unlike /proc/net/tcp, this does not walk the kernel's table of all connections. Undefined without netlink, or
+ * without the right to enter the namespace.
+ * @param namespaceFd undefined for the namespace of this process
+ * @throws if the kernel lacks CONFIG_INET_DIAG
+ */
+export async function listenerSockets(namespaceFd?: number): Promise<ListenerSocket[] | undefined> {
+  const diag =
+    namespaceFd === undefined
+      ? openSocket(PROTOCOLS.sockDiag)
+      : openSocketIn(namespaceFd, PROTOCOLS.sockDiag);
+  if (diag === undefined) return undefined;
+  try {
+    const found: ListenerSocket[] = [];
+    const families = [AF_INET, AF_INET6].values();
+    for (const bodies of families.flatMap((family) => listSockets(diag, family, LISTEN_MASK))) {
+      found.push(...bodies.map(listenerOf));
+      if (bodies.length > SOCKETS_AT_ONCE) await nextIteration();
+    }
+    return found;
+  } finally {
+    diag.close();
+  }
+}
+
 /** The ID has the socket's cookie, so a newer connection with the same ports is not affected. */
 function destroy(diag: Socket, body: Buffer): void {
   const id = body.subarray(AT.id, AT.id + ID_BYTES);
-  const errno = ask(diag, diagRequest(TYPES.destroy, NLM_F_ACK, body.readUInt8(0), id));
+  const errno = ask(diag, diagRequest(TYPES.destroy, NLM_F_ACK, body.readUInt8(0), { id }));
   if (errno === EOPNOTSUPP) throw new Error('the kernel lacks CONFIG_INET_DIAG_DESTROY');
   if (typeof errno === 'number' && ![0, ENOENT, ESTALE].includes(errno)) throw errorOf(errno);
 }

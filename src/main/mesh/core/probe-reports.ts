@@ -9,6 +9,11 @@ type Report = { readonly groups: readonly ProbedTasks[]; readonly atMs: number }
 const hasLastingClosed = ({ result }: ProbedTasks): boolean =>
   result?.closed.some(({ isLasting }) => isLasting) === true;
 
+const ADDRESS_LENGTH_MAX = 64;
+
+const isPlausible = ({ result }: ProbedTasks): boolean =>
+  result?.closed.every(({ onlyOn }) => onlyOn.length <= ADDRESS_LENGTH_MAX) === true;
+
 export class ProbeReports {
   /** By service ID and node ID. */
   readonly #reports = new Map<string, Map<string, Report>>();
@@ -17,7 +22,9 @@ export class ProbeReports {
 
   set(nodeId: string, groups: readonly ProbedTasks[], view: View, atMs: number): void {
     this.#forget(nodeId);
-    const known = groups.filter(({ serviceId }) => view.services.get(serviceId) !== undefined);
+    const known = groups.filter(
+      (group) => isPlausible(group) && view.services.get(group.serviceId) !== undefined,
+    );
     const byService = Map.groupBy(known, ({ serviceId }) => serviceId);
     if (byService.size === 0) return;
     for (const [serviceId, own] of byService)

@@ -16,7 +16,7 @@ import { NodeStatusState, RestartPolicyRestartCondition } from '../../../shared/
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { type MemoryReports, reportingLeader } from '../../cli/testing/problems.ts';
 import { Fleet } from '../../leader/services/testing/fleet.ts';
-import { closedPorts } from '../closed-ports.ts';
+import { ClosedPortProblems } from '../closed-ports.ts';
 import { unreachableRoutes } from '../entry-nodes.ts';
 import type { ConditionsRequest } from '../feed.ts';
 import { ServiceProblems } from '../services/source.ts';
@@ -60,7 +60,7 @@ class Judged extends Fleet {
     };
     this.#tracker = new ProblemTracker(context, [
       new ServiceProblems(context),
-      closedPorts(context),
+      new ClosedPortProblems(context),
       unreachableRoutes(context),
       new SplitNetworks(context),
     ]);
@@ -188,6 +188,10 @@ test('[PRB83] a closed published port degrades its service, and is a problem onc
   fleet.probe({ open: [80], closed: [{ ports: [443], isLasting: true }] });
   assert.equal(await fleet.brief(), 'degraded 2/2 answers fails port-closed');
   assert.match((await fleet.problems()).join(), /^port-closed: .* not listen on port 443; remove/);
+  fleet.reports.probes = {};
+  assert.equal((await fleet.problems()).length, 1, 'a new leader has no reports yet');
+  fleet.probe({ open: [80, 443] });
+  assert.deepEqual(await fleet.problems(), []);
   fleet.probe({ closed: [{ ports: [80, 443], onlyOn: '127.0.0.1', isLasting: true }] });
   assert.equal(await fleet.brief(), 'degraded 2/2 fails fails port-closed');
   assert.match((await fleet.problems()).join(), /only at 127\.0\.0\.1.* listen on 0\.0\.0\.0/);

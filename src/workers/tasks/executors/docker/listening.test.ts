@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { listenersIn, listenersOf } from './listening.ts';
+import { listenersIn, listenersOf } from '../../../../shared/host/listening.ts';
 import { listenersText } from './readiness.ts';
 
 const TABLE = `  sl  local_address rem_address   st
