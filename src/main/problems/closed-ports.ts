@@ -55,7 +55,7 @@ function fixOf(closed: ClosedPorts, routed: ReadonlySet<number>): string {
   if (closed.wasOpen) return ', although it still runs; check its log, and restart the service';
   return closed.ports.some((port) => routed.has(port))
     ? "; correct the route's port"
-    : "; remove what it does not use from the service's published ports, or correct the target port";
+    : "; if that is intended, remove it from the service's published ports, or else correct the target port";
 }
 
 /** Undefined if none of the service's current ports is closed in a way that `counts`. */

@@ -20,6 +20,7 @@ import { ClosedPortProblems } from '../closed-ports.ts';
 import { unreachableRoutes } from '../entry-nodes.ts';
 import type { ConditionsRequest } from '../feed.ts';
 import { ServiceProblems } from '../services/source.ts';
+import type { Found } from '../source.ts';
 import { SplitNetworks } from '../split-networks.ts';
 import { labContext } from '../testing/context.ts';
 import { ProblemTracker } from '../tracker.ts';
@@ -49,6 +50,8 @@ const briefOf = ({ state, ready, wanted, endpoints, causes }: ServiceCondition):
 class Judged extends Fleet {
   readonly reports: MemoryReports = {};
   hasLeader = true;
+  /** What a further source finds. */
+  found: readonly Found[] = [];
   readonly #tracker: ProblemTracker;
 
   constructor(nodes = 2) {
@@ -63,6 +66,7 @@ class Judged extends Fleet {
       new ClosedPortProblems(context),
       unreachableRoutes(context),
       new SplitNetworks(context),
+      { subject: 'more', hasStacks: true, read: () => ({ found: this.found }) },
     ]);
   }
 
@@ -113,6 +117,23 @@ test('[PRB80] a service is changing, serving, degraded or down, by its tasks and
   assert.equal(await fleet.brief(), 'down 0/2 waiting');
   await fleet.deploy('crash 100', { ...replicas(1), ...ROUTED }, 'crashes');
   assert.equal(await fleet.brief('crashes'), 'down 0/1 fails crashing');
+});
+
+test("[PRB80] any source's problem of a service is a cause, and its code decides the state", async () => {
+  const fleet = new Judged(1);
+  await fleet.deploy('v1', { ...replicas(1), ...ROUTED });
+  fleet.probe({ open: [3000] });
+  fleet.reports.entryNodes = [ENTRY];
+  for (const [code, expected] of [
+    ['route-errors', 'down 1/1 fails'],
+    ['update-paused', 'degraded 1/1 answers'],
+    ['rolled-back', 'serving 1/1 answers'],
+  ] as const) {
+    fleet.found = [
+      { code, kind: 'service', objectId: 'web', name: 'web', reason: '', command: '' },
+    ];
+    assert.equal(await fleet.brief(), `${expected} ${code}`);
+  }
 });
 
 test('[PRB81] what is not meant to run now is idle, unless it has failed', async () => {
@@ -187,7 +208,10 @@ test('[PRB83] a closed published port degrades its service, and is a problem onc
   assert.deepEqual(await fleet.problems(), []);
   fleet.probe({ open: [80], closed: [{ ports: [443], isLasting: true }] });
   assert.equal(await fleet.brief(), 'degraded 2/2 answers fails port-closed');
-  assert.match((await fleet.problems()).join(), /^port-closed: .* not listen on port 443; remove/);
+  assert.match(
+    (await fleet.problems()).join(),
+    /^port-closed: .* not listen on port 443; .*remove/,
+  );
   fleet.reports.probes = {};
   assert.equal((await fleet.problems()).length, 1, 'a new leader has no reports yet');
   fleet.probe({ open: [80, 443] });

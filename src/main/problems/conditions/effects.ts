@@ -19,6 +19,7 @@ const EFFECTS: Partial<Record<ProblemCode, Effect>> = {
   'route-unreachable': 'fails-routes',
   'route-errors': 'fails-routes',
   'route-access': 'fails-routes',
+  'route-errors': 'fails-routes',
   // The previous version serves.
   'rolled-back': 'none',
   // The user has asked for it.
