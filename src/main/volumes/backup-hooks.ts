@@ -18,6 +18,8 @@ export type HookService = {
   readonly isOneOfSeveral?: boolean;
   readonly problem?: string;
   readonly isAmbiguous?: boolean;
+  /** If it is ambiguous: the services, sorted by name. */
+  readonly candidates?: readonly string[];
 };
 
 const nameOf = ({ service }: ServiceMount): string => service.spec.annotations.name;
@@ -51,7 +53,7 @@ export function hookServiceOf(
     return { service: first, isOneOfSeveral: key !== '' && mounters.length > 1 };
   const remembered = backupStateOf(view, volume.id)?.hookService ?? '';
   if (candidates.includes(remembered)) return { service: remembered, isOneOfSeveral: true };
-  return { service: '', problem: severalWritersText(candidates), isAmbiguous: true };
+  return { service: '', problem: severalWritersText(candidates), isAmbiguous: true, candidates };
 }
 
 const commandsOf = (backup: VolumeBackupSettings | undefined) =>

@@ -171,7 +171,7 @@ class World {
         for (const { id, value } of volumeDiscards.all(tx))
           if (tx.nodes.get(value.nodeId)?.status.state === NodeStatusState.READY)
             volumeDiscards.remove(tx, id);
-        const run = [...tx.services.all()].find(({ id }) => id !== 'db');
+        const run = [...tx.services.all()].find(({ id }) => !id.startsWith('db'));
         if (run)
           tx.tasks.create(
             Task.create({
@@ -421,6 +421,34 @@ test('[DRL5] a scheduled drill is due until it passes, also under the next leade
   );
   await world.set('data', { drill, to: 'other' });
   assert.deepEqual(world.proofs(), ['w1']);
+});
+
+test('[DRL5] a volume that no service mounts skips its drills, without a problem', async () => {
+  const world = await World.create();
+  await world.set('data', { drill: { ...DRILL, schedule: '0 5 1 1 *' } });
+  await world.pass(10);
+  await world.bench.write((tx) => tx.services.remove('db'));
+  world.bench.nowMs += 100 * 24 * HOUR;
+  await world.pass(10);
+  assert.match(await world.begin(), /^cannot drill volume data: no service mounts it/);
+  assert.deepEqual(world.problems(), []);
+});
+
+test('a volume with several writers and no hooks is drilled in one of them', async () => {
+  const world = await World.create();
+  await world.set('data', { drill: DRILL });
+  await world.bench.write((tx) => {
+    const { spec } = tx.services.get('db') ?? assert.fail();
+    tx.services.create(
+      Service.create({ id: 'db2', spec: { ...spec, annotations: { name: 'db2' } } }),
+    );
+    const { value } = volumeRecords.get(tx, 'data') ?? assert.fail();
+    const users = value.users.flatMap((user) => [user, { ...user, service: 'db2' }]);
+    volumeRecords.update(tx, 'data', { ...value, users });
+  });
+  const result = world.begin();
+  await world.pass(80);
+  assert.equal(await result, 'd1 on b');
 });
 
 test('a drill without a check that can fail is refused in a Compose file', () => {

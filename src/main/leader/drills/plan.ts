@@ -1,5 +1,6 @@
 /** Chooses the service, the backups and the node of a drill (DRL1, DRL3). */
 import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { hasHooks } from '../../../shared/model/backup-hooks.ts';
 import { EMPTY_VOLUME_HOST, isS3, PAUSE_TAG } from '../../../shared/model/backups.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { claimantOfSlot } from '../../../shared/model/data.ts';
@@ -22,7 +23,9 @@ import { areBackedUpTogether } from '../../volumes/backups/core/groups.ts';
 import { existingTarget, volumeAccess } from '../../volumes/backups/stored.ts';
 import { bindingsOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
+import { serviceMounts } from '../../volumes/mounts.ts';
 import type { Volume } from '../../volumes/moves/groups.ts';
+import { mountersOf } from '../../volumes/operations.ts';
 import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
 import { CAN_RUN } from '../runs/spec.ts';
 import { type End, findTarget, type Refusal } from '../volume-moves/targets.ts';
@@ -49,6 +52,13 @@ export function subjectOf(view: View, id: string): Subject {
   );
 }
 
+/** A drill runs in a service of the volume, and a pruned or removed one leaves none. */
+export function isMounted(view: View, id: string): boolean {
+  const volume = volumeRecords.get(view, id);
+  const namesakes = serviceMounts(view).get(volume?.value.name ?? '') ?? [];
+  return volume !== undefined && mountersOf(view, volume, namesakes).length > 0;
+}
+
 export type DrilledTask = {
   readonly service: Service;
   readonly slot: number;
@@ -59,7 +69,9 @@ export type DrilledTask = {
 };
 
 export function taskOf(view: View, subject: Subject): DrilledTask {
-  const { service: name, problem } = hookServiceOf(view, subject, subject.backup);
+  const { service: chosen, problem, candidates } = hookServiceOf(view, subject, subject.backup);
+  // A check only reads the restored files, which any of the writers can do.
+  const name = (hasHooks(subject.backup) ? undefined : candidates?.[0]) ?? chosen;
   const service = view.services.byName(name);
   if (service === undefined) throw new Error(problem ?? 'no service mounts the volume');
   const slot = subject.value.users.find((user) => user.service === name)?.slot ?? 1;

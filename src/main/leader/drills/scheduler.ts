@@ -14,7 +14,7 @@ import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
 import { cleanUp, removeScratch } from './clean-up.ts';
 import type { DrillTerm } from './context.ts';
 import { Drill, type Watcher } from './drill.ts';
-import { subjectOf, UnfitNodeError } from './plan.ts';
+import { isMounted, subjectOf, UnfitNodeError } from './plan.ts';
 
 /** A volume's schedule begins with its first backup. */
 function scheduleOf(view: View, id: string): string {
@@ -47,7 +47,10 @@ export class DrillScheduler {
     if (state.scratch !== undefined) yield (tx) => removeScratch(tx, id, env);
     else if (schedule !== state.schedule)
       yield (tx) => changeDrillState(tx, id, () => nextDue(schedule, env.nowMs()));
-    else if (!this.#isScheduledRunning && isDrillDue(state, env.nowMs())) this.#startScheduled(id);
+    else if (!isDrillDue(state, env.nowMs())) return;
+    else if (!store.head((view) => isMounted(view, id)))
+      yield (tx) => changeDrillState(tx, id, () => nextDue(schedule, env.nowMs()));
+    else if (!this.#isScheduledRunning) this.#startScheduled(id);
   }
 
   #startScheduled(id: string): void {
@@ -92,6 +95,10 @@ export class DrillScheduler {
     const { store, env, log } = this.#term;
     const subject = store.view((view) => subjectOf(view, recordId));
     const { name } = subject.value;
+    if (!store.view((view) => isMounted(view, recordId)))
+      throw failedPrecondition(
+        `cannot drill volume ${name}: no service mounts it; deploy one that does`,
+      );
     await store.update((tx) => {
       changeBackupState(tx, subject, () => ({}));
       removeScratch(tx, recordId, env);
