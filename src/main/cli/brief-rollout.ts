@@ -18,7 +18,7 @@ const STARTS_MAX = 5;
 const WAITS_SHOWN = 3;
 const ERRORS_MAX = 3;
 /** The lines of a failed deploy: in all, and after the log, for the next steps, a rollback and the errors. */
-const FAILURE_LINES = { all: 30, afterLog: 4 + ERRORS_MAX } as const;
+const FAILURE_LINES = { all: 30, afterLog: 5 + ERRORS_MAX } as const;
 const LOG_LINES = { min: 6, max: 15 } as const;
 
 type Log = { readonly task: string; readonly output: LastLines; readonly hasFailed: boolean };

@@ -22,6 +22,7 @@ export class BriefTerminal implements Terminal {
   readonly #clock: Clock;
   #status: { text: string; readonly sinceMs: number; readonly ended: AbortController } | undefined;
   readonly #warnings = new Set<string>();
+  #general: string | undefined;
   #hasFailed = false;
   #drawn = 0;
   #printed = 0;
@@ -84,7 +85,21 @@ export class BriefTerminal implements Terminal {
     this.#draw();
   }
 
+  /** Runs `work` with this status, to which `endStatus` returns meanwhile. */
+  async during<T>(text: string, work: () => Promise<T>): Promise<T> {
+    const outer = this.#general;
+    this.#general = text;
+    this.status(text);
+    try {
+      return await work();
+    } finally {
+      this.#general = outer;
+      this.endStatus();
+    }
+  }
+
   endStatus(): void {
+    if (this.#general !== undefined) return this.status(this.#general);
     this.#status?.ended.abort();
     this.#status = undefined;
     this.#erase();
@@ -149,16 +164,9 @@ type OutputFlags = Readonly<Record<'verbose' | 'quiet' | 'dry-run', boolean>>;
 export const releaseTerminal = (terminal: Terminal, flags: OutputFlags): Terminal =>
   flags.verbose || flags.quiet || flags['dry-run'] ? terminal : new BriefTerminal(terminal);
 
-/** Runs `work`, which may take long and prints nothing itself. */
-export async function withStatus<T>(
+/** Runs `work`, which may take long without printing anything. */
+export const withStatus = <T>(
   terminal: Terminal,
   text: string,
   work: () => Promise<T>,
-): Promise<T> {
-  briefOf(terminal)?.status(text);
-  try {
-    return await work();
-  } finally {
-    briefOf(terminal)?.endStatus();
-  }
-}
+): Promise<T> => briefOf(terminal)?.during(text, work) ?? work();

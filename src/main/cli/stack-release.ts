@@ -25,7 +25,7 @@ import { RELEASES } from '../../shared/model/releases.ts';
 import { userName } from '../ssh/user-name.ts';
 import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from './brief-rollout.ts';
-import { briefOf } from './brief-terminal.ts';
+import { briefOf, withStatus } from './brief-terminal.ts';
 import { asCommandError, CommandError, ExitCode } from './command-error.ts';
 import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
@@ -181,14 +181,16 @@ export class LockedStack {
     const known = await this.#resuming(() => knownRisks(cluster, desired.services));
     printPlan(terminal, planned.plan);
     await confirmDangers(planned.plan, consent, terminal);
-    const { applied, release } = await applyRelease(cluster, this.#lock, {
-      message,
-      ...planned,
-      isDetached: detach,
-      timeoutMs: timeoutMsOf(timeout),
-      awaitPhase: ({ services, timeoutMs }) => wait(services, timeoutMs),
-      verify,
-    });
+    const { applied, release } = await withStatus(terminal, 'Applying the changes', () =>
+      applyRelease(cluster, this.#lock, {
+        message,
+        ...planned,
+        isDetached: detach,
+        timeoutMs: timeoutMsOf(timeout),
+        awaitPhase: ({ services, timeoutMs }) => wait(services, timeoutMs),
+        verify,
+      }),
+    );
     terminal.err(warningsOf(await warnings.afterRollout(known)));
     if (release !== undefined && !quiet && !detach && briefOf(terminal)?.hasFailed !== true)
       terminal.err(`Recorded as release ${release.number}\n`);
@@ -197,7 +199,7 @@ export class LockedStack {
 
   async #finish({ services, changes, checkProtection }: Result): Promise<void> {
     const { detach, quiet } = this.#flags;
-    if (!detach) await checkProtection();
+    if (!detach) await withStatus(this.#terminal, 'Checking the routes', checkProtection);
     const count = services.length === 1 ? '1 service is' : `${services.length} services are`;
     if (!detach && !quiet) this.#terminal.err(`${this.#lock.stack}: ${count} up to date\n`);
     const ids = services.map(({ id }) => id);
