@@ -9,7 +9,10 @@ import {
   specDataUses,
   writesSharableData,
 } from '../../../shared/model/data.ts';
+import { isJob } from '../../../shared/model/checks/service-checks.ts';
+import { mayOverlap, sharesData } from '../../../shared/model/data-sharing.ts';
 import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { routedPorts } from '../../../shared/model/routed-ports.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { isLocalVolume, isSticky, MODE_LABEL } from '../../../shared/model/volumes.ts';
@@ -18,6 +21,7 @@ import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, holderSlotsOf } from '../../volumes/bindings.ts';
+import { policyOf } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { bindHolderSlotsOf } from '../../volumes/node-data/binds.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
@@ -90,6 +94,28 @@ function ownerOf(view: View, service: Service): { owner: Claimant; node: Node | 
   if (problem !== '') throw failedPrecondition(`the service is ${problem}`);
   const home = homes?.find((id) => id === last?.nodeId) ?? homes?.[0];
   return { owner, node: view.nodes.get(home ?? preferred ?? last?.nodeId ?? '') };
+}
+
+/**
+ * Whether everything that a Compose service writes to is meant for several writers: its own tasks overlap there, or a
+ * service with a route and another one both write to it, as with uploads.
+ */
+export function writesOnlySharedFiles(view: View, { spec }: Service): boolean {
+  const written = specDataUses(spec).filter(({ writes }) => writes);
+  if (!sharesData(spec) || written.length === 0) return false;
+  const servers = Array.from(view.services.all(), (each) => each.spec).filter(
+    (each) => !isJob(each),
+  );
+  return written.every((use) => {
+    if (mayOverlap(spec, use, spec.update, policyOf(view, use))) return true;
+    const writers = servers.filter((other) =>
+      specDataUses(other).some((each) => each.writes && isSameData(each, use)),
+    );
+    return (
+      writers.length > 1 &&
+      writers.some(({ annotations }) => routedPorts(annotations.labels).length > 0)
+    );
+  });
 }
 
 /** @throws RpcError if the data is out of reach */

@@ -28,7 +28,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import type { View } from '../../store/view.ts';
-import { dataOfRun } from './data.ts';
+import { dataOfRun, writesOnlySharedFiles } from './data.ts';
 
 /** Any other node would start the task without its client. */
 export const CAN_RUN = `engine.labels.${RUN_LABEL}==true`;
@@ -113,11 +113,8 @@ export function planRun(
   if (isRun(annotations)) throw failedPrecondition('it is a one-off command itself');
   if (!allowsAccess(annotations.labels))
     throw failedPrecondition('the service forbids it (x-skein.exec)');
-  const { mounts, readOnly, node, needsConstraint } = dataOfRun(
-    view,
-    service,
-    request.writeVolumes,
-  );
+  const writeVolumes = request.writeVolumes || writesOnlySharedFiles(view, service);
+  const { mounts, readOnly, node, needsConstraint } = dataOfRun(view, service, writeVolumes);
   if (!(node === undefined ? [...view.nodes.all()] : [node]).some(constraintTest([CAN_RUN]))) {
     const lacking =
       node === undefined ? 'the cluster has none' : `its data is on ${node.description?.hostname}`;
@@ -126,7 +123,14 @@ export function planRun(
     );
   }
   const constraints = node !== undefined && needsConstraint ? [`node.id==${node.id}`] : [];
-  return { spec: runSpecOf(service, request, { kind: 'run', id, mounts, constraints }), readOnly };
+  return {
+    spec: runSpecOf(
+      service,
+      { ...request, writeVolumes },
+      { kind: 'run', id, mounts, constraints },
+    ),
+    readOnly,
+  };
 }
 
 export function runSpecOf(
