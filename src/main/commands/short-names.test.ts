@@ -58,8 +58,10 @@ function namingKeys(id: string, command: typeof Command): readonly string[] {
 const WITHOUT_DECLARATION = [
   // It calls `withTargets`, as `exec` and `run` do, because it has flags that name the files.
   'logs service',
-  // It takes only the names of the files.
+  // These select among the services of the files that they read.
   'build ...',
+  'stack:deploy --service',
+  'stack:diff --service',
   // It is for a node without managers, so it cannot ask which volumes exist.
   'volume:unfence volume',
 ];
