@@ -2,11 +2,13 @@
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import type { TaskState } from '../../../shared/wire/gen/types.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { NewTask, Transaction } from '../../store/transaction.ts';
 import type { Leading, Write } from '../../store/controller.ts';
 import type { SlotKey } from './core/ledger.ts';
 import type { Step } from './core/plan-slot.ts';
+import { isGlobal } from './core/rules.ts';
+import { slotOf } from './core/survey.ts';
 import { taskTemplate } from './core/task-template.ts';
 
 /** Maximum changes per write. */
@@ -75,6 +77,7 @@ export class Batch {
         if (step.kind === 'desire') tx.tasks.patch(step.taskId, { desiredState: step.state });
         else if (step.kind === 'message') tx.tasks.patch(step.taskId, { message: step.message });
         else if (step.kind === 'explain') tx.tasks.patch(step.taskId, { err: step.err });
+        else if (step.kind === 'repeat') this.#repeat(tx, step.taskId);
         else this.#hold(tx, step);
       }
       for (const [desired, slots] of creations) this.#createTasks(tx, slots, desired);
@@ -89,8 +92,22 @@ export class Batch {
     tx.tasks.patch(taskId, { status: { ...status, err: obstacle, appliedAt } });
   }
 
-  #createTasks(tx: Transaction, slots: readonly SlotKey[], desired: TaskState): void {
-    const service = this.#service;
+  #repeat(tx: Transaction, taskId: string): void {
+    const row = tx.tasks.get(taskId);
+    if (row === undefined) return;
+    const { spec: task, serviceAnnotations: annotations } = row.shared();
+    const spec = { ...this.#service.spec, task, annotations, endpoint: row.endpoint()?.spec };
+    const specVersion = row.specVersion < 0 ? undefined : { index: row.specVersion };
+    const slot = slotOf(row, { isGlobal: isGlobal(this.#service) });
+    this.#createTasks(tx, [slot], TaskState.READY, { ...this.#service, spec, specVersion });
+  }
+
+  #createTasks(
+    tx: Transaction,
+    slots: readonly SlotKey[],
+    desired: TaskState,
+    service = this.#service,
+  ): void {
     const [cluster] = tx.clusters.all();
     const now = timestampOf(this.#env.nowMs());
     const rows = slots.map((slot): NewTask => {

@@ -140,6 +140,7 @@ export class Slots {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
+    const isInForce = this.#waits.inForceTest(service);
     return store.head((view) => {
       const nodeOf = (row: TaskRow) => view.nodes.get(row.nodeId);
       const rows = rowsOf(view, service.id, slot);
@@ -154,6 +155,7 @@ export class Slots {
           gate,
           nodeOf,
           obstacle,
+          isInForce,
           volumes,
           probesFail,
           isOneShot,

@@ -17,7 +17,7 @@ import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
-import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';
+import type { ServiceSpec, TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import { hasCompletedFor } from '../../releases/jobs.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
@@ -28,6 +28,8 @@ type Waiting = {
   readonly task: TaskSpec | undefined;
   /** IDs of the services that it depends on. */
   readonly ids: Set<string>;
+  /** The jobs that block new tasks. Empty if another dependency does too. */
+  jobs: readonly ServiceSpec[];
   /** The obstacle: empty if none, undefined until it is known. */
   text: string | undefined;
 };
@@ -96,17 +98,30 @@ export class Waits {
     return (isCurrent ? waiting.text : undefined) ?? 'waiting while dependencies are checked';
   }
 
+  /** Whether an old task's spec may start although new tasks wait; undefined unless the service awaits a job. */
+  inForceTest(service: Service): ((row: TaskRow) => boolean) | undefined {
+    const waiting = this.#waiting.get(service.id);
+    if (waiting?.task === undefined) return undefined;
+    const { jobs } = waiting;
+    return (row) => jobs.length > 0 && jobs.every((job) => hasCompletedFor(job, row.shared().spec));
+  }
+
   /** Checks a service's dependencies, and enqueues the service if the obstacle has changed. */
   *reconcile(serviceId: string, enqueue: Enqueue): Part {
     const service = this.#leading.store.head((view) => view.services.get(serviceId));
     if (service === undefined) return;
     const waiting = this.#of(service);
     const obstacles: string[] = [];
+    const jobs: ServiceSpec[] = [];
     waiting.ids.clear();
     for (const need of waiting.needs) {
       const obstacle = obstacleOf(need, yield* this.#dependency(service, need, waiting));
-      if (obstacle !== undefined) obstacles.push(obstacle);
+      if (obstacle === undefined) continue;
+      obstacles.push(obstacle);
+      const other = this.#leading.store.head((view) => view.services.byName(need.name));
+      if (need.condition === 'completed' && other !== undefined) jobs.push(other.spec);
     }
+    waiting.jobs = jobs.length === obstacles.length ? jobs : [];
     const text = waitText(obstacles);
     if (waiting.text === text) return;
     waiting.text = text;
@@ -127,7 +142,7 @@ export class Waits {
     const task = awaitsJob ? service.spec.task : undefined;
     if (known !== undefined && deepEqual(known.needs, needs) && deepEqual(known.task, task))
       return known;
-    const waiting = { needs, task, ids: new Set<string>(), text: undefined };
+    const waiting = { needs, task, jobs: [], ids: new Set<string>(), text: undefined };
     this.#waiting.set(service.id, waiting);
     return waiting;
   }

@@ -26,6 +26,7 @@ import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
 import { type SlotVolumes } from './volume-wait.ts';
 import { missingVolumeOf, taskCause } from '../../../../shared/model/task-cause.ts';
 import { hasFullDisk } from '../../../../shared/model/disk-space.ts';
+import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
 
 /** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;
@@ -45,6 +46,8 @@ export type Slot = {
   readonly nodeOf: (row: TaskRow) => Node | undefined;
   /** The dependency that new tasks wait for: empty if none, undefined if the service has none. */
   readonly obstacle?: string | undefined;
+  /** Whether only jobs block new tasks, and they have completed for this old one. Undefined unless a job is awaited. */
+  readonly isInForce?: ((row: TaskRow) => boolean) | undefined;
   /** Whether the last task of every probe slot failed to prepare. */
   readonly probesFail?: boolean | undefined;
   /** A task has completed, and another service waits for that. */
@@ -62,7 +65,9 @@ export type Step =
   | { readonly kind: 'explain'; readonly taskId: string; readonly err: string }
   /** Sets the task's error to what it waits for; empty ends the wait. */
   | { readonly kind: 'hold'; readonly taskId: string; readonly obstacle: string }
-  | { readonly kind: 'create'; readonly desired: TaskState };
+  | { readonly kind: 'create'; readonly desired: TaskState }
+  /** Creates a waiting task with the spec of this old one. */
+  | { readonly kind: 'repeat'; readonly taskId: string };
 
 export type SlotPlan = {
   readonly steps: readonly Step[];
@@ -160,6 +165,7 @@ function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number)
     gate: slot.gate,
     nodeOf: slot.nodeOf,
     obstacle: slot.obstacle,
+    isInForce: slot.isInForce,
     probesFail: slot.probesFail,
     isOneShot: slot.isOneShot,
     volumes: slot.volumes,
@@ -189,7 +195,7 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   if (rules.isHalted) return planHalted(sorted);
   const unreachable = planUnreachable(sorted);
   if (unreachable !== undefined) return unreachable;
-  if (fresh !== undefined) return planFresh(sorted, fresh);
+  if (fresh !== undefined) return planOldRestart(sorted, fresh) ?? planFresh(sorted, fresh);
   const ended = end([...over, ...surplus]);
   if (gate === 'held') return { ...STILL, steps: ended };
   // An empty numbered slot does not exist; the survey or the rollout creates slots.
@@ -259,6 +265,27 @@ function planUnreachable(sorted: Sorted): SlotPlan | undefined {
   return { ...STILL, steps: [{ kind: 'create', desired: TaskState.READY }] };
 }
 
+/** Restarts the old version while the new task waits for a job (SVC74). Undefined if that is not needed or allowed. */
+function planOldRestart(sorted: Sorted, fresh: TaskRow): SlotPlan | undefined {
+  const { isInForce, gate, over, surplus, old, rules, nodeOf, nowMs } = sorted;
+  if (isInForce === undefined || rules.isJob || gate !== 'open') return undefined;
+  if (fresh.desiredState >= rules.goal || (old?.state ?? 0) >= TaskState.STARTING) return undefined;
+  const rows = sorted.rows.filter((row) => !rules.isFresh(row, nodeOf(row)) && isInForce(row));
+  const [last] = rows;
+  // A task that no longer fits would be evicted again.
+  if (last === undefined || last.message === UNFIT_MESSAGE) return undefined;
+  const held = reportObstacle(sorted, fresh);
+  if (old === last) {
+    const { steps, againMs } = start({ ...sorted, rows, obstacle: '' }, old);
+    return { ...STILL, steps: [...end([...over, ...surplus]), ...held, ...steps], againMs };
+  }
+  const next = restartOf(rows, rules);
+  if (!next.again) return undefined;
+  const steps = [...end([...over, ...surplus, ...(old === undefined ? [] : [old])]), ...held];
+  if (next.createAtMs > nowMs) return { ...STILL, steps, againMs: next.createAtMs };
+  return { ...STILL, steps: [...steps, { kind: 'repeat', taskId: last.id }] };
+}
+
 /** Plans a slot that has an up-to-date task: stops the others, and starts it when due. */
 function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const { over, surplus, old, rules, ledSinceMs, nowMs } = sorted;
@@ -315,7 +342,11 @@ function start(
   const hasWaited =
     cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
   const reported = reportObstacle(hasWaited ? { obstacle: '' } : sorted, row);
-  const before = rows.slice(rows.indexOf(row) + 1).filter((other) => other !== beside);
+  // An old task that was restarted during the wait is newer than this one.
+  const restarted = sorted.isInForce === undefined ? [] : rows.slice(0, rows.indexOf(row));
+  const before = [...rows.slice(rows.indexOf(row) + 1), ...restarted].filter(
+    (other) => other !== beside,
+  );
   const isFresh = rules.isFresh(row, sorted.nodeOf(row));
   const startAtMs = startTime(sorted, before, { isFresh, sinceMs: mayStartSince(sorted, row) });
   if (startAtMs > nowMs) {
