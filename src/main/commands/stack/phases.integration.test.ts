@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { startWithConsole } from '../../../../test/support/http-api.ts';
-import { Nodes } from '../../../../test/support/nodes.ts';
+import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
+import { until } from '../../../../test/support/until.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { isAbandoned } from '../../../shared/model/job-runs.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -67,35 +68,39 @@ describe('phases', { concurrency: true }, () => {
     await project.run('service:restart', ['fails_web']);
   });
 
-  test('[RLS10] a timeout leaves the attempt running, and the next deploy waits for that one', async () => {
-    await using project = await openProject(socket);
-    const file = app(1, { runMs: 5000 });
-    await assert.rejects(project.deploy(file, '--timeout=2500ms', 'slow'), { exitCode: 3 });
-    await assert.rejects(specOf('slow_web'), /not found/);
-    await project.deploy(file, 'slow');
-    assert.deepEqual(
-      (await tasksOf('slow_migrate')).map(({ status }) => status.state),
-      [TaskState.COMPLETE],
-    );
-    assert.equal(await imageOf('slow_web'), 'app:1');
-  });
-
-  test('[RLS10] a rollback waits for the attempt that runs, until it is stopped', async () => {
+  test('[RLS10] an attempt outlasts its deploy, and the next deploy and a rollback wait for it', async () => {
     await using project = await openProject(socket);
     const job = { more: 'deploy: { mode: replicated-job, restart_policy: { condition: any } }' };
-    await project.deploy(app(1, job), 'hung');
+    for (const version of [1, 2]) await project.deploy(app(version, job), 'hung');
+    const file = app(3, { ...job, runMs: 600_000 });
+    const first = assert.rejects(project.deploy(file, 'hung'), /has taken over its lock/);
+    const attempt = await until('the migration runs', TIMEOUT_MS, async () =>
+      (await tasksOf('hung_migrate')).find(
+        ({ spec, status }) =>
+          status.state === TaskState.RUNNING &&
+          spec.runtime?.case === 'container' &&
+          spec.runtime.value.image === 'app:3',
+      ),
+    );
     const terminal = new FakeTerminal();
-    const file = await project.write('compose.yaml', app(2, { ...job, runMs: 600_000 }));
-    const words = ['-c', file, '--resolve-image=never', '--timeout=3s', '--atomic', 'hung'];
-    await assert.rejects(project.run('stack:deploy', words, terminal), {
-      message: /did not finish: job hung_migrate did not end in time.*service stop hung_migrate/,
+    const words = ['-c', await project.write('compose.yaml', file), '--resolve-image=never'];
+    const impatient = [...words, '--break-lock', '--timeout=200ms', '--atomic', 'hung'];
+    await assert.rejects(project.run('stack:deploy', impatient, terminal), {
+      message: /the rollback to release 2 did not finish/,
     });
     assert.match(terminal.stderr, /job hung_migrate is still running/);
     assert.ok(isAbandoned(await specOf('hung_migrate')));
+
+    const waiting = new FakeTerminal();
+    const rollback = project.run('stack:rollback', ['hung'], waiting);
+    await until('it waits', TIMEOUT_MS, () => waiting.stderr.includes('Waiting for job'));
     await project.run('service:stop', ['hung_migrate']);
-    await project.run('stack:rollback', ['hung', '1']);
-    assert.equal(await imageOf('hung_web'), 'app:1');
-    assert.equal((await tasksOf('hung_migrate')).length, 1, 'stopping runs nothing');
+    await Promise.all([first, rollback]);
+    assert.equal(await imageOf('hung_web'), 'app:2');
+    assert.deepEqual(
+      (await tasksOf('hung_migrate')).map(({ id, status }) => [id, status.state]),
+      [[attempt.id, TaskState.SHUTDOWN]],
+    );
   });
 
   test('[RLS6] an unchanged deploy that has waited marks the newest release as succeeded', async () => {

@@ -46,7 +46,8 @@ export async function readJobs(
   desired: readonly ServiceSpec[],
 ): Promise<{ readonly lastRuns: ReadonlyMap<string, LastRun>; readonly idle: readonly string[] }> {
   const lastRuns = await readLastRuns(control, stored, desired);
-  if (desired.flatMap(awaitedJobs).length === 0) return { lastRuns, idle: [] };
+  if (stored.length === 0 || desired.flatMap(awaitedJobs).length === 0)
+    return { lastRuns, idle: [] };
   const { statuses } = await control.ListServiceStatuses({ services: stored.map(({ id }) => id) });
   const idle = statuses.flatMap((each) => (each.runningTasks === 0 ? each.serviceId : []));
   return { lastRuns, idle };
