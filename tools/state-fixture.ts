@@ -178,6 +178,12 @@ async function addUpdates(a: StoredHost): Promise<void> {
     for RELEASE in 1 2; do skein stack deploy --resolve-image never -c jobs.yaml jobs; done
     skein stack rollback jobs
     skein service inspect jobs_web --format json | grep com.skein.skipped-jobs
+    skein service inspect jobs_migrate --format json | grep com.skein.completed-for
+    echo 'services: { job: { image: busybox, command: "false", restart: "no", deploy: { mode: replicated-job } } }' >failed.yaml
+    skein stack deploy --resolve-image never -c failed.yaml failed || true
+    skein service inspect failed_job --format json | grep com.skein.abandoned-run
+    skein service create -q --name nightly --resolve-image never --mode replicated-job --schedule @daily busybox true
+    skein service stop nightly
     skein service create -q --name moved --resolve-image never --stop-grace-period 1s --replicas 2 \\
       --update-delay 24h --env PORT=80 --label com.skein.route.0=moved.localhost:80,tls=off \\
       busybox sh -c 'echo port $PORT >/tmp/index.html; exec httpd -f -h /tmp -p $PORT'

@@ -37,6 +37,7 @@ const RIGHTS: Readonly<Record<string, Rights>> = {
   history: { removes: true },
   volumes: {},
   runs: {},
+  releases: { service: ['spec'] },
   'volume moves': {},
   'bind mounts': {},
   constraints: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
