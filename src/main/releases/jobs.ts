@@ -23,6 +23,9 @@ const { ANY } = RestartPolicyRestartCondition;
 const runsToEnd = (spec: ServiceSpec): boolean =>
   isJob(spec) || (spec.task.restart?.condition ?? ANY) !== ANY;
 
+const slots = (some: readonly TaskRow[], key: 'slot' | 'nodeId'): number =>
+  new Set(some.map((row) => row[key])).size;
+
 /** Whether every slot of the current run has completed. */
 export function hasSucceeded(view: View, service: Service): boolean {
   const { id, spec, jobStatus } = service;
@@ -35,8 +38,6 @@ export function hasSucceeded(view: View, service: Service): boolean {
   const rows = view.tasks
     .byService(id)
     .filter((row) => row.desiredState < TaskState.REMOVE && isOfRun(row));
-  const slots = (some: readonly TaskRow[], key: 'slot' | 'nodeId'): number =>
-    new Set(some.map((row) => row[key])).size;
   const done = rows.filter(({ state }) => state === TaskState.COMPLETE);
   if (mode?.case === 'replicatedJob') return slots(done, 'slot') >= mode.value.totalCompletions;
   if (mode?.case === 'replicated')

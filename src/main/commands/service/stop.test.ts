@@ -92,7 +92,8 @@ describe('stop, start and restart', () => {
     await create('import', '--mode', 'replicated-job');
     await create('report', '--mode', 'replicated-job', '--schedule', '@daily');
     await run('service:restart', ['-d', 'report']);
-    const runs = () => ['import', 'report'].map((name) => stored(name).jobStatus);
+    const jobs = ['import', 'report'];
+    const runs = () => jobs.map((name) => stored(name).jobStatus);
     const before = runs();
     const { stderr } = await run('service:stop', ['import', 'report']);
     assert.match(stderr, /^Job report skips its scheduled runs until "skein service start report"/);

@@ -195,6 +195,8 @@ test('[SVC72] the old release restarts, scales and moves while a newer run of it
   assert.deepEqual([fleet.running('old'), fleet.running('new')], [3, 0]);
 });
 
+const isUp = ({ state }: { readonly state: TaskState }): boolean => state === TaskState.RUNNING;
+
 test('[SVC74] old tasks restart while the stored spec waits for a job, and then make way', async () => {
   const fleet = await afterFailedMigration();
   for (const image of ['between', 'new']) {
@@ -211,7 +213,6 @@ test('[SVC74] old tasks restart while the stored spec waits for a job, and then 
     assert.deepEqual([fleet.running('old'), fleet.running()], [2, 2], fleet.print());
   }
   let most = 0;
-  const isUp = ({ state }: { readonly state: TaskState }): boolean => state === TaskState.RUNNING;
   fleet.store.watch(() => {
     most = Math.max(
       most,

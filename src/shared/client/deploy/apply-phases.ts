@@ -105,7 +105,7 @@ export async function applyPhases(
     const applied = await parts.store(new Set(names));
     const services = planned(applied).filter(({ name }) => awaits.includes(name));
     await awaitPhase?.({ jobs, services, timeoutMs: leftMs() }).catch((cause: unknown) => {
-      lock.onNote?.('The deploy has stopped before its switch: the other services are unchanged');
+      lock.onNote?.('The remaining changes were not applied, so those services run as before');
       if (!hasClientCode(cause, 'interrupted')) throw cause;
       const text = 'the deploy was interrupted; deploy again to finish it';
       throw new ClientError('interrupted', text, { cause });

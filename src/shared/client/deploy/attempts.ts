@@ -13,19 +13,18 @@ import { resuming } from './resume.ts';
 
 type Job = { readonly id: string; readonly name: string };
 
+const hasStarted = ({ status }: Task): boolean => status.state >= TaskState.STARTING;
+
 /** Tasks on a node that is down do not count: the node stops them when it returns. */
-async function attemptsOf({ control }: Cluster, jobs: readonly Job[]): Promise<readonly Task[]> {
-  const filters = { serviceIds: jobs.map(({ id }) => id) };
+async function liveTasksOf({ control }: Cluster, jobs: readonly Job[]): Promise<readonly Task[]> {
   if (jobs.length === 0) return [];
+  const filters = { serviceIds: jobs.map(({ id }) => id) };
   const { tasks } = await control.ListTasks({ filters }, { metadata: BRIEF });
-  const started = tasks.filter(
-    ({ status: { state } }) => state === TaskState.STARTING || state === TaskState.RUNNING,
-  );
-  if (started.length === 0) return [];
+  const live = tasks.filter(({ status }) => status.state <= TaskState.RUNNING);
+  if (live.length === 0) return [];
   const { nodes } = await control.ListNodes({});
-  const up = nodes.filter(({ status }) => status.state !== NodeStatusState.DOWN);
-  const ids = new Set(up.map(({ id }) => id));
-  return started.filter(({ nodeId }) => ids.has(nodeId));
+  const down = nodes.filter(({ status }) => status.state === NodeStatusState.DOWN);
+  return live.filter(({ nodeId }) => !down.some(({ id }) => id === nodeId));
 }
 
 const namesOf = (jobs: readonly Job[], attempts: readonly Task[]): string[] =>
@@ -36,25 +35,26 @@ const namesOf = (jobs: readonly Job[], attempts: readonly Task[]): string[] =>
 const howToStop = (names: readonly string[]): string =>
   `to end it, run "${skeinCommand('service', 'stop', ...names)}"`;
 
-/** Warnings about those of a failed deploy's jobs that still run, or that an older leader would retry. */
-export async function notesAfterFailure(
+/** Warnings about those of a failed or undone release's jobs that still run, or that an older leader would retry. */
+export async function jobWarnings(
   cluster: Cluster,
   jobNames: readonly string[],
 ): Promise<string[]> {
   const { services } = await cluster.control.ListServices({ filters: { names: jobNames } });
   const jobs = services.map(({ id, spec }) => ({ id, name: spec.annotations.name }));
-  const names = namesOf(jobs, await attemptsOf(cluster, jobs));
+  const live = await liveTasksOf(cluster, jobs);
+  if (live.length === 0) return [];
   const need = { feature: 'abandoned-runs', of: 'leader' } as const;
-  const isOlder = featureRefusal([need], await managerFeatures(cluster)) !== undefined;
-  if (isOlder && jobs.length > 0) {
-    const removal = skeinCommand('service', 'rm', ...jobs.map(({ name }) => name));
+  if (featureRefusal([need], await managerFeatures(cluster)) !== undefined) {
+    const names = namesOf(jobs, live);
     return [
-      `Warning: the leader runs an older version, and may still start or retry this deploy's jobs; to prevent that, run "${removal}"`,
+      `Warning: the leader runs an older version, so job ${names.join(', ')} may still run and be retried; to end it, run "${skeinCommand('service', 'rm', ...names)}"`,
     ];
   }
+  const names = namesOf(jobs, live.filter(hasStarted));
   if (names.length === 0) return [];
   return [
-    `Warning: job ${names.join(', ')} is still running and may change your data. The next deploy or rollback waits for it; ${howToStop(names)}`,
+    `Warning: job ${names.join(', ')} is still running and may change your data, but is not retried; ${howToStop(names)}`,
   ];
 }
 
@@ -72,7 +72,8 @@ export async function awaitAttempts(
 ): Promise<void> {
   const { clock } = cluster;
   const deadlineMs = timeoutMs > 0 ? clock.nowMs() + timeoutMs : Infinity;
-  const read = () => resuming(cluster, () => attemptsOf(cluster, jobs), lock);
+  const read = async (): Promise<Task[]> =>
+    (await resuming(cluster, () => liveTasksOf(cluster, jobs), lock)).filter(hasStarted);
   const first = await read();
   if (first.length === 0) return;
   const all = namesOf(jobs, first);

@@ -45,10 +45,8 @@ async function planLive(cluster: Cluster, desired: DesiredStack): Promise<Plan> 
   return plan(desired, { ...state, idle: [], lastRuns: new Map() }, { prune: true });
 }
 
-test('[RLS9] the phases follow the dependencies, and leave the other changes to the switch', () =>
-  inCluster(async (cluster) => {
-    const chain = (version: number): DesiredStack =>
-      compose(`
+const chain = (version: number): DesiredStack =>
+  compose(`
   web: { image: "app:${version}", ${after('seed')} }
   seed: { image: "app:${version}", depends_on: [api] }
   api: { image: "app:${version}", ${after('migrate')} }
@@ -56,6 +54,9 @@ test('[RLS9] the phases follow the dependencies, and leave the other changes to 
   report: { image: "app:${version}", x-skein: { schedule: "@daily" } }
   cache: { image: "cache:${version}" }
   db: { image: "db:${version}" }`);
+
+test('[RLS9] the phases follow the dependencies, and leave the other changes to the switch', () =>
+  inCluster(async (cluster) => {
     assert.deepEqual(phasesOf(await planLive(cluster, chain(1))), ['cache db migrate', 'api seed']);
     await deployStack(cluster, chain(1));
     assert.deepEqual(phasesOf(await planLive(cluster, chain(1))), []);
@@ -76,13 +77,16 @@ test('[RLS9] a new service takes over a port before the switch only if a job dep
     ]);
   }));
 
+const awaitPhase = () => Promise.reject(new Error('the job has failed'));
+
 test('[RLS9] a job whose update took effect as the leader changed is not run again', () =>
   inCluster(async (direct, store) => {
     await deployStack(direct, app(1));
     let updates = 0;
     const UpdateService: Cluster['control']['UpdateService'] = async (request) => {
       const response = await direct.control.UpdateService(request);
-      if (request.spec?.annotations?.name !== 'shop_migrate' || ++updates > 1) return response;
+      if (response.service?.spec.annotations.name !== 'shop_migrate' || ++updates > 1)
+        return response;
       // The run ends without success before the client has planned again.
       await store.update((tx) => {
         const job = serviceIn(store, 'migrate');
@@ -93,13 +97,12 @@ test('[RLS9] a job whose update took effect as the leader changed is not run aga
     const cluster = { ...direct, control: { ...direct.control, UpdateService } };
     const replan = () => planDeploy(cluster, app(2));
     const web = serviceIn(store, 'web');
-    const awaitPhase = () => Promise.reject(new Error('the job has failed'));
     const deployed = withStackLock(cluster, { stack: 'shop', action: 'deploy' }, async (lock) =>
       applyRelease(cluster, lock, {
         plan: await replan(),
         replan,
         awaitPhase,
-        verify: assert.fail,
+        verify: () => assert.fail(),
       }),
     );
     await assert.rejects(deployed, /the job has failed/);

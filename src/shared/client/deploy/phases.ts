@@ -10,6 +10,9 @@ import { isChanging, type Move, type Transition } from './order.ts';
 import { holdersOf } from './ports.ts';
 import type { Phase, Plan } from './steps.ts';
 
+const namesOf = (some: Iterable<Transition>): string[] =>
+  Array.from(some, ({ after }) => nameOf(after));
+
 /** For each service, the others that give up a port, a route or their data for it. */
 function giversAmong(transitions: readonly Transition[]): (taker: Transition) => Transition[] {
   const giving = transitions.filter(({ role }) => role === 'updated' || role === 'removed');
@@ -75,13 +78,11 @@ function phasesOf(
       (levels[depth] ??= new Set()).add(each);
     }
   }
-  const names = (some: Iterable<Transition>): string[] =>
-    Array.from(some, ({ after }) => nameOf(after));
   return Object.values(levels).map((level) => {
-    const awaits = names(level.intersection(required));
-    const own = names(level.intersection(awaited));
+    const awaits = namesOf(level.intersection(required));
+    const own = namesOf(level.intersection(awaited));
     for (const each of level) for (const giver of giversOf(each)) level.add(giver);
-    return { services: names(level), awaits, jobs: own };
+    return { services: namesOf(level), awaits, jobs: own };
   });
 }
 
@@ -91,7 +92,7 @@ export function runsOf(
   jobs: Jobs,
   idle: ReadonlySet<string>,
 ): Pick<Plan, 'jobs' | 'phases'> {
-  const names = transitions.filter((each) => jobs.runs(each)).map(({ after }) => nameOf(after));
+  const names = namesOf(transitions.filter((each) => jobs.runs(each)));
   if (names.length === 0) return {};
   const applied = moves.flatMap(({ what, transition }) => (what === 'apply' ? transition : []));
   const phases = phasesOf([...new Set([...applied, ...transitions])], jobs, idle);
