@@ -62,7 +62,7 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
   const socket = join(directory, 'control.sock');
   new Daemon({
     name: 'one',
-    prefix: [...prefix, 'env', 'SKEIN_DEFAULT_ACME=0'],
+    prefix: [...prefix, 'env', 'SKEIN_DEFAULT_ACME=0', 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1'],
     args: [
       'manager',
       `--state-dir=${directory}/state`,
@@ -87,6 +87,8 @@ test("the guide's Postgres upgrade loses no acknowledged row", { skip }, async (
     SKEIN_SOCKET: socket,
     DOCKER_HOST: `unix://${engine.socketPath}`,
     HOME: directory,
+    // There is no registry to ask.
+    DOCKER_SERVICE_PREFER_OFFLINE_IMAGE: '1',
   };
   const sh = (script: string) =>
     promisify(execFile)('sh', ['-ec', `skein() { ${skeinCommand().join(' ')} "$@"; }\n${script}`], {

@@ -2,6 +2,7 @@
 import { originOf } from '../../shared/client/build-origin.ts';
 import type { DesiredStack } from '../../shared/client/deploy/steps.ts';
 import { run, RunError } from '../../shared/host/run.ts';
+import { isJob } from '../../shared/model/checks/service-checks.ts';
 
 export type GitState = { readonly commit: string; readonly dirty: boolean };
 
@@ -47,6 +48,8 @@ export function runningCommit(
 ): GitState | undefined {
   const own = services.flatMap((spec) => originOf(spec) ?? []);
   if (isFresh && own.length > 0) return undefined;
-  const all = own.length > 0 ? own : (selection?.others ?? []).flatMap((s) => originOf(s) ?? []);
+  // A job keeps the image of a release that has failed.
+  const others = (selection?.others ?? []).filter((spec) => !isJob(spec));
+  const all = own.length > 0 ? own : others.flatMap((spec) => originOf(spec) ?? []);
   return all.toSorted((a, b) => b.builtMs - a.builtMs)[0];
 }

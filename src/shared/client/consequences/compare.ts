@@ -113,8 +113,8 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
   );
   const sent = new Set(change.specs.map(({ annotations }) => annotations.name));
   for (const update of updates.values()) {
-    // Starting is the purpose of the other actions.
-    if (update.isRollback || sent.has(update.after.name)) yield* started(update);
+    // An action either means to start the service or, like its rollback, leaves it stopped.
+    if (sent.has(update.after.name)) yield* started(update);
     const { after, before = predecessorOf(after, removed) } = update;
     if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
     yield* discarded(update);

@@ -1,10 +1,14 @@
 /** A stopped service that a change starts along the way (CHG9). */
+import { isJob } from '../../model/checks/service-checks.ts';
+import { scheduleOf } from '../../model/schedule.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { type Finding, taskCount, warning } from './facts.ts';
 import type { Update } from './update.ts';
 
 export function* started({ deploy, before, after: { name, spec } }: Update): Iterable<Finding> {
   if (before === undefined || !isStopped(before.spec) || taskCount(spec) === 0) return;
+  // A migration that was stopped has to run again before its release can start.
+  if (isJob(spec) && scheduleOf(spec) === undefined) return;
   const fix =
     deploy === undefined || deploy.rollback
       ? ''

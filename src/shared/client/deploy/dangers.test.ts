@@ -139,13 +139,14 @@ test('[CHG8] a value that an unset variable empties is a danger, and is not show
 test('[CHG9] a deploy that starts a stopped service is a danger, unless it leaves it out', () =>
   inCluster(async (cluster) => {
     const web = { image: 'web' };
+    await deployStack(cluster, stack({ services: { web: { image: 'web:0' } } }));
     await deployStack(cluster, stack({ services: { web } }));
     await stopService(cluster, (await findService(cluster.control, 's_web')).id);
     const both = stack({ services: { web, db: { image: 'db' } } });
     assert.match(await dangersOf(cluster, both), /^started: service s_web is stopped.*--service/);
     assert.equal(await dangersOf(cluster, await limitedTo(cluster, both, ['db'])), '');
-    const actions = [{ service: 's_web', verb: 'start' }];
-    assert.deepEqual(await checkChange(cluster, { actions }), []);
+    for (const verb of ['start', 'rollback'])
+      assert.deepEqual(await checkChange(cluster, { actions: [{ service: 's_web', verb }] }), []);
   }));
 
 const pinned = (digit: string, db = {}): DesiredStack =>
