@@ -32,6 +32,7 @@ export const SLOW_FILES: ReadonlySet<string> = new Set([
   'src/main/rpc/listener.test.ts',
   'src/main/rpc/relay.test.ts',
   'src/main/store/store.property.test.ts',
+  'src/shared/client/deploy/dangers.test.ts',
   'src/shared/client/deploy/plan.test.ts',
   'src/shared/client/deploy/usual-stacks.test.ts',
   'src/workers/allocator/core/churn.test.ts',

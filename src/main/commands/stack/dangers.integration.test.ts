@@ -16,6 +16,7 @@ import { findService } from '../../../shared/client/lookup.ts';
 import { routesIn } from '../../../shared/model/route-matching.ts';
 import { connect, listReleases } from '../../api.ts';
 import { FakeDocker } from '../../cli/images/testing/fake-docker.ts';
+import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
 
 const directory = await mkdtempDisposable(join(tmpdir(), 'skein-dangers-'));
@@ -56,6 +57,23 @@ test('[CHG6] --refuse-dangerous changes nothing, and a script without it gets a 
   const { stderr } = await project.deploy(site('a.test:80'), '--detach', 'site');
   assert.equal(stderr.match(/^Warning: route a.test loses its allow/gm)?.length, 1, stderr);
   assert.equal(await allowOf('site_web'), undefined);
+});
+
+const withWorker = (route: string, labels: string): string => `
+services:
+  web: { image: web, deploy: { replicas: 0 }, x-skein: { routes: ["${route}"] } }
+  worker: { image: worker, labels: { ${labels} }, deploy: { update_config: { monitor: 200ms } } }`;
+
+longTest('[CHG6] the rollback of --atomic warns, and is never refused', async () => {
+  await using project = await openProject(socket);
+  await project.deploy(withWorker('c.test:80', ''), 'atomic');
+  const crash = 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"';
+  const file = await project.write('compose.yaml', withWorker('c.test:80,allow=::1', crash));
+  const terminal = new FakeTerminal();
+  const words = ['-c', file, '--resolve-image=never', '--atomic', '--refuse-dangerous', 'atomic'];
+  await assert.rejects(project.run('stack:deploy', words, terminal), { exitCode: 5 });
+  assert.match(terminal.stderr, /^Warning: route c.test returns to its earlier auth/m);
+  assert.equal(await allowOf('atomic_web'), undefined);
 });
 
 test('[CHG11] [CHG12] a release has the commit of its image, and an older one is refused', async () => {
