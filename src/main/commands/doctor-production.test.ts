@@ -223,6 +223,14 @@ test('a volume that binds a directory is lost with its host, and its constraint 
   assert.match((await cluster.find('single-replica')).advice ?? '', /^Keep it on this host/);
 });
 
+test('a scheduled job that is retried without limit is named, with the fix', async () => {
+  await using cluster = await openCluster();
+  await cluster.service('report', '--mode replicated-job --schedule @daily');
+  assert.deepEqual(await cluster.codes(), ['risk endless-retries']);
+  await cluster.type((await cluster.find('endless-retries')).commands?.[0]);
+  assert.deepEqual(await cluster.codes(), []);
+});
+
 test("a stack's service whose replicas do not share their data is named, with the fix", async () => {
   await using cluster = await openCluster();
   const stack = '--label com.docker.stack.namespace=shop';

@@ -9,6 +9,7 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { Fleet } from '../services/testing/fleet.ts';
+import { STOPPED_JOB_LABEL } from '../../../shared/model/stopped.ts';
 
 const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 const MINUTE = 60_000;
@@ -35,6 +36,15 @@ test('[SCD1] a job runs when its time has come, and not before', async () => {
   await fleet.pass(30 * MINUTE);
   assert.equal(fleet.created, 4, fleet.print());
   assert.deepEqual(notes(fleet), ['']);
+});
+
+test('[SVC73] a stopped job skips its times', async () => {
+  const fleet = new Fleet();
+  const spec = every('* * * * *');
+  const labels = { ...spec.annotations?.labels, [STOPPED_JOB_LABEL]: 'true' };
+  void fleet.apply('done 1000', { ...spec, annotations: { labels } });
+  await fleet.pass(3 * MINUTE);
+  assert.deepEqual([fleet.created, fleet.service?.jobStatus?.lastExecution], [0, undefined]);
 });
 
 test('[SCD2] what was missed while nobody led runs once', async () => {

@@ -35,10 +35,10 @@ export function censusOf(service: Service, view: View): Census {
   for (const row of rows) counts[taskCondition(row, view.nodes.get(row.nodeId))] += 1;
   const rules = rulesOf(service);
   const { desiredTasks: wanted } = desiredAndCompleted(view, service, rows);
-  if (rules.isJob) {
+  if (rules.isJob || rules.isHalted) {
     const due = counts.starting + counts.serving + counts.impaired + counts.unknown;
     const isAboutToRun =
-      !rules.isStopped &&
+      !rules.isHalted &&
       scheduleOf(service.spec) === undefined &&
       !rows.some((row) => rules.isFresh(row, undefined));
     return { ...counts, wanted, due, isIdle: due === 0 && !isAboutToRun };

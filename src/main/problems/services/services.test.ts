@@ -23,6 +23,7 @@ import { labContext } from '../testing/context.ts';
 import { ProblemTracker } from '../tracker.ts';
 import { ServiceProblems } from './source.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { withServiceLabel } from '../../../shared/model/job-runs.ts';
 
 const { ANY, NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 const { ACTIVE, DRAIN } = NodeSpecAvailability;
@@ -234,6 +235,22 @@ test('[PRB3] [PRB5] a failed job is a problem, and so is the service that waits 
   assert.equal(briefOf(fleet.problems), 'job-failed migrate, waiting web');
   await fleet.deploy('done 100', job, 10_000, 'migrate');
   assert.deepEqual(fleet.problems, []);
+});
+
+test('[SVC73] an abandoned run has failed although its policy allows retries, and a stopped job is no problem', async () => {
+  for (const [label, expected] of [
+    ['com.skein.abandoned-run', 'job-failed web'],
+    ['com.skein.stopped-job', ''],
+  ] as const) {
+    const fleet = new Watched();
+    await fleet.deploy('crash 100', JOB, 2000);
+    await fleet.write((tx) => {
+      const job = fleet.service ?? assert.fail();
+      tx.services.update({ ...job, spec: withServiceLabel(job.spec, label, 'true') });
+    });
+    await fleet.pass(60_000);
+    assert.equal(briefOf(fleet.problems), expected);
+  }
 });
 
 test('[PRB5] a job that a drain has interrupted, and that may not run again, has failed', async () => {

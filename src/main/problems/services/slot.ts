@@ -89,7 +89,7 @@ export function isSuspect(row: TaskRow, isOnDownNode: boolean): boolean {
 
 export function judgeSlot(state: SlotState): Verdict {
   const slot = attemptsOf(state);
-  if (slot === undefined) return {};
+  if (slot === undefined || (state.rules.isJob && state.rules.isStopped)) return {};
   const { head, nowMs } = slot;
   const lost = onDownNode(slot);
   const wait = isLive(head) && lost?.taskId !== head.id ? waitOf(slot) : undefined;

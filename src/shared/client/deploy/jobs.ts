@@ -8,7 +8,11 @@ import { withTask } from '../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { RestartPolicy, RestartPolicyRestartCondition } from '../../wire/gen/types.ts';
+import {
+  RestartPolicy,
+  RestartPolicyRestartCondition,
+  UpdateConfigFailureAction,
+} from '../../wire/gen/types.ts';
 import { type Draft, nameOf } from './draft.ts';
 import { runsWhenStored } from './last-runs.ts';
 import { isChanging, type Transition } from './order.ts';
@@ -40,6 +44,13 @@ function withOneAttempt(spec: ServiceSpec, stored: ServiceSpec | undefined): Ser
   return withTask(spec, { restart: RestartPolicy.create({ condition: NONE }) });
 }
 
+/** Rolling a migration back would run the previous one again. */
+function withoutRollback(spec: ServiceSpec): ServiceSpec {
+  const { update } = spec;
+  if (update?.failureAction !== UpdateConfigFailureAction.ROLLBACK) return spec;
+  return { ...spec, update: { ...update, failureAction: UpdateConfigFailureAction.PAUSE } };
+}
+
 export class Jobs {
   readonly #draft: Draft;
   /** The names of the services whose completion another one of the stack awaits after the deploy. */
@@ -67,7 +78,7 @@ export class Jobs {
     if (!this.#hasDefaults) return spec;
     if (scheduleOf(spec) !== undefined) return isJob(spec) ? withOneAttempt(spec, stored) : spec;
     if (!this.#awaited.has(spec.annotations.name) || isServer(spec)) return spec;
-    return withOneAttempt(inStoredMode(spec, stored), stored);
+    return withOneAttempt(withoutRollback(inStoredMode(spec, stored)), stored);
   }
 
   isAwaited(service: Service): boolean {

@@ -7,7 +7,7 @@ import { ABANDONED_LABEL, withServiceLabel } from '../../model/job-runs.ts';
 import { Code, RpcError } from '../../rpc/errors.ts';
 import { readCompose, withFiles } from '../../stack/testing/compose.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import { RestartPolicyRestartCondition } from '../../wire/gen/types.ts';
+import { RestartPolicyRestartCondition, UpdateConfigFailureAction } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
 import { apply } from './apply.ts';
 import { withStackLock } from './lock.ts';
@@ -17,7 +17,7 @@ import { readState } from './state.ts';
 import type { DesiredStack, Plan } from './steps.ts';
 import { deployStack } from './testing/deploy.ts';
 
-const { NONE } = RestartPolicyRestartCondition;
+const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 
 const compose = (services: string): DesiredStack =>
   readCompose([`services:\n${services}`], withFiles({}));
@@ -142,3 +142,16 @@ test('[RLS11] an awaited service may become a job and back, which changes nothin
     });
   }
 });
+
+test('[RLS11] a migration that inherits the settings of a server still completes, and is not rolled back', () =>
+  inCluster(async (cluster, store) => {
+    await deployStack(
+      cluster,
+      app(1, 'restart: always, deploy: { update_config: { failure_action: rollback } }'),
+    );
+    const { task, update } = serviceIn(store, 'migrate').spec;
+    assert.deepEqual(
+      [task.restart?.condition, update?.failureAction],
+      [ON_FAILURE, UpdateConfigFailureAction.PAUSE],
+    );
+  }));

@@ -114,7 +114,5 @@ export function failureOf(
   if (newest === undefined || !rules.isFresh(newest, nodeOf(newest))) return undefined;
   // A dead node reports no end, and a schedule must not wait for one.
   if (!hasEnded(newest) && (isWanted(newest) || !isDead(nodeOf(newest)))) return undefined;
-  return !rules.isHalted && restartOf(present, rules).again
-    ? undefined
-    : newest.err || newest.message;
+  return restartOf(present, rules).again ? undefined : newest.err || newest.message;
 }

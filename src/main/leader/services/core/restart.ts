@@ -54,11 +54,16 @@ const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
  */
 export function restartOf(
   rows: readonly TaskRow[],
-  { isGlobal, isJob }: Pick<Rules, 'isGlobal' | 'isJob'>,
+  {
+    isGlobal,
+    isJob,
+    isHalted,
+  }: Pick<Rules, 'isGlobal' | 'isJob'> & Partial<Pick<Rules, 'isHalted'>>,
   probesFail = false,
 ): Next {
   const [newest] = rows;
   if (newest === undefined) return AT_ONCE;
+  if (isHalted === true) return NEVER;
   if (isJob && isRun(newest.shared().serviceAnnotations)) return NEVER;
   const policy = newest.shared().spec.restart;
   const condition = policy === undefined ? ANY : policy.condition;
