@@ -10,9 +10,10 @@ import { Differences, Loaded, Notes, offsetOf, Pager, Table } from '../ui/parts.
 import { Problems } from '../ui/problems.tsx';
 import { Link, useTitle, withParameters } from '../ui/router.tsx';
 import { Empty, Status } from '../ui/states.tsx';
-import { Ago } from '../ui/time.tsx';
+import { Ago, Coming } from '../ui/time.tsx';
 import { Addresses } from './addresses.tsx';
-import { ServiceHealth } from './health.tsx';
+import { Endpoints } from './endpoints.tsx';
+import { LastRun, ServiceHealth } from './health.tsx';
 import { ServiceActions } from './service-actions.tsx';
 import { Traffic } from './service-traffic.tsx';
 import { Usage } from './service-usage.tsx';
@@ -26,10 +27,12 @@ const UPDATES: Readonly<Record<string, string>> = {
 };
 
 function Facts({ service }: { readonly service: ServiceDetail }): VNode {
-  const { update, ports } = service;
+  const { update, ports, job } = service;
   const noPorts = service.addresses.length === 0 ? 'None' : null;
   const facts = [
     ['Tasks', service.replicas],
+    ['Last run', job && <LastRun job={job} />],
+    ['Next run', job?.nextAt ? <Coming ms={job.nextAt} /> : null],
     ['Mode', capitalize(service.mode.replace('-', ' '))],
     ['Image', <span class="mono">{visible(service.image)}</span>],
     ['Ports', ports.length === 0 ? noPorts : <span class="mono">{ports.join(', ')}</span>],
@@ -211,6 +214,7 @@ export function ServiceScreen({ name, parameters }: ScreenProps): VNode {
             <Heading service={view.service} />
             <Problems problems={view.problems} />
             <Facts service={view.service} />
+            <Endpoints rows={view.service.endpoints} />
             <Addresses services={[view.service]} />
             {view.traffic && <Traffic traffic={view.traffic} range={range} />}
             <Usage

@@ -16,7 +16,7 @@ import { Link, setParameters, useTitle } from '../ui/router.tsx';
 import { Empty, Status } from '../ui/states.tsx';
 import { Ago } from '../ui/time.tsx';
 import { ShortAddress } from './addresses.tsx';
-import { ServiceHealth } from './health.tsx';
+import { JobRuns, ServiceHealth } from './health.tsx';
 import { ReleaseSummary } from './releases.tsx';
 
 const ADDRESSES_SHOWN = 2;
@@ -32,9 +32,21 @@ const COLUMNS = [
   ['Changed', 'c-time number'],
 ] as const;
 
-function renderRow(service: ServiceRow): VNode {
-  const { name, replicas, used, addresses, ports } = service;
+function Counts({ service: { replicas, mode } }: { readonly service: ServiceRow }): VNode {
   const space = replicas.includes(' ') ? replicas.indexOf(' ') : replicas.length;
+  return (
+    <>
+      {replicas.slice(0, space)}
+      <span class="muted">
+        {replicas.slice(space)}
+        {mode === 'global' && ' global'}
+      </span>
+    </>
+  );
+}
+
+function renderRow(service: ServiceRow): VNode {
+  const { name, used, addresses, ports } = service;
   return (
     <tr>
       <th scope="row" class="c-name">
@@ -46,11 +58,7 @@ function renderRow(service: ServiceRow): VNode {
         <ServiceHealth service={service} />
       </td>
       <td class="c-tasks">
-        {replicas.slice(0, space)}
-        <span class="muted">
-          {replicas.slice(space)}
-          {service.mode === 'global' && ' global'}
-        </span>
+        {service.job === null ? <Counts service={service} /> : <JobRuns job={service.job} />}
       </td>
       <td class="c-image mono">
         <Clipped text={service.image} />

@@ -32,6 +32,13 @@ type Props = { readonly ms: number | null };
 export const Ago = ({ ms }: Props): VNode =>
   isKnown(ms) ? <Relative ms={ms} format={ago} /> : <>{UNKNOWN}</>;
 
+const coming: Format = (ms, nowMs) => `in ${duration(ms - nowMs)}`;
+
+/** A time to come, such as `in 5 min`. */
+export const Coming = ({ ms }: { readonly ms: number }): VNode => (
+  <Relative ms={ms} format={coming} />
+);
+
 const lasting: Format = (ms, nowMs) => `for ${duration(nowMs - ms)}`;
 
 /** How long a state has lasted, such as `for 5 min`. */

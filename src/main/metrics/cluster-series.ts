@@ -3,11 +3,12 @@ import { X509Certificate } from 'node:crypto';
 import { WeakCache } from '../../shared/kit/weak-cache.ts';
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
 import { PROBLEM_CODES } from '../../shared/model/problems.ts';
+import { ENDPOINT_STATES, SERVICE_STATES } from '../../shared/model/service-condition.ts';
 import { isUp, taskCondition } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Node, Service } from '../../shared/wire/gen/objects.ts';
-import type { Problem } from '../../shared/wire/gen/problems.ts';
+import type { Problem, ServiceCondition } from '../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { downNodes } from '../control/service-statuses.ts';
@@ -57,6 +58,18 @@ export const addServices = (
     (view) => servicesOf(view, stack),
     (service, view) => addService(samples, service, view),
   );
+
+export function addConditions(samples: Samples, conditions: readonly ServiceCondition[]): void {
+  for (const { name, stack, state, endpoints } of conditions) {
+    for (const each of SERVICE_STATES)
+      samples.add('skein_service_state', each === state, name, stack, each);
+    for (const endpoint of endpoints) {
+      const labels = [name, stack, endpoint.kind, endpoint.name] as const;
+      for (const each of ENDPOINT_STATES)
+        samples.add('skein_service_endpoint_state', each === endpoint.state, ...labels, each);
+    }
+  }
+}
 
 const expiries = new WeakCache<Uint8Array, number>();
 

@@ -4,10 +4,15 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { found } from '../../shared/rpc/refusals.ts';
 import type { GetRequestCountsResponse } from '../../shared/wire/gen/edge.ts';
 import type { GetMetricsRequest, MetricFamily } from '../../shared/wire/gen/metrics.ts';
-import type { Problem } from '../../shared/wire/gen/problems.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { capturedVolumes } from '../problems/captured-volumes.ts';
-import { addNodes, addProblems, addRouteCertificates, addServices } from './cluster-series.ts';
+import {
+  addConditions,
+  addNodes,
+  addProblems,
+  addRouteCertificates,
+  addServices,
+} from './cluster-series.ts';
 import { Samples } from './families.ts';
 import { LoopDelay } from './loop-delay.ts';
 import { addProcess, addRaft, addStore, addThreads } from './manager-series.ts';
@@ -112,23 +117,26 @@ export class Collector implements Disposable {
     await addServices(samples, store, stack);
     if (stack === '') await addNodes(samples, store);
     if (stack === '') store.view((view) => addRouteCertificates(samples, view));
-    const [problems, volumes] = await Promise.all([
-      this.#problems(),
+    const [list, judged, volumes] = await Promise.all([
+      this.#inTime('problems', this.#sources.problems.list()),
+      this.#inTime('conditions', this.#sources.problems.conditions({ stack })),
       group().report().leader === 0n ? [] : capturedVolumes(this.#sources),
     ]);
     store.view((view) => addVolumes(samples, view, stack, volumes));
-    if (problems === undefined) return;
+    addConditions(samples, judged?.conditions ?? []);
+    if (list === undefined) return;
+    const { problems } = list;
     addProblems(samples, stack === '' ? problems : problems.filter((each) => each.stack === stack));
   }
 
   /** Undefined if they are not known in time. The other series are then still sent. */
-  async #problems(): Promise<readonly Problem[] | undefined> {
+  async #inTime<T>(what: string, answer: Promise<T>): Promise<T | undefined> {
     const late = Promise.withResolvers<undefined>();
     const timer = setTimeout(() => late.resolve(undefined), PROBLEMS_WAIT_MS);
     try {
-      return (await Promise.race([this.#sources.problems.list(), late.promise]))?.problems;
+      return await Promise.race([answer, late.promise]);
     } catch (error) {
-      this.#sources.log.warn({ error }, 'cannot list problems for metrics');
+      this.#sources.log.warn({ error }, `cannot list ${what} for metrics`);
       return undefined;
     } finally {
       clearTimeout(timer);

@@ -18,6 +18,18 @@ export const FAMILIES = {
     'Tasks that a service should have running. Jobs have no such series.',
     ...SERVICE,
   ],
+  skein_service_state: [
+    "1 for the service's current state, and 0 for the others.",
+    ...SERVICE,
+    'state',
+  ],
+  skein_service_endpoint_state: [
+    '1 for the current state of a route or published TCP port, and 0 for the others.',
+    ...SERVICE,
+    'kind',
+    'endpoint',
+    'state',
+  ],
   skein_job_completed_tasks: ["Tasks of a job's current run that have completed.", ...SERVICE],
   skein_problems: ['Number of problems by code.', 'code'],
   skein_problem_start_timestamp_seconds: [

@@ -16,7 +16,7 @@ export type MetricsSources = {
   readonly listeners: () => readonly Pick<Listener, 'callsInLine'>[];
   readonly links: Pick<NodeLinks, 'get' | 'list' | 'client'>;
   readonly usage: Pick<ClusterUsage, 'current'>;
-  readonly problems: Pick<ProblemFeed, 'list'>;
+  readonly problems: Pick<ProblemFeed, 'list' | 'conditions'>;
   readonly call: ProblemsContext['call'];
   readonly log: Log;
 };

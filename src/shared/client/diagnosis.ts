@@ -28,6 +28,8 @@ export const DIAGNOSIS_CODES = [
   'update-superseded',
   'port-not-served',
   'port-at-limit',
+  'port-closed',
+  'not-serving',
   'route-unreachable',
   'route-unconfirmed',
   'route-errors',

@@ -1,6 +1,8 @@
 /** Services and tasks, with what a list shows beside them. */
 import { byAlphabet } from '../kit/alphabet.ts';
+import { isJob } from '../model/checks/service-checks.ts';
 import { needsOf } from '../model/depends-on.ts';
+import { jobTest } from '../model/releases.ts';
 import { isServing } from '../model/task-condition.ts';
 import { BRIEF } from '../rpc/brief.ts';
 import type {
@@ -15,7 +17,9 @@ import { completedSlots, isOneOff } from './convergence.ts';
 import { taskDiagnoser } from './diagnose-task.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
 import type { Diagnosis } from './diagnosis.ts';
+import { completionsOf, type JobRun, lastRunOf } from './job-runs.ts';
 import { PortMesh } from './published-ports.ts';
+import { type Condition, serviceConditions } from './service-conditions.ts';
 import { inOrder, isOver, type TaskPosition } from './task-order.ts';
 
 export type ServiceRow = {
@@ -27,6 +31,10 @@ export type ServiceRow = {
   readonly waits?: string;
   /** Set while an update is paused or stalled. */
   readonly haltedUpdate?: HaltedUpdate | undefined;
+  /** Undefined under an older manager or a Docker Engine. */
+  readonly condition?: Condition | undefined;
+  /** Only for a job, or a one-off service that has completed or that another one awaits. */
+  readonly lastRun?: JobRun | undefined;
 };
 
 export type HaltedUpdate = {
@@ -35,34 +43,54 @@ export type HaltedUpdate = {
   readonly upToDate: number;
 };
 
-/** Sorted by name. Tasks are read only for the services whose counts do not explain their state. */
+/** The tasks of a larger job are not read for a list. */
+const JOB_TASKS_MAX = 1000;
+
+/** Sorted by name. Tasks are read only for jobs, and for the services whose counts do not explain their state. */
 export async function serviceRows(
-  cluster: Pick<Cluster, 'control' | 'routes'>,
+  cluster: Pick<Cluster, 'control' | 'routes'> & Partial<Pick<Cluster, 'problems'>>,
   services: readonly Service[],
 ): Promise<readonly ServiceRow[]> {
-  const { control } = cluster;
+  const { control, problems } = cluster;
+  const serviceIds = services.map(({ id }) => id);
   const dependent = services.filter(({ spec }) => needsOf(spec.annotations.labels).length > 0);
-  const [{ statuses }, mesh, held] = await Promise.all([
-    control.ListServiceStatuses({ services: services.map(({ id }) => id) }),
+  const [{ statuses }, mesh, held, conditions] = await Promise.all([
+    control.ListServiceStatuses({ services: serviceIds }),
     PortMesh.for(services, cluster),
     tasksByService(control, dependent, { desiredStates: [TaskState.READY] }),
+    problems && serviceConditions({ problems }, { serviceIds }),
   ]);
   const statusOf = new Map(statuses.map((status) => [status.serviceId, status]));
   const unclear = services.filter(
     (service) => haltOf(service) !== undefined || mayBeDone(service, statusOf.get(service.id)),
   );
-  const newest = await tasksByService(control, unclear, { upToDate: true });
+  const isAwaited = jobTest(services.map(({ spec }) => spec));
+  const jobs = new Set(services.filter(({ spec }) => isJob(spec) || isAwaited(spec)));
+  const isSmall = (service: Service): boolean => {
+    const status = statusOf.get(service.id);
+    return status !== undefined && completionsOf(service, status) <= JOB_TASKS_MAX;
+  };
+  const [newest, runs] = await Promise.all([
+    tasksByService(control, unclear, { upToDate: true }),
+    tasksByService(control, [...jobs].filter(isSmall), {}),
+  ]);
   return services
     .map((service): ServiceRow => {
       const tasks = newest.get(service.id) ?? [];
-      const status = statusOf.get(service.id);
+      const counted = statusOf.get(service.id);
+      const status =
+        counted !== undefined && mayBeDone(service, counted)
+          ? { ...counted, completedTasks: completedSlots(service, tasks).size }
+          : counted;
+      const hasRuns =
+        status !== undefined &&
+        (jobs.has(service) || (status.completedTasks > 0 && status.runningTasks === 0));
       const diagnosis = haltOf(service);
       return {
         service,
-        status:
-          status !== undefined && mayBeDone(service, status)
-            ? { ...status, completedTasks: completedSlots(service, tasks).size }
-            : status,
+        status,
+        condition: conditions?.get(service.id),
+        lastRun: hasRuns ? lastRunOf(service, status, runs.get(service.id) ?? tasks) : undefined,
         mesh,
         waits: held.get(service.id)?.findLast(isWaiting)?.status.err ?? '',
         haltedUpdate: diagnosis && { diagnosis, upToDate: tasks.filter(isRunning).length },

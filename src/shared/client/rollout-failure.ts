@@ -22,6 +22,9 @@ export function failureOf(name: string, judgement: Judgement): ClientError | und
   if (outcome === 'failed' && diagnosis?.code === 'route-errors') {
     return new ClientError('failed', `service ${name} runs, but answers with errors${because}`);
   }
+  if (outcome === 'failed' && diagnosis?.code === 'not-serving') {
+    return new ClientError('failed', `service ${name} runs, but does not serve${because}`);
+  }
   if (outcome === 'failed') {
     const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';
     return new ClientError('failed', `service ${name} ${state}, ${count}`);

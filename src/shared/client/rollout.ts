@@ -11,6 +11,7 @@ import {
 import { diagnoseEmptyGlobal } from './diagnose-placement.ts';
 import { type DiagnosedObject, type Diagnosis, taskObject } from './diagnosis.ts';
 import { ClientError } from './errors.ts';
+import { LastCheck } from './last-check.ts';
 import { type LastLines, lastLines } from './last-lines.ts';
 import { observeServices } from './observe.ts';
 import { isGone, Outage } from './outage.ts';
@@ -125,6 +126,7 @@ class Rollout {
   readonly #signal: AbortSignal | undefined;
   readonly #deadlineMs: number;
   readonly #rollsBackRoutes: boolean;
+  readonly #lastCheck: LastCheck;
   /** By service ID. */
   readonly #open = new Map<string, Followed>();
   /** Services that converged before the others, and are judged again after them. Undefined from then on. */
@@ -142,6 +144,7 @@ class Rollout {
     this.#cluster = cluster;
     this.#signal = signal;
     this.#rollsBackRoutes = rollsBackRoutes;
+    this.#lastCheck = new LastCheck(cluster, signal);
     this.#early = rechecks ? [] : undefined;
     this.#deadlineMs = timeoutMs > 0 ? cluster.clock.nowMs() + timeoutMs : Infinity;
     for (const service of services) this.#follow(service, true);
@@ -227,7 +230,9 @@ class Rollout {
     const isLate = clock.nowMs() >= this.#deadlineMs;
     const wasWaiting = judged.some(isWaiting);
     const areLast = isLate || this.#early === undefined || !wasWaiting;
-    const { ended, waiting } = this.#withDependents(await this.#withRoutes(judged, areLast));
+    const routed = await this.#withRoutes(judged, areLast);
+    const checked = areLast ? await this.#withLastCheck(routed) : routed;
+    const { ended, waiting } = this.#withDependents(checked);
     const waits = wasWaiting || waiting.some(isWaiting);
     const over = isLate ? [...ended, ...waiting] : waits ? this.#withoutEarly(ended) : ended;
     yield* this.#outputs([...over, ...(isLate ? [] : waiting.filter(hasNewFailure))]);
@@ -261,6 +266,15 @@ class Rollout {
       return [followed, await followed.routes.judge(followed.seen, judgement, moment)];
     });
     return Promise.all(checked);
+  }
+
+  async #withLastCheck(judged: readonly Judged[]): Promise<Judged[]> {
+    const changed = await this.#lastCheck.judge(
+      judged.flatMap(([{ isTarget, seen }, judgement]) =>
+        isTarget && seen !== undefined ? { service: seen.service, judgement } : [],
+      ),
+    );
+    return judged.map(([followed, each]) => [followed, changed.get(followed.service.id) ?? each]);
   }
 
   /** Separates the services that have ended, with all that wait for a dead one directly or through others. */
@@ -329,7 +343,8 @@ class Rollout {
 
   *#end([followed, judgement]: Judged): Generator<RolloutEvent, void> {
     const { service, isTarget, failures } = followed;
-    const warning = joined(followed.warning ?? followed.routes.warning, failures.warning);
+    const doubt = joined(followed.warning ?? followed.routes.warning, failures.warning);
+    const warning = joined(doubt, this.#lastCheck.warnings.get(service.id));
     this.#open.delete(service.id);
     if (!isTarget) return;
     const error = failureOf(service.name, judgement);

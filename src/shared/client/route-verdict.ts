@@ -1,8 +1,9 @@
 /** Decides from repeated checks of a service's routes whether its rollout has failed (EDG61, EDG64). */
+import { isUp } from '../model/task-condition.ts';
 import { RpcError } from '../rpc/errors.ts';
 import { DOCKER_LABEL } from '../stack/labels.ts';
 import type { AnsweredRoute } from '../wire/gen/releases.ts';
-import { TaskState, UpdateStatusUpdateState } from '../wire/gen/types.ts';
+import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import type { Judgement, Observation } from './convergence.ts';
 import { diagnoseRoutes, type RouteFinding } from './diagnose-routes.ts';
@@ -121,9 +122,7 @@ export class RouteVerdict {
       outcome: 'failed',
       problem: diagnosis.message,
       diagnosis,
-      failedTask: tasks.find(
-        ({ id, status }) => upToDate.has(id) && status.state === TaskState.RUNNING,
-      ),
+      failedTask: tasks.find((task) => upToDate.has(task.id) && isUp(task, undefined)),
     };
     const hadAnswered =
       baseline?.isRollback === false &&

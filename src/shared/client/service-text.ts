@@ -1,4 +1,5 @@
 /** A service's mode and counts in words, for the CLI and the console. */
+import type { ServiceState } from '../model/service-condition.ts';
 import { isStopped } from '../model/stopped.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
@@ -13,6 +14,14 @@ const MODE_WORDS = {
 
 export const modeWord = ({ spec }: Service): string =>
   spec.mode === undefined ? '' : MODE_WORDS[spec.mode.case];
+
+/** A manager without conditions has only counts, which do not show that a service serves. */
+export function stateOf({ condition, status, lastRun }: ServiceRow): ServiceState {
+  if (condition !== undefined) return condition.state;
+  if (status === undefined || status.runningTasks > 0) return 'unknown';
+  if (lastRun === undefined) return status.desiredTasks === 0 ? 'idle' : 'unknown';
+  return lastRun.result === 'succeeded' || lastRun.result === 'never-run' ? 'idle' : 'unknown';
+}
 
 export function replicasText(row: ServiceRow): string {
   if (isStopped(row.service.spec)) return `${countText(row)} (stopped)`;

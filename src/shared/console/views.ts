@@ -63,19 +63,39 @@ export type ProblemRow = {
   readonly isOfFailedRelease: boolean;
 };
 
+/** The state of the service's condition. `healthy` is `serving`, and `completed` is `idle` after a job has succeeded. */
 export type Health =
-  /** All desired tasks run, and there is no problem. */
   | 'healthy'
-  /** An update or rollback is in progress, or tasks are starting. */
   | 'changing'
-  /** It has a problem, and some tasks run. */
   | 'degraded'
-  /** It has a problem, and no task runs. */
   | 'down'
-  /** It is scaled to 0, or is a scheduled job between runs. */
   | 'idle'
   | 'completed'
   | 'unknown';
+
+/** A route or a published TCP port. */
+export type EndpointRow = {
+  readonly name: string;
+  readonly state: 'answers' | 'fails' | 'unchecked';
+  /** Why it fails or is unchecked. */
+  readonly reason: string;
+};
+
+export type JobRow = {
+  /** Of its last run. */
+  readonly result:
+    | 'never-run'
+    | 'waiting'
+    | 'running'
+    | 'succeeded'
+    | 'retrying'
+    | 'failed'
+    | 'stopped';
+  /** When that run ended, or else when it began. */
+  readonly at: number | null;
+  /** Null without a schedule. */
+  readonly nextAt: number | null;
+};
 
 export type AddressRow = {
   readonly url: string;
@@ -123,6 +143,9 @@ export type ServiceRow = {
   /** The REPLICAS column of `skein service ls`, such as `2/3 (update paused, 1/3 new)`. */
   readonly replicas: string;
   readonly health: Health;
+  /** Those that answer come last. */
+  readonly endpoints: readonly EndpointRow[];
+  readonly job: JobRow | null;
   /** Whether its spec has one. That of its image is not known. */
   readonly hasHealthCheck: boolean;
   readonly addresses: readonly AddressRow[];

@@ -17,7 +17,9 @@ import {
 } from '../../../shared/wire/gen/types.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { portsOfService } from '../../../shared/client/published-ports.ts';
+import type { Condition } from '../../../shared/client/service-conditions.ts';
 import { ageText } from './age.ts';
+import { endpointText } from './conditions.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
 import { hostAccessLines } from './pretty-host-access.ts';
 import { capitalized, entry, labelLines, section } from './pretty.ts';
@@ -37,6 +39,12 @@ function modeLines(service: Service): readonly string[] {
     ...entry(1, 'Total Completions', job && Number(job.totalCompletions)),
   ];
 }
+
+const conditionLines = ({ state, endpoints, causes }: Condition): readonly string[] => [
+  ...entry(0, 'Condition', state),
+  ...causes.flatMap(({ code, reason }) => entry(1, 'Cause', `${code}: ${reason}`)),
+  ...endpoints.flatMap((endpoint) => entry(1, 'Endpoint', endpointText(endpoint))),
+];
 
 function statusLines({ updateStatus }: Service, nowMs: number): readonly string[] {
   if (updateStatus === undefined) return [];
@@ -132,10 +140,16 @@ const portLines = (port: PortConfig): readonly string[] => [
   `  PublishMode = ${wordFor(PortConfigPublishMode, port.publishMode)}`,
 ];
 
-/** `networks` are those of the cluster, for their names. */
+type PrettyOptions = {
+  /** Those of the cluster, for their names. */
+  readonly networks: readonly Network[];
+  readonly nowMs: number;
+  readonly condition?: Condition | undefined;
+};
+
 export function prettyService(
   service: Service,
-  { networks, nowMs }: { readonly networks: readonly Network[]; readonly nowMs: number },
+  { networks, nowMs, condition }: PrettyOptions,
 ): string {
   const { spec } = service;
   const { resources, logDriver } = spec.task;
@@ -146,6 +160,7 @@ export function prettyService(
     ...entry(0, 'Name', spec.annotations.name),
     ...labelLines('Labels', spec.annotations.labels),
     ...modeLines(service),
+    ...(condition === undefined ? [] : conditionLines(condition)),
     ...statusLines(service, nowMs),
     ...placementLines(service),
     ...updateLines('UpdateConfig', updateConfigOf(spec, 'update'), 'Update order'),

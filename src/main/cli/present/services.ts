@@ -6,6 +6,7 @@ import { unpinned } from '../../../shared/spec/image-names.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { portsOfService, servedPortTexts } from '../../../shared/client/published-ports.ts';
 import { type Json, messageJson, timeText } from '../../../shared/spec/message-json.ts';
+import { stateJson, stateText } from './conditions.ts';
 import type { Column } from './table.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
 import { modeWord, replicasText } from '../../../shared/client/service-text.ts';
@@ -20,6 +21,7 @@ export const serviceColumns = (short: (id: string) => string): readonly Column<S
   { title: 'replicas', cell: replicasText, wraps: 'in column' },
   { title: 'image', cell: ({ service }) => unpinned(containerOf(service.spec).image) },
   { title: 'ports', cell: portsText },
+  { title: 'state', cell: (row) => stateText(row, Date.now()), wraps: 'below' },
 ];
 
 /** By port and protocol: why nobody answers there. */
@@ -41,6 +43,7 @@ export function serviceJson(row: ServiceRow): Json {
     desired: status?.desiredTasks ?? 0,
     running: status?.runningTasks ?? 0,
     completed: status?.completedTasks ?? 0,
+    ...stateJson(row, Date.now()),
     stopped: isStopped(service.spec),
     waits: waits || null,
     haltedUpdate: haltedUpdate ?? null,

@@ -485,6 +485,8 @@ test('the list shows a paused update, and tells a completed one-off task from a 
     rows.map((row) => replicas?.cell(row)),
     ['0/1 (1/1 completed)', '0/1', '0/1', '1/1 (update paused, 0/1 new)'],
   );
+  const state = serviceColumns((id) => id).find(({ title }) => title === 'state');
+  assert.match(state?.cell(rows[0] ?? assert.fail()) ?? '', /^idle \(succeeded .* ago\)$/);
   assert.equal(rows[3]?.haltedUpdate?.diagnosis.command, 'skein service update --force web');
   const updated = { ...web, updateStatus, previousSpec: web.spec };
   const [row] = await serviceRows(lab.cluster, [updated]);

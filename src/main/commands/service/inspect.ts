@@ -5,6 +5,7 @@ import { prettyFlags } from '../../cli/client-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
 import { findService } from '../../../shared/client/lookup.ts';
+import { serviceConditions } from '../../../shared/client/service-conditions.ts';
 import { prettyService } from '../../cli/present/pretty-service.ts';
 import { realEnv } from '../../env.ts';
 
@@ -22,17 +23,20 @@ export class ServiceInspectCommand extends InspectCommand {
   protected override readonly kind = 'service';
 
   protected override async inspect(
-    { control }: Cluster,
+    cluster: Cluster,
     reference: string,
     flags: InspectFlags,
   ): Promise<void> {
+    const { control } = cluster;
     const { id: serviceId } = await findService(control, reference);
     const insertDefaults = flags.defaults;
     const { service } = await control.GetService({ serviceId, insertDefaults });
     const found = service ?? Service.create();
     if (flags.pretty) {
       const { networks } = await control.ListNetworks({});
-      this.terminal.out(prettyService(found, { networks, nowMs: realEnv.nowMs() }));
+      const conditions = await serviceConditions(cluster, { serviceIds: [serviceId] });
+      const condition = conditions?.get(serviceId);
+      this.terminal.out(prettyService(found, { networks, nowMs: realEnv.nowMs(), condition }));
     } else await this.show(flags, Service, found);
   }
 }

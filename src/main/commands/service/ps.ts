@@ -16,6 +16,8 @@ import { noteLines, updateNote } from '../../cli/present/diagnoses.ts';
 import { diagnoseReach } from '../../../shared/client/diagnose.ts';
 import { diagnoseVirtualIps } from '../../../shared/client/diagnose-virtual-ips.ts';
 import { leftBehindNotes } from '../../../shared/client/data-notes.ts';
+import { serviceConditions } from '../../../shared/client/service-conditions.ts';
+import { failingLines } from '../../cli/present/conditions.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 
 export class ServicePsCommand extends TasksCommand {
@@ -53,9 +55,14 @@ export class ServicePsCommand extends TasksCommand {
         const name = services.find(({ id }) => id === mixed.serviceId)?.spec.annotations.name;
         this.terminal.err(printedLines([`${name}: ${mixedImageText(mixed)}`]));
       }
-      const mesh = await PortMesh.of(cluster);
+      const [mesh, conditions] = await Promise.all([
+        PortMesh.of(cluster),
+        serviceConditions(cluster, { serviceIds }),
+      ]);
       for (const service of services) {
-        this.terminal.err(noteLines(diagnoseReach(service, rows, mesh)));
+        const unreached = diagnoseReach(service, rows, mesh);
+        this.terminal.err(noteLines(unreached));
+        this.terminal.err(failingLines(conditions?.get(service.id), unreached));
         this.terminal.err(noteLines(diagnoseVirtualIps(service, rows)));
         this.terminal.err(updateNote(service));
         this.terminal.err(scheduleText(service, realEnv.nowMs()));

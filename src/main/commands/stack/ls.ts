@@ -2,6 +2,8 @@
 import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
+import { stackState } from '../../cli/present/conditions.ts';
+import { serviceConditions } from '../../../shared/client/service-conditions.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 
@@ -13,10 +15,21 @@ export class StackLsCommand extends ClientCommand {
   async run(): Promise<void> {
     const { flags } = await this.parse(StackLsCommand);
     const names = filtersOf(flags.filter, ['name']).get('name');
-    await withCluster(flags.socket, async ({ control }) => {
-      const { services } = await control.ListServices({});
+    await withCluster(flags.socket, async (cluster) => {
+      const [{ services }, conditions] = await Promise.all([
+        cluster.control.ListServices({}),
+        serviceConditions(cluster),
+      ]);
       const rows = [...Map.groupBy(services, stackOf)]
-        .flatMap(([name, { length }]) => (name === undefined ? [] : [{ name, services: length }]))
+        .flatMap(([name, own]) =>
+          name === undefined
+            ? []
+            : {
+                name,
+                services: own.length,
+                ...stackState(own.map(({ id }) => conditions?.get(id))),
+              },
+        )
         .filter(({ name }) => names?.some((word) => name.startsWith(word)) ?? true)
         .toSorted((a, b) => byAlphabet(a.name, b.name));
       this.list(flags, {
@@ -25,8 +38,9 @@ export class StackLsCommand extends ClientCommand {
         columns: () => [
           { title: 'name', cell: ({ name }) => name },
           { title: 'services', cell: ({ services: count }) => String(count) },
+          { title: 'state', cell: ({ text }) => text, wraps: 'in column' },
         ],
-        json: (row) => row,
+        json: ({ name, services: count, state }) => ({ name, services: count, state }),
       });
     });
   }

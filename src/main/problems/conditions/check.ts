@@ -8,6 +8,8 @@ export type Check = {
   readonly atMs?: number;
   /** It fails only because the program does not listen there. */
   readonly isClosed?: boolean;
+  /** It fails because no node is set to listen for HTTP or HTTPS. */
+  readonly isOff?: boolean;
 };
 
 export const unchecked = (reason: string): Check => ({ state: 'unchecked', reason });

@@ -74,7 +74,7 @@ function wayCauses(service: Service, { mesh, entrance }: Reports): Cause[] {
   if (closed[0] !== undefined) {
     causes.push({
       code: 'route-unreachable',
-      cause: 'no-entry-node',
+      cause: entrance(closed[0]).isOff === true ? 'listeners-off' : 'no-entry-node',
       reason: entrance(closed[0]).reason,
       command: skeinCommand('route', 'ls'),
       routes: closed.map(routeName),

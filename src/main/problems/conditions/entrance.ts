@@ -16,9 +16,9 @@ export function entranceOf(view: View, reported: readonly EntryNode[]): Entrance
   const [cluster] = view.clusters.all();
   const isEntry = cluster === undefined ? () => true : entryNodeTest(cluster.spec);
   const reports = new Map(reported.map((report) => [report.nodeId, report]));
-  const candidates = [...view.nodes.all()]
+  const entryNodes = [...view.nodes.all()].filter((node) => !isEngineNode(node) && isEntry(node));
+  const candidates = entryNodes
     .filter((node) => node.status.state !== NodeStatusState.DOWN)
-    .filter((node) => !isEngineNode(node) && isEntry(node))
     .map(({ id }) => reports.get(id));
   // A proxy that is starting reports its guards before its listeners.
   const isComplete = candidates.every(
@@ -35,7 +35,8 @@ export function entranceOf(view: View, reported: readonly EntryNode[]): Entrance
     const [closed] = listeners;
     const cause =
       closed === undefined ? 'none is up and has an HTTP or HTTPS listener' : listenerText(closed);
-    return fails(`no entry node accepts requests: ${cause}`);
+    const isOff = closed === undefined && candidates.length === entryNodes.length;
+    return { ...fails(`no entry node accepts requests: ${cause}`), isOff };
   };
   const [http, https] = [check('http'), check('https')];
   return ({ tls }) => (tls === 'off' ? http : https);

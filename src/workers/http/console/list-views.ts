@@ -26,12 +26,6 @@ export class Problems extends SideData<ProblemList> {
   follow({ problems }: Cluster): Promise<void> {
     return this.refresh((signal) => problems.WatchProblems({}, { signal }));
   }
-
-  /** Whether an object has a problem; undefined if that is unknown. */
-  tester(): (objectId: string) => boolean | undefined {
-    const ids = new Set(this.last?.problems.map(({ objectId }) => objectId));
-    return (id) => ids.has(id) || (this.value?.stale === false ? false : undefined);
-  }
 }
 
 export function notesOf(

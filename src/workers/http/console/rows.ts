@@ -1,6 +1,7 @@
 /** The rows of the console's views. Counts and states come from the functions that the CLI uses. */
 import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { eventDetails, requesterText } from '../../../shared/client/event-text.ts';
+import { nextRunMs } from '../../../shared/client/job-runs.ts';
 import type * as lists from '../../../shared/client/lists.ts';
 import {
   availabilityWord,
@@ -9,12 +10,13 @@ import {
   statusWord,
 } from '../../../shared/client/node-text.ts';
 import { servedPortTexts } from '../../../shared/client/published-ports.ts';
-import { modeWord, replicasText } from '../../../shared/client/service-text.ts';
+import { modeWord, replicasText, stateOf } from '../../../shared/client/service-text.ts';
 import { slotName } from '../../../shared/client/task-order.ts';
 import { doubtOf, errorText, imageOf, stateWord } from '../../../shared/client/task-text.ts';
 import type {
   AddressRow,
   Amounts,
+  EndpointRow,
   EventRow,
   Health,
   NodeRow,
@@ -22,7 +24,6 @@ import type {
   TaskRow,
 } from '../../../shared/console/views.ts';
 import { scheduleOf } from '../../../shared/model/schedule.ts';
-import { isStopped } from '../../../shared/model/stopped.ts';
 import { parseStoredImage } from '../../../shared/model/stored-images.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -36,9 +37,8 @@ import { NodeRole, TaskState, UpdateStatusUpdateState } from '../../../shared/wi
 import type { CpuAndMemory, HostUsage } from '../../../shared/wire/gen/usage.ts';
 import { nodeVersion } from '../../../shared/model/node-version.ts';
 
-const { UPDATING, ROLLBACK_STARTED } = UpdateStatusUpdateState;
-
 const TEXT_MAX = 2000;
+const ENDPOINTS_MAX = 50;
 
 /** Nodes and users choose these texts, so a page of rows would otherwise have no bounded size. */
 export const clipped = (text: string, max = TEXT_MAX): string =>
@@ -71,31 +71,38 @@ export const differenceText = (line: string, releases: readonly Release[]): stri
     ? line.replace(/\S+/g, (word) => (parseStoredImage(word) ? imageText(word, releases) : word))
     : line;
 
-/** @param hasProblem undefined while the problems are unknown */
-export function healthOf(row: lists.ServiceRow, hasProblem: boolean | undefined): Health {
-  const { service, status, haltedUpdate } = row;
-  if (status === undefined) return 'unknown';
-  const { runningTasks: running, desiredTasks: desired, completedTasks: completed } = status;
-  if (hasProblem === true || haltedUpdate !== undefined) return running > 0 ? 'degraded' : 'down';
-  if (hasProblem === undefined) return 'unknown';
-  const { spec, updateStatus } = service;
-  if (spec.mode?.case === 'replicatedJob' || spec.mode?.case === 'globalJob') {
-    if (running > 0) return 'changing';
-    if (scheduleOf(spec) !== undefined) return 'idle';
-    const total =
-      spec.mode.case === 'globalJob' ? desired + completed : spec.mode.value.totalCompletions;
-    return completed < total ? 'changing' : 'completed';
-  }
-  if (running === 0 && (desired === 0 || isStopped(spec))) return 'idle';
-  if (updateStatus?.state === UPDATING || updateStatus?.state === ROLLBACK_STARTED)
-    return 'changing';
-  if (running + completed !== desired) return 'changing';
-  return running === 0 ? 'completed' : 'healthy';
+export function healthOf(row: lists.ServiceRow): Health {
+  const state = stateOf(row);
+  if (state === 'serving') return 'healthy';
+  const isDone = row.lastRun?.result === 'succeeded' && scheduleOf(row.service.spec) === undefined;
+  return state === 'idle' && isDone ? 'completed' : state;
 }
+
+/** Whether the service's problems are an outage. */
+export const isOut = ({ condition, status }: lists.ServiceRow): boolean =>
+  condition === undefined ? status?.runningTasks === 0 : condition.state === 'down';
+
+const endpointRows = ({ condition }: lists.ServiceRow): EndpointRow[] =>
+  (condition?.endpoints ?? [])
+    .toSorted((a, b) => Number(a.state === 'answers') - Number(b.state === 'answers'))
+    .slice(0, ENDPOINTS_MAX)
+    .map(({ name, state, reason }) => ({
+      name: clipped(name, 300),
+      state,
+      reason: clipped(reason, 300),
+    }));
+
+const jobRow = ({ service, lastRun }: lists.ServiceRow): ServiceRow['job'] =>
+  lastRun === undefined
+    ? null
+    : {
+        result: lastRun.result,
+        at: Math.round(lastRun.atMs ?? 0) || null,
+        nextAt: nextRunMs(service, Date.now()) ?? null,
+      };
 
 export function serviceRow(
   row: lists.ServiceRow,
-  hasProblem: boolean | undefined,
   used: CpuAndMemory | undefined,
   { addresses, releases }: { addresses: readonly AddressRow[]; releases: readonly Release[] },
 ): ServiceRow {
@@ -109,7 +116,9 @@ export function serviceRow(
     running: status?.runningTasks ?? null,
     desired: status?.desiredTasks ?? null,
     replicas: clipped(replicasText(row)),
-    health: healthOf(row, hasProblem),
+    health: healthOf(row),
+    endpoints: endpointRows(row),
+    job: jobRow(row),
     hasHealthCheck: (containerOf(spec).healthcheck?.test[0] ?? 'NONE') !== 'NONE',
     addresses,
     update:

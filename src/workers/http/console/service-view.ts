@@ -20,7 +20,7 @@ import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application } from './application.ts';
 import { notesOf, Problems, USAGE_MS } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
-import { clipped, cores, eventRow, serviceRow, taskRow, timeOf } from './rows.ts';
+import { clipped, cores, eventRow, isOut, serviceRow, taskRow, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
 import { type Traffic, trafficOf, trafficSeries } from './traffic-series.ts';
@@ -186,10 +186,10 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
           ...(events.value?.warnings ?? []),
         ];
         const parts = application.of(service);
-        const downIds = new Set(row.status?.runningTasks === 0 ? [id] : []);
+        const downIds = new Set(isOut(row) ? [id] : []);
         return {
           service: {
-            ...serviceRow(row, problems.tester()(id), sum, parts),
+            ...serviceRow(row, sum, parts),
             ...settingsOf(service),
             differences,
           },

@@ -9,7 +9,7 @@ import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application, releaseRow } from './application.ts';
 import { type ListQuery, notesOf, Problems, USAGE_MS } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
-import { serviceRow } from './rows.ts';
+import { isOut, serviceRow } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
 
@@ -68,13 +68,11 @@ export function servicesView(
       const unordered = await serviceRows(cluster, page.services);
       const byId = new Map(unordered.map((row) => [row.service.id, row]));
       const rows = serviceIds.flatMap((id) => byId.get(id) ?? []);
-      for (const { service, status } of rows)
-        if (status?.runningTasks === 0) downIds.add(service.id);
+      for (const row of rows) if (isOut(row)) downIds.add(row.service.id);
       if (rows.length > 0) {
         void usage.refresh((signal) => cluster.usage.GetUsage({ serviceIds }, { signal }));
       }
       return () => {
-        const hasProblem = problems.tester();
         const used = new Map(usage.value?.services.map((each) => [each.serviceId, each.used]));
         const own = problems.last?.problems.filter((each) => !stack || each.stack === stack) ?? [];
         const { releases, notes } = application;
@@ -83,7 +81,7 @@ export function servicesView(
           problemCount: problems.value === undefined ? null : own.length,
           services: rows.map((row) => {
             const { id } = row.service;
-            return serviceRow(row, hasProblem(id), used.get(id), application.of(row.service));
+            return serviceRow(row, used.get(id), application.of(row.service));
           }),
           releases: (releases && !stack ? runningOf(releases) : releases)?.map(releaseRow) ?? null,
           paging: { offset: page.offset, total: page.matching },

@@ -2,6 +2,7 @@
 import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { nodeName } from '../../../../shared/client/diagnosis.ts';
 import { requireFeature } from '../../../../shared/client/features.ts';
+import { serviceConditions } from '../../../../shared/client/service-conditions.ts';
 import { constraintTest } from '../../../../shared/model/constraints.ts';
 import { isAvailable } from '../../../../shared/model/node-status.ts';
 import { isRun } from '../../../../shared/model/runs.ts';
@@ -32,6 +33,7 @@ export async function readFacts(cluster: Cluster) {
     entry,
     { providers },
     records,
+    conditions,
   ] = await Promise.all([
     control.ListClusters({}),
     control.ListNodes({}),
@@ -46,6 +48,7 @@ export async function readFacts(cluster: Cluster) {
     cluster.edge.ListEntryNodes({}),
     cluster.dns.ListProviders({}),
     cluster.dns.ListHosts({}),
+    serviceConditions(cluster),
   ]);
   const hosts = new Hosts(nodes);
   const nodesById = new Map(nodes.map((node) => [node.id, node]));
@@ -60,6 +63,8 @@ export async function readFacts(cluster: Cluster) {
     networks,
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
+    /** Undefined under an older manager. */
+    conditionOf: ({ id }: Service) => conditions?.get(id),
     volumes,
     serviceData: data.services,
     targets,

@@ -38,7 +38,8 @@ export function findingJson({
   return `${JSON.stringify({ code, severity, stack, kind, name, hosts, text, advice, commands, compose })}\n`;
 }
 
-function conditionOf({ hosts, kind }: Finding): string {
+function conditionOf({ hosts, kind, code }: Finding): string {
+  if (code === 'not-running' || code === 'degraded') return 'Now:';
   if (hosts.length === 0 && kind === 'volume') return 'While all hosts are up:';
   if (hosts.length === 0) return 'Whichever host dies:';
   return hosts.length > HOSTS_SHOWN

@@ -92,17 +92,21 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   const name = nameOf(service);
   const hosts = hostsOf(facts, service);
   const [host] = hosts;
-  if (host === undefined) {
-    const advice = `Find the cause: ${skeinCommand('service', 'ps', name)}`;
+  const condition = facts.conditionOf(service);
+  // Its tasks have done their work.
+  if (condition?.state === 'idle') return;
+  const isDown = host === undefined || condition?.state === 'down';
+  if (isDown || condition?.state === 'degraded') {
+    const [cause] = condition?.causes ?? [];
     yield {
-      code: 'not-running',
-      severity: 'outage',
-      hosts,
-      text: `service ${name} is already down`,
-      advice,
+      code: isDown ? 'not-running' : 'degraded',
+      severity: isDown ? 'outage' : 'risk',
+      hosts: [],
+      text: `service ${name} is already ${isDown ? 'down' : 'degraded'}${cause ? `: ${cause.reason}` : ''}`,
+      advice: `Find the cause: ${cause?.command || skeinCommand('service', 'ps', name)}`,
     };
-    return;
   }
+  if (host === undefined) return;
   // The volume's own finding says when the service is back.
   const followsVolume = facts.volumes.some(
     ({ record, usedBy }) => isSticky(record?.mode) && usedBy.includes(name),
