@@ -199,8 +199,8 @@ describe('commands for the cluster and what it holds', () => {
     await create('shop-web', 'com.skein.cluster=shop');
     await create('old-web', 'com.docker.stack.namespace=old');
     assert.deepEqual(await json('stack:ls'), [
-      { name: 'old', services: 1 },
-      { name: 'shop', services: 1 },
+      { name: 'old', services: 1, state: 'unknown' },
+      { name: 'shop', services: 1, state: 'unknown' },
     ]);
     assert.deepEqual(await lines('stack:services', '--format', '{{.Name}}', 'shop'), ['shop-web']);
     assert.deepEqual(await lines('stack:ps', '-q', 'old'), ['']);

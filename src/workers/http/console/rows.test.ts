@@ -2,40 +2,37 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { PortMesh } from '../../../shared/client/published-ports.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
-import { Problem } from '../../../shared/wire/gen/problems.ts';
-import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
-import type { Init } from '../../../shared/wire/runtime.ts';
+import { Problem, ServiceCondition } from '../../../shared/wire/gen/problems.ts';
+import type { ServiceRow } from '../../../shared/client/lists.ts';
+import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
+import type { ServiceState } from '../../../shared/model/service-condition.ts';
 import { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import { Release } from '../../../shared/wire/gen/releases.ts';
 import { certificateRow } from './application.ts';
 import { problemRows } from './problem-rows.ts';
 import { differenceText, healthOf, imageText } from './rows.ts';
 
-const row = (running: number, desired: number, service: Init<Service> = {}, completed = 0) => ({
-  service: Service.create(service),
-  status: {
-    serviceId: '',
-    runningTasks: running,
-    desiredTasks: desired,
-    completedTasks: completed,
-  },
+const row = (running: number, desired: number, state?: ServiceState): ServiceRow => ({
+  service: Service.create(),
+  status: { serviceId: '', runningTasks: running, desiredTasks: desired, completedTasks: 0 },
   mesh: new PortMesh([], []),
+  condition: state && { ...ServiceCondition.create(), state, endpoints: [] },
 });
 
 test('[CNS12] a service is healthy only if that is known', () => {
-  const updating = { updateStatus: { state: UpdateStatusUpdateState.UPDATING } };
-  const job = {
-    spec: { mode: { case: 'replicatedJob', value: { totalCompletions: 2n } } },
-  } as const;
-  assert.equal(healthOf(row(2, 2), false), 'healthy');
-  assert.equal(healthOf(row(2, 2), undefined), 'unknown');
-  assert.equal(healthOf(row(2, 2), true), 'degraded');
-  assert.equal(healthOf(row(0, 2), true), 'down');
-  assert.equal(healthOf(row(1, 2), false), 'changing');
-  assert.equal(healthOf(row(2, 2, updating), false), 'changing');
-  assert.equal(healthOf(row(0, 0), false), 'idle');
-  assert.equal(healthOf(row(0, 1, job, 1), false), 'changing');
-  assert.equal(healthOf(row(0, 1, job, 2), false), 'completed');
+  assert.equal(healthOf(row(2, 2, 'serving')), 'healthy');
+  for (const state of ['degraded', 'down', 'changing', 'idle', 'unknown'] as const)
+    assert.equal(healthOf(row(2, 2, state)), state);
+  assert.equal(healthOf(row(2, 2)), 'unknown', 'an older manager');
+  assert.equal(healthOf(row(0, 2)), 'unknown');
+  assert.equal(healthOf(row(0, 0)), 'idle');
+  const lastRun = { result: 'succeeded', atMs: 1, error: '' } as const;
+  assert.equal(healthOf({ ...row(0, 1, 'idle'), lastRun }), 'completed');
+  assert.equal(healthOf({ ...row(0, 1), lastRun }), 'completed');
+  const nightly = Service.create({
+    spec: { annotations: { labels: { [SCHEDULE_LABEL]: '@daily' } } },
+  });
+  assert.equal(healthOf({ ...row(0, 1, 'idle'), lastRun, service: nightly }), 'idle');
 });
 
 test("a node's problem is listed before the problems of services, which keep their order", () => {
