@@ -17,7 +17,7 @@ import { completedSlots, isOneOff } from './convergence.ts';
 import { taskDiagnoser } from './diagnose-task.ts';
 import { diagnoseUpdate } from './diagnose-update.ts';
 import type { Diagnosis } from './diagnosis.ts';
-import { completionsOf, type JobRun, lastRunOf } from './job-runs.ts';
+import { completionsOf, type JobRun, lastRunOf } from './job-results.ts';
 import { PortMesh } from './published-ports.ts';
 import { type Condition, serviceConditions } from './service-conditions.ts';
 import { inOrder, isOver, type TaskPosition } from './task-order.ts';

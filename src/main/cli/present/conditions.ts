@@ -1,6 +1,6 @@
 /** Whether services serve, in the words of lists and of `service ps`. */
 import type { Diagnosis } from '../../../shared/client/diagnosis.ts';
-import { type JobRun, nextRunMs } from '../../../shared/client/job-runs.ts';
+import { type JobRun, nextRunMs } from '../../../shared/client/job-results.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
 import type { Condition } from '../../../shared/client/service-conditions.ts';
 import { stateOf } from '../../../shared/client/service-text.ts';

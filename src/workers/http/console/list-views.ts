@@ -1,6 +1,7 @@
 /** The views of the cluster's status and of all nodes. */
 import { clusterStatus, memberState } from '../../../shared/client/cluster-status.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { ServiceRow } from '../../../shared/client/lists.ts';
 import { nodesInOrder } from '../../../shared/client/node-text.ts';
 import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
 import type { ClusterView, NodesView } from '../../../shared/console/views.ts';
@@ -25,6 +26,11 @@ export class Problems extends SideData<ProblemList> {
 
   follow({ problems }: Cluster): Promise<void> {
     return this.refresh((signal) => problems.WatchProblems({}, { signal }));
+  }
+
+  /** A view keeps its rows while it cannot be read, as without a quorum. Their conditions then no longer count. */
+  current(row: ServiceRow): ServiceRow {
+    return this.value?.stale === false ? row : { ...row, condition: undefined };
   }
 }
 

@@ -1,7 +1,7 @@
 /** The rows of the console's views. Counts and states come from the functions that the CLI uses. */
 import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { eventDetails, requesterText } from '../../../shared/client/event-text.ts';
-import { nextRunMs } from '../../../shared/client/job-runs.ts';
+import { nextRunMs } from '../../../shared/client/job-results.ts';
 import type * as lists from '../../../shared/client/lists.ts';
 import {
   availabilityWord,

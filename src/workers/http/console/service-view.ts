@@ -189,7 +189,7 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
         const downIds = new Set(isOut(row) ? [id] : []);
         return {
           service: {
-            ...serviceRow(row, sum, parts),
+            ...serviceRow(problems.current(row), sum, parts),
             ...settingsOf(service),
             differences,
           },

@@ -81,7 +81,7 @@ export function servicesView(
           problemCount: problems.value === undefined ? null : own.length,
           services: rows.map((row) => {
             const { id } = row.service;
-            return serviceRow(row, used.get(id), application.of(row.service));
+            return serviceRow(problems.current(row), used.get(id), application.of(row.service));
           }),
           releases: (releases && !stack ? runningOf(releases) : releases)?.map(releaseRow) ?? null,
           paging: { offset: page.offset, total: page.matching },

@@ -1,4 +1,5 @@
 /** A job's last result and its next run, for the lists of the CLI and the console. Pure. */
+import { isAbandoned } from '../model/job-runs.ts';
 import { scheduleOf } from '../model/schedule.ts';
 import { isStopped } from '../model/stopped.ts';
 import { taskCondition } from '../model/task-condition.ts';
@@ -60,7 +61,11 @@ export function lastRunOf(service: Service, status: Status, all: readonly Task[]
   const completed = tasks.filter((task) => task.status.state === TaskState.COMPLETE);
   const succeeded = run('succeeded', latest(completed, reportedMs));
   if (status.completedTasks >= Math.max(1, completionsOf(service, status))) return succeeded;
-  if (newest === undefined) return run(startMs === undefined ? 'never-run' : 'waiting');
+  const isHalted = isStopped(service.spec) || isAbandoned(service.spec);
+  if (newest === undefined) {
+    if (isHalted) return run('stopped');
+    return run(startMs === undefined ? 'never-run' : 'waiting');
+  }
   const isGlobal = service.spec.mode?.case === 'global' || service.spec.mode?.case === 'globalJob';
   const slotOf = ({ slot, nodeId }: Task): string | number => (isGlobal ? nodeId : slot);
   const done = new Set(completed.map(slotOf));
@@ -76,9 +81,10 @@ export function lastRunOf(service: Service, status: Status, all: readonly Task[]
   if (goesOn) return run('waiting');
   if (open.length > 0) return run('stopped', latest(open, reportedMs));
   // The counts are those of the current spec, which a scheduled job may not have run yet.
-  return scheduleOf(service.spec) === undefined && !isStopped(service.spec)
-    ? run('waiting')
-    : succeeded;
+  if (scheduleOf(service.spec) !== undefined) return succeeded;
+  if (!isHalted) return run('waiting');
+  const isThisRun = runOf(newest) === (service.jobStatus?.jobIteration.index ?? runOf(newest));
+  return isThisRun && done.size >= completionsOf(service, status) ? succeeded : run('stopped');
 }
 
 /** Undefined for a job without a schedule, and for one that is stopped. */

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ABANDONED_LABEL } from '../model/job-runs.ts';
 import { SCHEDULE_LABEL } from '../model/schedule.ts';
 import { timestampOf } from '../model/time.ts';
 import { Service, Task } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
-import { lastRunOf, nextRunMs } from './job-runs.ts';
+import { lastRunOf, nextRunMs } from './job-results.ts';
 
 const { READY, RUNNING, COMPLETE, SHUTDOWN, FAILED, REJECTED } = TaskState;
 
@@ -50,6 +51,8 @@ test("[PRB42] a job's last result is that of its newest run", () => {
   assert.equal(resultOf(started, [failed, task(READY, READY, 2500)]), 'retrying 2000 at 2000');
   assert.equal(resultOf(started, [task(REJECTED, COMPLETE, 2000)]), 'retrying 2000 at 2000');
   assert.equal(resultOf(started, [task(SHUTDOWN, SHUTDOWN, 2000)]), 'stopped 2000');
+  const abandoned = job(1000, { [ABANDONED_LABEL]: 'true' });
+  assert.equal(resultOf(abandoned, []), 'stopped 1000');
   assert.equal(resultOf(job(undefined, NIGHTLY), [done]), 'succeeded 3000', 'changed since');
 });
 
