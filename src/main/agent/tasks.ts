@@ -29,6 +29,7 @@ import {
 } from '../../shared/lanes/tasks.ts';
 import { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import { Config, Secret } from '../../shared/wire/gen/objects.ts';
+import { PullImageRequest } from '../../shared/wire/gen/registries.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { threadAccess } from '../exec/thread.ts';
 import type { Log } from '../log.ts';
@@ -171,6 +172,11 @@ export class TaskThreads implements AsyncDisposable {
       this.#send(0, { t: 'describe' });
     }
     return this.#describing.promise;
+  }
+
+  /** Gets an image before its task exists. Resolves with why it is missing; empty if the engine has it. */
+  pull(request: PullImageRequest, signal: AbortSignal): Promise<string> {
+    return this.#caller(0).call('pull', PullImageRequest.encode(request), { signal });
   }
 
   /** Sends new or updated tasks, which must be stored already. Resolves when there is room. */

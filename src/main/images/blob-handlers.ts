@@ -8,7 +8,7 @@ import type { Handlers, Sink } from '../rpc/service.ts';
 import type { BlobStore } from './blob-store.ts';
 import type { ImagesContext } from './context.ts';
 import { manifestsOf } from './manifests.ts';
-import { blobsOf, IMAGES, imagesOfNode } from './stored.ts';
+import { blobsOf, imageRecords, IMAGES, imagesOfNode } from './stored.ts';
 import type { Replicas } from './replicas.ts';
 import { openBlob } from './sources.ts';
 import { CALL_POOLS } from '../../shared/model/call-pools.ts';
@@ -79,7 +79,7 @@ export function imageBlobsHandlers(
 }
 
 export function taskImagesHandlers(
-  { store, confirmRead, nameOf, tasksMovingTo }: ImagesContext,
+  { store, confirmRead, nameOf, tasksComingTo }: ImagesContext,
   blobs: BlobStore,
   replicas: Replicas,
 ): Handlers<'TaskImages'> {
@@ -87,13 +87,18 @@ export function taskImagesHandlers(
   async function ownPart<T extends { readonly digest: string }>(
     partsOf: (record: ImageRecord) => readonly T[],
     digest: string,
-    { nodeId }: Caller,
+    { nodeId, roles }: Caller,
     signal: AbortSignal,
   ): Promise<T> {
     checkDigests([digest]);
     const find = (): T | undefined =>
       store
-        .view((view) => imagesOfNode(view, nodeId, tasksMovingTo(view, nodeId)))
+        // A manager's node asks only itself, and only the leader knows what it pulls in advance.
+        .view((view) =>
+          roles.includes(Role.MANAGER)
+            ? imageRecords(view)
+            : imagesOfNode(view, nodeId, tasksComingTo(view, nodeId)),
+        )
         .flatMap(partsOf)
         .find((part) => part.digest === digest);
     // The node may have received its task before this manager has.

@@ -21,7 +21,8 @@ export type ImagesContext = {
   readonly requireSupport: () => Promise<void>;
   /** On the leader: whether a node's companion serves images. Undefined if none is connected. */
   readonly companionServes: (nodeId: string) => boolean | undefined;
-  readonly tasksMovingTo: (view: View, nodeId: string) => readonly Task[];
+  /** The tasks whose images the node pulls in advance. */
+  readonly tasksComingTo: (view: View, nodeId: string) => readonly Task[];
   readonly env: Env;
   readonly log: Log;
 };

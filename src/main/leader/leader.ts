@@ -14,6 +14,7 @@ import { Placement } from './placement/placement.ts';
 import { AutoRebalance } from './rebalance/auto.ts';
 import { type RoleGroup, Roles } from './roles/roles.ts';
 import { schedule } from './schedule/schedule.ts';
+import type { Puller } from './services/slot-pulls.ts';
 import { Services } from './services/services.ts';
 import type { VolumeWork } from './volume-moves/context.ts';
 import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
@@ -25,9 +26,10 @@ import { releases } from '../releases/controller.ts';
 export const controllersOf = (
   leading: Leading,
   work: VolumeWork = NO_VOLUME_WORK,
+  puller?: Puller,
 ): readonly Controller[] => [
   constraints(leading),
-  new Services(leading),
+  new Services(leading, puller),
   schedule(leading),
   runs(leading),
   releases(leading),
@@ -45,6 +47,7 @@ export type Outside = {
   readonly reachability: Reachability;
   readonly inventory: VolumeInventory;
   readonly volumeWork: VolumeWork;
+  readonly puller: Puller;
 };
 
 /** One term's controllers, with names for those that other components call. */
@@ -62,7 +65,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const placement = new Placement(leading, undefined, outside.inventory);
   const nodes = new Nodes(leading, outside.reachability);
   const all = [
-    ...controllersOf(leading, outside.volumeWork),
+    ...controllersOf(leading, outside.volumeWork, outside.puller),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

@@ -42,6 +42,8 @@ import { type SecretDrivers, secretDrivers } from '../plugins/secret-drivers.ts'
 import { ProblemsService } from '../problems/service.ts';
 import { StoredLogs } from '../telemetry/stored-logs.ts';
 import type { RegistriesContext } from '../images/registries/context.ts';
+import { AdvancePulls } from '../images/registries/advance-pulls.ts';
+import { homesOf } from '../leader/volumes/data-pin.ts';
 import { MixedImages } from '../images/registries/mixed-images.ts';
 import { registriesJobs, registriesService } from '../images/registries/component.ts';
 import { readEdgeSupply } from '../https/supply.ts';
@@ -162,6 +164,7 @@ export class ManagerComponents {
   readonly #secretDrivers: SecretDrivers;
   readonly #nodeVolumes: NodeVolumes;
   readonly #images: ImagesComponent;
+  readonly #pulls: AdvancePulls;
   readonly #backups: Backups;
   readonly #drills: Drills;
   readonly #dns: Dns;
@@ -202,6 +205,7 @@ export class ManagerComponents {
     });
     this.problems = this.#newProblems();
     this.alerts = this.#newAlerts();
+    this.#pulls = new AdvancePulls(this.#registries());
     this.#images = this.#newImages();
     this.#backups = this.#newBackups();
     this.#drills = this.#newDrills();
@@ -295,7 +299,10 @@ export class ManagerComponents {
       { name: 'task access', services: [taskAccess({ store, links: this.links, hasLostAccess })] },
       { name: 'tokens', services: [tokensService({ store, nowMs: env.nowMs })] },
       new SshKeys({ ...this.#context, nowMs: env.nowMs }),
-      { name: 'registries', services: [registriesService(this.#registries())] },
+      {
+        name: 'registries',
+        services: [registriesService(this.#registries(), { pulls: this.#pulls, homesOf })],
+      },
       { name: 'releases', services: [releasesService({ store, env, hasImage })] },
       {
         name: 'backups API',
@@ -366,7 +373,7 @@ export class ManagerComponents {
   /** The controllers of the features, for one term. */
   #jobs(term: JobTerm & { readonly store: TermStore }): readonly Job[] {
     return [
-      ...registriesJobs(term, this.#registries()),
+      ...registriesJobs(term, this.#registries(), (nodeId) => this.#pulls.comingTo(nodeId)),
       this.#images.job(term),
       this.#backups.job(term),
       ...this.#drills.jobs(term),
@@ -444,7 +451,10 @@ export class ManagerComponents {
       nameOf: (nodeId) => managers.nameOf(nodeId),
       requireSupport: () => gate.require([{ feature: 'images', of: 'managers' }]),
       companionServes: (nodeId) => this.#companions?.servesImages(nodeId),
-      tasksMovingTo,
+      tasksComingTo: (view, nodeId) => [
+        ...tasksMovingTo(view, nodeId),
+        ...this.#pulls.comingTo(nodeId),
+      ],
       env: clusterEnv,
     });
   }
@@ -489,6 +499,10 @@ export class ManagerComponents {
           wallMs: env.nowMs,
           shown: () => security.credentials.certificatePem,
           authorities: this.#authorities,
+        },
+        puller: {
+          canPull: (nodeId) => this.#pulls.canPull(nodeId),
+          pull: (nodeId, service) => this.#pulls.pull(nodeId, service, loop.signal),
         },
         inventory: this.#nodeVolumes,
         volumeWork: {

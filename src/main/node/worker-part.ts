@@ -20,7 +20,7 @@ import { RetryingStorage } from '../agent/retrying-storage.ts';
 import { TaskDatabase } from '../agent/task-database.ts';
 import { type StatusUpdate, TaskThreads } from '../agent/tasks.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
-import { engineImagesService } from '../images/pulled/service.ts';
+import { engineImagesService, imagePullsService } from '../images/pulled/service.ts';
 import type { ListenAddress } from '../images/endpoint.ts';
 import type { Dial } from '../images/sources.ts';
 import type { WorkerEndpoint } from '../images/worker-endpoint.ts';
@@ -509,7 +509,8 @@ export class WorkerPart implements Component {
     });
     const disks = async () => (await this.telemetry?.disks.read()) ?? [];
     const images = engineImagesService({ socketPath, directory: this.#pulledDir, disks, log });
-    await this.#components.start({ name: 'engine images', services: [images] });
+    const pulls = imagePullsService((request, signal) => controllers.pull(request, signal));
+    await this.#components.start({ name: 'engine images', services: [images, pulls] });
     await this.#startVolumeWork(socketPath, controllers);
     return monitor.controllers;
   }

@@ -16,6 +16,7 @@ const POOLS: readonly (readonly [what: string, size: number, ...{ readonly path:
   ['problem streams', CALL_POOLS.problems, SERVICES.Problems.WatchProblems],
   ['log searches', CALL_POOLS.logSearches, SERVICES.StoredLogs.SearchLogs],
   ['requests for usage history', CALL_POOLS.usageHistory, SERVICES.Usage.GetUsageHistory],
+  ['image pulls', CALL_POOLS.pulls, SERVICES.Registries.PullServiceImage],
   ['layer uploads', CALL_POOLS.uploads, SERVICES.ImageBlobs.Put],
   [
     'exec, cp and port-forward streams',

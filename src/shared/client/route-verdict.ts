@@ -7,6 +7,7 @@ import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import type { Judgement, Observation } from './convergence.ts';
 import { diagnoseRoutes, type RouteFinding } from './diagnose-routes.ts';
+import { dataAfterRollback } from './diagnose-update.ts';
 import { type Diagnosis, skeinCommand } from './diagnosis.ts';
 import { isGone } from './outage.ts';
 import { isPrevious, type RouteBaseline } from './route-baseline.ts';
@@ -153,7 +154,8 @@ export class RouteVerdict {
     if (now.outcome === 'converged' || (now.outcome === 'rolled-back' && isBack)) {
       const [still] = await diagnoseRoutes(this.#cluster, service, this.#options.signal);
       const rest = still ? `; after the rollback, ${still.diagnosis.message}` : '';
-      const problem = cause.message + rest;
+      const data = dataAfterRollback(service);
+      const problem = cause.message + rest + (data && `; ${data}`);
       return { ...now, outcome: 'rolled-back', problem, diagnosis: cause, failedTask: undefined };
     }
     const state = now.outcome === 'waiting' ? 'rolling back' : 'the rollback has failed';

@@ -72,6 +72,8 @@ export type TaskThreadData = {
 export type ControllerCalls = AccessCalls & {
   /** A list has one more volume than is reported, if there are that many. A deletion returns none. */
   volumes(request: VolumeRequest): NodeStorage;
+  /** Takes a `skein.v1.PullImageRequest`. Returns why the engine lacks the image; empty if it has it. */
+  pull(request: Uint8Array): string;
   /** Replaces the fences of the thread's containers. */
   fence(list: readonly VolumeFence[]): readonly FenceFailure[];
 };

@@ -7,4 +7,5 @@ export const CALL_POOLS = {
   logSearches: 64,
   usageHistory: 32,
   uploads: 32,
+  pulls: 64,
 } as const;

@@ -57,3 +57,6 @@ function logPlugins(task: Task): Plugin[] {
   const name = task.spec.logDriver?.name ?? '';
   return name === '' || name === 'none' ? [] : [{ type: 'Log', name }];
 }
+
+/** The service label that names the executor its tasks must run on. */
+export const RUNTIME_LABEL = 'com.skein.runtime';

@@ -15,6 +15,7 @@ import {
 } from '../../shared/lanes/tasks.ts';
 import { NO_STORAGE, type NodeStorage, type VolumeRequest } from '../../shared/lanes/volumes.ts';
 import { Config, Secret, Task } from '../../shared/wire/gen/objects.ts';
+import { PullImageRequest } from '../../shared/wire/gen/registries.ts';
 import { NodeDescription, TaskStatus } from '../../shared/wire/gen/types.ts';
 import { accessHandler } from '../../shared/host/tasks/access-host.ts';
 import { RETRY_AFTER_MS, unresolved } from './core/decide.ts';
@@ -86,6 +87,8 @@ export class TaskHost {
             throw new Error(`task ${call.start.taskId} is not on this node`);
           return runner.controller.access(call);
         }),
+        pull: (request, { signal }) =>
+          options.executor.pull?.(PullImageRequest.decode(request), signal) ?? '',
         fence: (list) => {
           assert(options.fences, 'fences require the docker executor');
           options.fences.set(list);

@@ -135,6 +135,7 @@ export class Checks {
     const isHeld = isGlobal(service) && isPaused && mayKeepTask(node, service);
     const isPlaced = others.some(({ state }) => state >= TaskState.ASSIGNED);
     assert.ok(!isHeld || isPlaced, `${row.id} ends on a paused node, which gets no other`);
+    checkSuccessorIsPrepared(row, others, node, service);
     const { update, rollback } = service.spec;
     const { START_FIRST } = UpdateConfigUpdateOrder;
     // A rollback may have come to its end with the same commit.
@@ -173,6 +174,20 @@ export class Checks {
       createdAtMs: row.createdAtMs,
     });
   }
+}
+
+/** SVC80: a running task does not end for a successor that is still pulling its image. */
+function checkSuccessorIsPrepared(
+  row: TaskRow,
+  others: readonly TaskRow[],
+  node: Node | undefined,
+  service: Service,
+): void {
+  if (isDead(node) || isLost(node) || (isGlobal(service) && !mayKeepTask(node, service))) return;
+  const [next, ...more] = others;
+  if (next === undefined || more.length > 0 || next.desiredState !== TaskState.READY) return;
+  const isPulling = next.state > TaskState.ASSIGNED && next.state < TaskState.READY;
+  assert.ok(!isPulling, `${row.id} ends before ${next.id} has prepared`);
 }
 
 const placeOf = ({ serviceId, slot }: TaskRow): string => `${serviceId}.${slot}`;

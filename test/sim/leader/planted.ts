@@ -242,8 +242,8 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: PLAN,
     changes: [
       {
-        right: 'old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);',
-        wrong: 'old.state >= TaskState.STARTING;',
+        right: 'startAtMs <= nowMs && !isHeld && !rules.writesData',
+        wrong: 'startAtMs <= nowMs && !rules.writesData',
       },
     ],
   },

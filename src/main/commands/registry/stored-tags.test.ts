@@ -9,6 +9,7 @@ import { realEnv as env } from '../../env.ts';
 import { IMAGES } from '../../images/stored.ts';
 import { NodeLinks } from '../../link/node-links.ts';
 import { silentLog as log } from '../../log.ts';
+import { AdvancePulls } from '../../images/registries/advance-pulls.ts';
 import { registriesService } from '../../images/registries/component.ts';
 import { openMemoryStore } from '../../store/testing/memory-log.ts';
 import { ServiceCreateCommand } from '../service/create.ts';
@@ -23,7 +24,8 @@ test('the tag of a stored image is always pinned, and no registry is asked', asy
   );
   const links = new NodeLinks({ node: () => undefined, isRemoved: () => false, log });
   const context = { store, links, env, log, variables, requireSupport: () => Promise.resolve() };
-  await using socket = await openControlSocket({ services: [registriesService(context)] });
+  const ahead = { pulls: new AdvancePulls(context), homesOf: () => undefined };
+  await using socket = await openControlSocket({ services: [registriesService(context, ahead)] });
   const config = await Config.load(join(import.meta.dirname, '../../../..'));
   const create = (image: string): Promise<void> => {
     const command = new ServiceCreateCommand([`--socket=${socket.path}`, '-d', image], config);

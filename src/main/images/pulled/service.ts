@@ -1,5 +1,6 @@
-/** The `EngineImages` service, which a node with a Docker Engine serves on its links. Its code loads on first use. */
+/** The services for images that a node with a Docker Engine serves on its links. Their code loads on first use. */
 import { durationMs } from '../../../shared/model/time.ts';
+import type { PullImageRequest } from '../../../shared/wire/gen/registries.ts';
 import { implement, type Implementation } from '../../rpc/service.ts';
 import type { CollectorOptions } from './collector.ts';
 
@@ -18,4 +19,11 @@ export const engineImagesService = (options: CollectorOptions): Implementation =
       const order = { unneededIds, unusedMs: durationMs(unused, Infinity), nowMs: Date.now() };
       return { removedIds: await collect(options, order, signal) };
     },
+  });
+
+export const imagePullsService = (
+  pull: (request: PullImageRequest, signal: AbortSignal) => Promise<string>,
+): Implementation =>
+  implement('ImagePulls', {
+    PullImage: async (request, _caller, { signal }) => ({ error: await pull(request, signal) }),
   });

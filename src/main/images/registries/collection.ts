@@ -4,6 +4,7 @@ import { engineTagOf, parseStoredImage } from '../../../shared/model/stored-imag
 import { durationOf } from '../../../shared/model/time.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import { pulledName } from '../../../shared/spec/image-names.ts';
+import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { PulledImage } from '../../../shared/wire/gen/registries.ts';
 import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -31,14 +32,19 @@ function needsOf(specs: readonly (TaskSpec | undefined)[]): Needs {
 /** By the table's edition. Any node may get a service's next task, or the task of its rollback. */
 const ofServices = new WeakMap<object, Needs>();
 
-function unneeded(view: View, nodeId: string, images: readonly PulledImage[]): string[] {
+function unneeded(
+  view: View,
+  nodeId: string,
+  images: readonly PulledImage[],
+  coming: readonly Task[],
+): string[] {
   const byService = ofServices.getOrInsertComputed(view.services.edition, () =>
     needsOf(
       [...view.services.all()].flatMap(({ spec, previousSpec }) => [spec.task, previousSpec?.task]),
     ),
   );
   const live = view.tasks.byNode(nodeId).filter(({ state }) => state <= TaskState.RUNNING);
-  const byTask = needsOf(live.map((row) => row.shared().spec));
+  const byTask = needsOf([...live.map((row) => row.shared()), ...coming].map(({ spec }) => spec));
   return images.filter((image) => !byService(image) && !byTask(image)).map(({ id }) => id);
 }
 
@@ -46,6 +52,7 @@ export async function collectImages(
   { store, signal }: JobTerm,
   nodeId: string,
   client: () => ServiceClient<'EngineImages'>,
+  coming: () => readonly Task[] = () => [],
 ): Promise<void> {
   const options = { timeoutMs: TIMEOUT_MS, signal: AbortSignal.any([signal]) };
   const { images } = await client().ListPulledImages({}, options);
@@ -54,7 +61,7 @@ export async function collectImages(
     const [cluster] = view.clusters.all();
     const unusedMs = cluster && imageUnusedMs(cluster.spec);
     if (unusedMs === undefined) return {};
-    return { unneededIds: unneeded(view, nodeId, images), unused: durationOf(unusedMs) };
+    return { unneededIds: unneeded(view, nodeId, images, coming()), unused: durationOf(unusedMs) };
   });
   await client().CollectImages(request, options);
 }

@@ -1,15 +1,26 @@
 /** A manager's `Registries` service, and the leader's jobs. Their code is loaded when it is needed. */
+import type { Task } from '../../../shared/wire/gen/objects.ts';
 import { implement, type Implementation } from '../../rpc/service.ts';
 import type { Job, JobTerm } from '../../store/controller.ts';
 import type { RegistriesContext } from './context.ts';
 import { loginsController, unusedImagesController } from './controller.ts';
 import { MixedImages } from './mixed-images.ts';
+import type { ServicePullContext, ServicePulls } from './pull-service-image.ts';
 import { allLogins } from './stored.ts';
 
 const handlers = () => import('./service.ts');
 
-export const registriesService = (context: RegistriesContext): Implementation =>
-  implement('Registries', {
+export function registriesService(
+  context: RegistriesContext,
+  ahead: Omit<ServicePullContext, 'store'>,
+): Implementation {
+  let pulls: ServicePulls | undefined;
+  return implement('Registries', {
+    PullServiceImage: async (request, _, { signal }) => {
+      const loaded = await import('./pull-service-image.ts');
+      pulls ??= new loaded.ServicePulls({ ...ahead, store: context.store });
+      return pulls.pull(request, signal);
+    },
     LoginRegistry: async (request, _, { signal }) =>
       (await handlers()).login(context, request, signal),
     LogoutRegistry: async ({ host }) => {
@@ -28,8 +39,14 @@ export const registriesService = (context: RegistriesContext): Implementation =>
       return { mixed: await new MixedImages(context).find(serviceIds) };
     },
   });
+}
 
-export const registriesJobs = (term: JobTerm, context: RegistriesContext): Job[] => [
+/** @param comingTo the tasks whose images a node has pulled in advance */
+export const registriesJobs = (
+  term: JobTerm,
+  context: RegistriesContext,
+  comingTo: (nodeId: string) => readonly Task[] = () => [],
+): Job[] => [
   loginsController(term, async (login) =>
     (await import('./helpers.ts')).runHelper(context, login, term.signal),
   ),
@@ -37,7 +54,9 @@ export const registriesJobs = (term: JobTerm, context: RegistriesContext): Job[]
     list: () => context.links.list('EngineImages').map(({ nodeId }) => nodeId),
     collect: async (nodeId) => {
       const client = () => context.links.client(nodeId, 'EngineImages');
-      await (await import('./collection.ts')).collectImages(term, nodeId, client);
+      await (
+        await import('./collection.ts')
+      ).collectImages(term, nodeId, client, () => comingTo(nodeId));
     },
   }),
 ];

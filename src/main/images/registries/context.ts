@@ -6,7 +6,7 @@ import type { Store } from '../../store/transaction.ts';
 
 export type RegistriesContext = {
   readonly store: Pick<Store, 'view' | 'update'>;
-  readonly links: Pick<NodeLinks, 'list' | 'askAll' | 'client'>;
+  readonly links: Pick<NodeLinks, 'get' | 'list' | 'askAll' | 'client'>;
   readonly env: Env;
   readonly log: Log;
   /** The manager's environment: for credential helpers, proxies and the offline setting. */

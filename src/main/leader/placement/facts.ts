@@ -7,7 +7,7 @@ import {
   type NodeFacts,
   type Profile,
 } from '../../../shared/lanes/placement.ts';
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_LABEL, RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { constraintSubject } from '../../../shared/model/constraints.ts';
 import { networkNodeOf } from '../../../shared/model/network-limits.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
@@ -15,9 +15,6 @@ import { hostNeedsOf } from '../../../shared/model/host-needs.ts';
 import { pluginsNeededBy } from '../../../shared/model/plugins.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { PortConfigPublishMode, type GenericResource } from '../../../shared/wire/gen/types.ts';
-
-/** The service label that names the executor its tasks must run on. */
-export const RUNTIME_LABEL = 'com.skein.runtime';
 
 /** Whether a node is available and has an executor. */
 export function canRunTasks(node: Node): boolean {

@@ -67,15 +67,19 @@ export class PlacementMirror {
   #proposed = 0;
   readonly #pinOf: (row: TaskRow) => Pin;
   readonly #rulesOf: (row: TaskRow) => NetworkRules;
+  readonly #isLeaving: (row: TaskRow) => boolean;
 
   /**
    * @param pinOf the nodes that a waiting task's volumes allow
    * @param rulesOf the nodes that its networks allow
+   * @param isLeaving whether a running task does not count as active
    */
   constructor(
     pinOf: (row: TaskRow) => Pin = () => NO_PIN,
     rulesOf: (row: TaskRow) => NetworkRules = () => NO_RULES,
+    isLeaving: (row: TaskRow) => boolean = () => false,
   ) {
+    this.#isLeaving = isLeaving;
     this.#rulesOf = rulesOf;
     this.#pinOf = pinOf;
   }
@@ -97,7 +101,7 @@ export class PlacementMirror {
 
   /** Records a created or updated task. */
   task(row: TaskRow): void {
-    const as = meaning(row);
+    const as = this.#meaning(row);
     if (as === AS.none) this.#failedStarts.note(row);
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) {
@@ -111,6 +115,20 @@ export class PlacementMirror {
     if (isOver && this.#sent[known] === AS.held && !wasInterrupted(row)) this.#failed.push(known);
     const node = as === AS.none || as === AS.waiting ? '' : row.nodeId;
     this.#setWant(known, as, node);
+  }
+
+  /** Called when a running task begins or ceases to be leaving. */
+  recount(row: TaskRow): void {
+    const known = this.#tasks.numberOf(row);
+    if (known === NOBODY) return;
+    const want = this.#want[known];
+    if (want === AS.held || want === AS.inactive)
+      this.#setWant(known, this.#meaning(row), row.nodeId);
+  }
+
+  #meaning(row: TaskRow): As {
+    const as = meaning(row);
+    return as === AS.held && this.#isLeaving(row) ? AS.inactive : as;
   }
 
   /** Records a removed task. */
@@ -346,9 +364,10 @@ export class PlacementMirror {
     this.#retire(number);
     const row = want === AS.none ? undefined : to.view.tasks.get(id);
     if (row === undefined || meaning(row) === AS.none) return;
-    const fresh = this.#enter(row, meaning(row));
+    const as = this.#meaning(row);
+    const fresh = this.#enter(row, as);
     const node = this.#wantNode[fresh] ?? NOWHERE;
-    this.#syncNew(fresh, { want: meaning(row), node }, to);
+    this.#syncNew(fresh, { want: as, node }, to);
   }
 
   #syncNew(

@@ -349,3 +349,22 @@ for (const [state, message, err, next] of [
     }
   });
 }
+
+test('[PL83] a successor is placed as if its predecessor had stopped, which counts again if it fails', async () => {
+  await using cluster = new PlacementCluster();
+  await cluster.lead();
+  for (const id of ['a', 'b']) await cluster.node(id);
+  const service = await cluster.service({});
+  const old = await cluster.tasks(service, 1, { nodeId: 'a' });
+  await cluster.assigned(old);
+  await cluster.patch(old, { state: TaskState.RUNNING });
+  await cluster.service({}, service);
+  const next = await cluster.tasks(service, 1, { desiredState: TaskState.READY });
+  await cluster.assigned(next);
+  assert.deepEqual(cluster.spread(next), { a: 1 });
+  await cluster.patch(next, { state: TaskState.REJECTED });
+  const other = await cluster.tasks(await cluster.service({}), 1);
+  await cluster.assigned(other);
+  assert.deepEqual(cluster.spread(other), { b: 1 });
+  assert.deepEqual(cluster.errors, []);
+});

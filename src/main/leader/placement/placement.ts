@@ -27,6 +27,7 @@ import type { Pin } from '../volumes/pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
 import { genericResources, isOffered } from './facts.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
+import { LeavingTasks } from './leaving-tasks.ts';
 import { isObsolete } from './meaning.ts';
 import { PlacementMirror, type Proposal } from './mirror.ts';
 import { inPieces } from './pieces.ts';
@@ -58,7 +59,9 @@ export class Placement implements Controller {
   readonly #mirror = new PlacementMirror(
     (row) => this.#withVolumes.add(row),
     (row) => this.#networks.rulesOf(row),
+    (row) => this.#leaving.has(row),
   );
+  readonly #leaving: LeavingTasks;
   readonly #withVolumes: WaitingTasks;
   readonly #claims: VolumeClaims;
   readonly #verdicts = new PlacementVerdicts();
@@ -80,6 +83,7 @@ export class Placement implements Controller {
     inventory: VolumeInventory = NO_INVENTORY,
   ) {
     this.#leading = leading;
+    this.#leaving = new LeavingTasks(leading.store);
     this.#withVolumes = new WaitingTasks(leading.store, inventory);
     inventory.watchContainers?.(() => {
       if (this.#isStopped) return;
@@ -142,6 +146,7 @@ export class Placement implements Controller {
 
   #note(change: Change): void {
     this.#networks.note(change);
+    this.#leaving.note(change, (row) => this.#mirror.recount(row));
     switch (change.kind) {
       case 'task':
         this.#withVolumes.note(change);

@@ -13,7 +13,7 @@ import {
 } from '../../../shared/model/networks.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, TaskShared } from '../../store/view.ts';
-import { RUNTIME_LABEL } from './facts.ts';
+import { RUNTIME_LABEL } from '../../../shared/model/plugins.ts';
 import { AS, meaning } from './meaning.ts';
 import { NetworkUsage, type Use, type UsedNetwork } from './network-usage.ts';
 

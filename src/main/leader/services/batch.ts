@@ -78,6 +78,7 @@ export class Batch {
         else if (step.kind === 'message') tx.tasks.patch(step.taskId, { message: step.message });
         else if (step.kind === 'explain') tx.tasks.patch(step.taskId, { err: step.err });
         else if (step.kind === 'repeat') this.#repeat(tx, step.taskId);
+        else if (step.kind === 'reject') this.#reject(tx, step);
         else this.#hold(tx, step);
       }
       for (const [desired, slots] of creations) this.#createTasks(tx, slots, desired);
@@ -90,6 +91,14 @@ export class Batch {
     if (status === undefined) return;
     const appliedAt = timestampOf(this.#env.nowMs());
     tx.tasks.patch(taskId, { status: { ...status, err: obstacle, appliedAt } });
+  }
+
+  #reject(tx: Transaction, { taskId, err }: Extract<Step, { readonly kind: 'reject' }>): void {
+    const status = tx.tasks.get(taskId)?.status();
+    if (status === undefined) return;
+    const timestamp = timestampOf(this.#env.nowMs());
+    const rejected = { state: TaskState.REJECTED, message: 'preparing', err, timestamp };
+    tx.tasks.patch(taskId, { status: { ...status, ...rejected } });
   }
 
   #repeat(tx: Transaction, taskId: string): void {

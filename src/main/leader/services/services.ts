@@ -32,6 +32,7 @@ import {
 import { isOf } from './records.ts';
 import { leadRollout } from './rollout.ts';
 import type { Part } from '../rows.ts';
+import type { Puller } from './slot-pulls.ts';
 import { isUpdating, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
@@ -47,10 +48,10 @@ export class Services implements Controller {
   /** IDs of global services; may include removed ones. */
   readonly #global = new Set<string>();
 
-  constructor(leading: Leading) {
+  constructor(leading: Leading, puller?: Puller) {
     this.#leading = leading;
     this.#waits = new Waits(leading);
-    this.#slots = new Slots(leading, this.#waits);
+    this.#slots = new Slots(leading, this.#waits, puller);
   }
 
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
@@ -58,6 +59,7 @@ export class Services implements Controller {
     let knownId = '';
     for (const change of changes) {
       this.#slots.startGate.onChange(change, enqueue);
+      this.#slots.pulls.onChange(change);
       if (change.kind === 'service') this.#onService(change, enqueue);
       if (change.kind === 'resource') this.#onResource(change, enqueue);
       if (change.kind === 'node' && concernsSlots(change)) {
@@ -101,10 +103,13 @@ export class Services implements Controller {
     if (isPlaced && row.desiredState === TaskState.READY) this.#enqueueSlot(row, enqueue);
     const hasRun = old.state === TaskState.RUNNING;
     if (hasEnded(row) && !hasEnded(old)) this.#enqueueSlot(row, enqueue, ranMsOf(row, old));
-    // A task starting or failing to be placed matters only to an update.
+    // A task preparing, starting or failing to be placed matters only to an update.
     const isStart = row.state === TaskState.RUNNING && !hasRun;
     const hasReason = old.state === TaskState.PENDING && row.err !== old.err;
-    if ((isStart || hasReason) && this.#slots.records.has(row.serviceId))
+    if (
+      (isStart || hasReason || hasJustPrepared(row, old)) &&
+      this.#slots.records.has(row.serviceId)
+    )
       this.#enqueueSlot(row, enqueue);
   }
 
@@ -240,12 +245,14 @@ export class Services implements Controller {
   }
 }
 
-/** Whether a task with mounts has just prepared, and waits to be allowed to start. */
-const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
+/** Whether a task has just prepared, and waits to be allowed to start. */
+const hasJustPrepared = (row: TaskRow, old: TaskRow): boolean =>
   row.desiredState === TaskState.READY &&
   row.state === TaskState.READY &&
-  old.state < TaskState.READY &&
-  mountsOf(row.shared().spec).length > 0;
+  old.state < TaskState.READY;
+
+const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
+  hasJustPrepared(row, old) && mountsOf(row.shared().spec).length > 0;
 
 /** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>

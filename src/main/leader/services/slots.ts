@@ -27,6 +27,7 @@ import { rolloutKey, slotKey } from './keys.ts';
 import { isOf, Records } from './records.ts';
 import { type Part, rowsOf } from '../rows.ts';
 import { isAwaited, type Waits } from './waits.ts';
+import { type Puller, SlotPulls } from './slot-pulls.ts';
 import { rulesOfSlot } from './default-order.ts';
 
 /** Slots planned before yielding. */
@@ -49,11 +50,13 @@ export class Slots {
   readonly records = new Records();
   readonly probeSlots = new ProbeSlots();
   readonly startGate: StartGate;
+  readonly pulls: SlotPulls;
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
   #ledSinceMs: number | undefined;
 
-  constructor(leading: Leading, waits: Waits) {
+  constructor(leading: Leading, waits: Waits, puller?: Puller) {
+    this.pulls = new SlotPulls(puller);
     this.leading = leading;
     this.#waits = waits;
     this.startGate = new StartGate(leading.store);
@@ -93,7 +96,7 @@ export class Slots {
     let probesFail = this.#probesFail(service);
     let checked = 0;
     for (const slot of slots) {
-      const plan = this.#plan(service, slot, asked, probesFail);
+      const plan = this.#plan(service, slot, asked, { probesFail, enqueue });
       if (plan.againMs !== undefined) enqueue(slotKey(service.id, slot), plan.againMs);
       batch.add(slot, plan.steps);
       checked += 1;
@@ -136,7 +139,12 @@ export class Slots {
     if (!batch.isEmpty) yield batch.take();
   }
 
-  #plan(service: Service, slot: SlotKey, asked: Asked, probesFail: boolean): SlotPlan {
+  #plan(
+    service: Service,
+    slot: SlotKey,
+    asked: Asked,
+    { probesFail, enqueue }: { readonly probesFail: boolean; readonly enqueue: Enqueue },
+  ): SlotPlan {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
@@ -157,6 +165,8 @@ export class Slots {
           obstacle,
           isInForce,
           volumes,
+          pull: ({ id }, nodeId) =>
+            this.pulls.of(id, nodeId, service, () => enqueue(slotKey(service.id, slot))),
           probesFail,
           isOneShot,
           ledSinceMs: this.ledSinceMs,

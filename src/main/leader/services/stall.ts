@@ -37,16 +37,18 @@ export function* checkStall(slots: Slots, service: Service, ledger: Ledger): Par
 
 /** Undefined unless every busy slot is blocked. */
 function* blockageOfAll(
-  { leading }: Slots,
+  { leading, pulls }: Slots,
   { id }: Service,
   { busy }: Ledger,
 ): Part<Blockage | undefined> {
   let all: Blockage | undefined;
   let count = 0;
   for (const slot of busy) {
-    const blockage = leading.store.head((view) =>
-      blockageOf(rowsOf(view, id, slot), (row) => view.nodes.get(row.nodeId)),
-    );
+    const blockage = leading.store.head((view) => {
+      const rows = rowsOf(view, id, slot);
+      if (rows.some((row) => pulls.isPulling(row.id))) return undefined;
+      return blockageOf(rows, (row) => view.nodes.get(row.nodeId));
+    });
     if (blockage === undefined) return undefined;
     all = all === undefined ? blockage : combined(all, blockage);
     count += 1;

@@ -52,6 +52,12 @@ function hasNewReplicaLimit(view: View, row: TaskRow): boolean {
     .some((other) => other.slot !== row.slot && mayRun(other) && replicaLimitOf(other) !== limit);
 }
 
+/** The nodes that have a task's data; undefined if it has none yet. */
+export function homesOf(view: View, claimant: Claimant): readonly string[] | undefined {
+  const { homes, preferred } = dataPinOf(view, claimant);
+  return homes ?? (preferred === undefined ? undefined : [preferred]);
+}
+
 /** The pin of the named volumes, narrowed to the host that has the directories. */
 export function dataPinOf(view: View, claimant: Claimant): Pin {
   const ofVolumes = pinOf(view, claimant);

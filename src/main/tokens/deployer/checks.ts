@@ -3,6 +3,7 @@ import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { mountsOf, withSocketGuard } from '../../../shared/model/docker-socket.ts';
 import { MTU_OPTION } from '../../../shared/model/network-mtu.ts';
 import { hasRuntime } from '../../../shared/model/node-fit.ts';
+import { RUNTIME_LABEL } from '../../../shared/model/plugins.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { secretPrefixOf } from '../../../shared/stack/labels.ts';
 import {
@@ -11,7 +12,6 @@ import {
   type SecretSpec,
   type ServiceSpec,
 } from '../../../shared/wire/gen/specs.ts';
-import { RUNTIME_LABEL } from '../../leader/placement/facts.ts';
 import { type Finding, unlessAllowed } from './finding.ts';
 import { labelFindings } from './labels.ts';
 import type { Ownership } from './ownership.ts';

@@ -187,6 +187,14 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   checked(Registries.ResolveImage, ({ image }, own) =>
     refuse(own, unlessAllowed(own.mayRun(image), `the image ${image}`)),
   ),
+  checked(Registries.PullServiceImage, (request, own) => {
+    const spec = required(request.spec, 'the service spec');
+    const stored = own.view.services.byName(spec.annotations.name);
+    if (stored !== undefined)
+      refuse(own, unlessAllowed(own.has(stored), `the name ${spec.annotations.name}`));
+    checkService(own, spec, stored?.spec, true);
+    return { spec: stored === undefined ? spec : withStoredLogin(spec, stored.spec) };
+  }),
   rule(Registries.ListRegistryLogins, {
     response: ({ logins }) => ({
       logins: logins.map(({ host }) => RegistryLogin.create({ host })),

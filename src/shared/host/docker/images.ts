@@ -3,8 +3,9 @@ import type Docker from 'dockerode';
 import { type PullPolicy, pullPolicyOf } from '../../model/pull-policy.ts';
 import { engineTagOf, parseStoredImage, type StoredImageName } from '../../model/stored-images.ts';
 import type { Task } from '../../wire/gen/objects.ts';
+import type { PullImageRequest } from '../../wire/gen/registries.ts';
 import type { ContainerSpec } from '../../wire/gen/specs.ts';
-import type { Cancellation } from '../tasks/cancellation.ts';
+import { Cancellation } from '../tasks/cancellation.ts';
 import { CancelledError } from '../tasks/errors.ts';
 import type { ExecutorLog } from '../tasks/output.ts';
 import { callOptional } from './calls.ts';
@@ -102,6 +103,19 @@ export class EngineImages {
       this.#log.warn({ image: spec.image, error: text }, message);
       return text;
     }
+  }
+
+  /** For a task that does not exist yet. Resolves with why the engine lacks the image; empty if it has it. */
+  async pullAhead({ task, checkOnly }: PullImageRequest, signal: AbortSignal): Promise<string> {
+    const { runtime } = task.spec;
+    if (runtime?.case !== 'container') return '';
+    const cancellation = new Cancellation();
+    signal.throwIfAborted();
+    signal.addEventListener('abort', () => cancellation.cancel(), { once: true });
+    const problem = checkOnly ? undefined : await this.ensure(task, runtime.value, cancellation);
+    const image = this.#docker.getImage(imageReference(runtime.value.image));
+    const found = await callOptional(async () => image.inspect(), cancellation);
+    return found === undefined ? (problem ?? 'the node does not have it') : '';
   }
 
   /** Aborts the pulls that no task waits for. */

@@ -2721,6 +2721,17 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   ],
   'skein.v1.ListMixedImagesRequest': [['service_ids', 'serviceIds', 1, 'string', 'repeated']],
   'skein.v1.ListMixedImagesResponse': [['mixed', 'mixed', 1, 'skein.v1.MixedImage', 'repeated']],
+  'skein.v1.PullServiceImageRequest': [
+    ['spec', 'spec', 1, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
+  ],
+  'skein.v1.FailedPull': [
+    ['node', 'node', 1, 'string', 'optional'],
+    ['error', 'error', 2, 'string', 'optional'],
+  ],
+  'skein.v1.PullServiceImageResponse': [
+    ['failures', 'failures', 1, 'skein.v1.FailedPull', 'repeated'],
+    ['is_missing', 'isMissing', 2, 'bool', 'optional'],
+  ],
   'skein.v1.RunningImage': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['image_id', 'imageId', 2, 'string', 'optional'],
@@ -2745,6 +2756,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['unused', 'unused', 2, 'google.protobuf.Duration', 'optional'],
   ],
   'skein.v1.CollectImagesResponse': [['removed_ids', 'removedIds', 1, 'string', 'repeated']],
+  'skein.v1.PullImageRequest': [
+    ['task', 'task', 1, 'docker.swarmkit.v1.Task', 'optional'],
+    ['check_only', 'checkOnly', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.PullImageResponse': [['error', 'error', 1, 'string', 'optional']],
   'skein.v1.ReleasedService': [
     ['name', 'name', 1, 'string', 'optional'],
     ['image', 'image', 2, 'string', 'optional'],

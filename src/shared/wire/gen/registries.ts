@@ -7,6 +7,8 @@ import {
   type Reader,
   type Writer,
 } from '../runtime.ts';
+import { Task } from './objects.ts';
+import { ServiceSpec } from './specs.ts';
 import { Platform } from './types.ts';
 import { Duration, Timestamp } from './well-known.ts';
 
@@ -726,6 +728,154 @@ export const ListMixedImagesResponse: Codec<ListMixedImagesResponse> = {
   },
 };
 
+export type PullServiceImageRequest = {
+  readonly spec: ServiceSpec | undefined;
+};
+
+const KNOWN_PullServiceImageRequest: ReadonlySet<number> = new Set([1]);
+export const PullServiceImageRequest: Codec<PullServiceImageRequest> = {
+  name: 'skein.v1.PullServiceImageRequest',
+  create(init: Init<PullServiceImageRequest> = {}): PullServiceImageRequest {
+    return {
+      spec: init.spec === undefined ? undefined : ServiceSpec.create(init.spec),
+    };
+  },
+  encode: (message) => encodeWith(PullServiceImageRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.PullServiceImageRequest', PullServiceImageRequest.read, bytes),
+  write(w: Writer, m: PullServiceImageRequest): void {
+    let mark = 0;
+    if (m.spec !== undefined) {
+      mark = w.length;
+      ServiceSpec.write(w, m.spec);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PullServiceImageRequest {
+    let inner = 0;
+    let _spec: ServiceSpec | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _spec = ServiceSpec.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_PullServiceImageRequest);
+      }
+    }
+    return {
+      spec: _spec,
+    };
+  },
+};
+
+export type FailedPull = {
+  readonly node: string;
+  readonly error: string;
+};
+
+const KNOWN_FailedPull: ReadonlySet<number> = new Set([1, 2]);
+export const FailedPull: Codec<FailedPull> = {
+  name: 'skein.v1.FailedPull',
+  create(init: Init<FailedPull> = {}): FailedPull {
+    return {
+      node: init.node ?? '',
+      error: init.error ?? '',
+    };
+  },
+  encode: (message) => encodeWith(FailedPull.write, message),
+  decode: (bytes) => decodeWith('skein.v1.FailedPull', FailedPull.read, bytes),
+  write(w: Writer, m: FailedPull): void {
+    if (m.error !== '') {
+      w.string(m.error);
+      w.varint(18);
+    }
+    if (m.node !== '') {
+      w.string(m.node);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): FailedPull {
+    let _node: string = '';
+    let _error: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _node = r.string();
+          break;
+        case 18:
+          _error = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_FailedPull);
+      }
+    }
+    return {
+      node: _node,
+      error: _error,
+    };
+  },
+};
+
+export type PullServiceImageResponse = {
+  readonly failures: readonly FailedPull[];
+  readonly isMissing: boolean;
+};
+
+const KNOWN_PullServiceImageResponse: ReadonlySet<number> = new Set([1, 2]);
+export const PullServiceImageResponse: Codec<PullServiceImageResponse> = {
+  name: 'skein.v1.PullServiceImageResponse',
+  create(init: Init<PullServiceImageResponse> = {}): PullServiceImageResponse {
+    return {
+      failures: (init.failures ?? []).map((v) => FailedPull.create(v)),
+      isMissing: init.isMissing ?? false,
+    };
+  },
+  encode: (message) => encodeWith(PullServiceImageResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.PullServiceImageResponse', PullServiceImageResponse.read, bytes),
+  write(w: Writer, m: PullServiceImageResponse): void {
+    let mark = 0;
+    if (m.isMissing !== false) {
+      w.bool(m.isMissing);
+      w.varint(16);
+    }
+    for (let i = m.failures.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      FailedPull.write(w, m.failures[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PullServiceImageResponse {
+    let inner = 0;
+    const _failures: FailedPull[] = [];
+    let _isMissing: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _failures.push(FailedPull.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 16:
+          _isMissing = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_PullServiceImageResponse);
+      }
+    }
+    return {
+      failures: _failures,
+      isMissing: _isMissing,
+    };
+  },
+};
+
 export type RunningImage = {
   readonly serviceId: string;
   readonly imageId: string;
@@ -1082,6 +1232,96 @@ export const CollectImagesResponse: Codec<CollectImagesResponse> = {
     }
     return {
       removedIds: _removedIds,
+    };
+  },
+};
+
+export type PullImageRequest = {
+  readonly task: Task;
+  readonly checkOnly: boolean;
+};
+
+const KNOWN_PullImageRequest: ReadonlySet<number> = new Set([1, 2]);
+export const PullImageRequest: Codec<PullImageRequest> = {
+  name: 'skein.v1.PullImageRequest',
+  create(init: Init<PullImageRequest> = {}): PullImageRequest {
+    return {
+      task: Task.create(init.task),
+      checkOnly: init.checkOnly ?? false,
+    };
+  },
+  encode: (message) => encodeWith(PullImageRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PullImageRequest', PullImageRequest.read, bytes),
+  write(w: Writer, m: PullImageRequest): void {
+    let mark = 0;
+    if (m.checkOnly !== false) {
+      w.bool(m.checkOnly);
+      w.varint(16);
+    }
+    mark = w.length;
+    Task.write(w, m.task);
+    w.close(mark);
+    w.varint(10);
+  },
+  read(r: Reader, end: number): PullImageRequest {
+    let inner = 0;
+    let _task: Task | undefined;
+    let _checkOnly: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _task = Task.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 16:
+          _checkOnly = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_PullImageRequest);
+      }
+    }
+    return {
+      task: _task ?? Task.create(),
+      checkOnly: _checkOnly,
+    };
+  },
+};
+
+export type PullImageResponse = {
+  readonly error: string;
+};
+
+const KNOWN_PullImageResponse: ReadonlySet<number> = new Set([1]);
+export const PullImageResponse: Codec<PullImageResponse> = {
+  name: 'skein.v1.PullImageResponse',
+  create(init: Init<PullImageResponse> = {}): PullImageResponse {
+    return {
+      error: init.error ?? '',
+    };
+  },
+  encode: (message) => encodeWith(PullImageResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PullImageResponse', PullImageResponse.read, bytes),
+  write(w: Writer, m: PullImageResponse): void {
+    if (m.error !== '') {
+      w.string(m.error);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PullImageResponse {
+    let _error: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _error = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_PullImageResponse);
+      }
+    }
+    return {
+      error: _error,
     };
   },
 };

@@ -368,6 +368,10 @@ import {
   LoginRegistryResponse,
   LogoutRegistryRequest,
   LogoutRegistryResponse,
+  PullImageRequest,
+  PullImageResponse,
+  PullServiceImageRequest,
+  PullServiceImageResponse,
   ResolveImageRequest,
   ResolveImageResponse,
 } from './registries.ts';
@@ -2171,6 +2175,15 @@ export const SERVICES = {
       roles: ['swarm-manager'],
       access: 'deployer',
     },
+    PullServiceImage: {
+      path: '/skein.v1.Registries/PullServiceImage',
+      request: PullServiceImageRequest,
+      response: PullServiceImageResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
+    },
     ListMixedImages: {
       path: '/skein.v1.Registries/ListMixedImages',
       request: ListMixedImagesRequest,
@@ -2202,6 +2215,16 @@ export const SERVICES = {
       path: '/skein.v1.EngineImages/CollectImages',
       request: CollectImagesRequest,
       response: CollectImagesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+    },
+  },
+  ImagePulls: {
+    PullImage: {
+      path: '/skein.v1.ImagePulls/PullImage',
+      request: PullImageRequest,
+      response: PullImageResponse,
       requestStream: false,
       responseStream: false,
       roles: ['swarm-manager'],

@@ -9,6 +9,7 @@ import type { LocalPort } from '../../../shared/lanes/mesh.ts';
 import type { ApiSocketMode, SocketOffer } from '../../../shared/model/docker-socket.ts';
 import type { Access } from '../../../shared/model/task-access.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
+import type { PullImageRequest } from '../../../shared/wire/gen/registries.ts';
 import type {
   ContainerStatus,
   NodeDescription,
@@ -29,6 +30,8 @@ export type Executor = {
    * @throws if the task cannot run, e.g. for an invalid template; the message is shown to the user
    */
   readonly controller: (task: Task, dependencies: Dependencies) => Controller;
+  /** Gets an image before its task exists, and resolves with why it is missing, or empty. Absent if tasks need no image. */
+  readonly pull?: ((request: PullImageRequest, signal: AbortSignal) => Promise<string>) | undefined;
   /** The IDs of this node's tasks that still have resources on the host. */
   readonly leftovers: () => Promise<readonly string[]>;
   /** Stops a task that is no longer assigned, and removes its resources. */

@@ -21,6 +21,7 @@ export function refusing(executor: Executor, refused: readonly Refusable[]): Exe
       const reason = refusalOf(task, refused);
       return reason === undefined ? controller : failing(controller, reason);
     },
+    pull: executor.pull?.bind(executor),
     leftovers: () => executor.leftovers(),
     discard: (taskId) => executor.discard(taskId),
     close: () => executor.close(),

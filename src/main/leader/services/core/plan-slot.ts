@@ -4,10 +4,11 @@
  * therefore share this code, and a new leader makes the same plan.
  */
 import { MOVE_FAILED } from '../../../../shared/model/rebalance.ts';
-import { durationOf, durationText } from '../../../../shared/model/time.ts';
+import { durationOf, durationText, millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
+import { handoverOf, isWorthKeeping, type Pull, STOP } from './handover.ts';
 import { monitorEndsAtMs } from './monitor-period.ts';
 import { type Move, moveIn, nextStepOf } from './move.ts';
 import { type Next, RESTART, restartOf } from './restart.ts';
@@ -53,6 +54,8 @@ export type Slot = {
   /** A task has completed, and another service waits for that. */
   readonly isOneShot?: boolean | undefined;
   readonly volumes?: SlotVolumes | undefined;
+  /** Has a node pull the image of a task that has no node yet. */
+  readonly pull?: ((row: TaskRow, nodeId: string) => Pull) | undefined;
   /** When this leader's term began. */
   readonly ledSinceMs: number;
 };
@@ -65,6 +68,8 @@ export type Step =
   | { readonly kind: 'explain'; readonly taskId: string; readonly err: string }
   /** Sets the task's error to what it waits for; empty ends the wait. */
   | { readonly kind: 'hold'; readonly taskId: string; readonly obstacle: string }
+  /** Ends a task that has no node. */
+  | { readonly kind: 'reject'; readonly taskId: string; readonly err: string }
   | { readonly kind: 'create'; readonly desired: TaskState }
   /** Creates a waiting task with the spec of this old one. */
   | { readonly kind: 'repeat'; readonly taskId: string };
@@ -169,6 +174,7 @@ function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number)
     probesFail: slot.probesFail,
     isOneShot: slot.isOneShot,
     volumes: slot.volumes,
+    pull: slot.pull,
     ledSinceMs: slot.ledSinceMs,
     rules,
     nowMs,
@@ -297,15 +303,22 @@ function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
   const lacksSpace = fresh.state < TaskState.ASSIGNED && isOldOnFullDisk(sorted);
   const isHeld =
     isShutOut || lacksData || lacksSpace || (fresh.desiredState < rules.goal && isBlocking(sorted));
+  const handover =
+    old === undefined || rules.startsFirst || isHeld ? STOP : handoverOf(old, fresh, sorted);
   const stays =
     old !== undefined &&
     old.state >= TaskState.STARTING &&
-    ((rules.startsFirst && monitorEndMs > nowMs) || isHeld);
+    ((rules.startsFirst && monitorEndMs > nowMs) || isHeld || handover !== STOP);
   // Removed, not ended: the newest task of a slot decides about restarts, and that must be the one that runs.
   const needless = surplus.filter((row) => isNeedlessReplacement(row, fresh));
   const others = surplus.filter((row) => !needless.includes(row));
   const ended = end([...over, ...others, ...(old === undefined || stays ? [] : [old])]);
   ended.push(...desire(needless, TaskState.REMOVE));
+  if (handover.kind === 'reject') ended.push({ ...handover, taskId: fresh.id });
+  if (handover !== STOP) {
+    const againMs = handover.kind === 'wait' ? finite(handover.untilMs) : undefined;
+    return { ...STILL, steps: ended, againMs, isPair: true };
+  }
   const { steps, againMs } = start(sorted, fresh, stays ? old : undefined);
   const nextMs = Math.min(againMs ?? Infinity, stays ? monitorEndMs : Infinity);
   return {
@@ -327,6 +340,7 @@ function start(
   const { rows, rules, nowMs } = sorted;
   if (row.desiredState >= rules.goal) return STILL;
   if (isBlocking(sorted)) return { steps: reportObstacle(sorted, row), againMs: undefined };
+  if (beside !== undefined && !rules.startsFirst) return STILL;
   const wait = sorted.volumes?.waitOf(row, beside);
   if (wait?.isMisplaced === true) {
     // In one step for a job, because a stopped task no longer shows that it never started.
@@ -348,17 +362,20 @@ function start(
     (other) => other !== beside,
   );
   const isFresh = rules.isFresh(row, sorted.nodeOf(row));
-  const startAtMs = startTime(sorted, before, { isFresh, sinceMs: mayStartSince(sorted, row) });
+  const sinceMs = Math.max(mayStartSince(sorted, row), lastStopOrderMs(sorted, row, before));
+  const startAtMs = startTime(sorted, before, { isFresh, sinceMs });
   if (startAtMs > nowMs) {
     return { steps: reported, againMs: finite(startAtMs) };
   }
   return { steps: [...reported, ...desire([row], rules.goal)], againMs: undefined };
 }
 
-/** Replaces the slot's tasks with a new one. With start-first, a running task stays for now. */
+/** Replaces the slot's tasks with a new one. A running task stays for now. */
 function replace(sorted: Sorted): SlotPlan {
   const { rows, over, surplus, old, rules, nowMs } = sorted;
-  const isHeld = isBlocking(sorted) || isDataOutOfReach(sorted) || isOldOnFullDisk(sorted);
+  const awaitsImage = !rules.startsFirst && old !== undefined && isWorthKeeping(old, sorted);
+  const isHeld =
+    awaitsImage || isBlocking(sorted) || isDataOutOfReach(sorted) || isOldOnFullDisk(sorted);
   // The running task continues until the new one may start.
   const stays =
     old !== undefined && old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);
@@ -417,6 +434,14 @@ function mayStartSince({ obstacle, nowMs }: Sorted, fresh: TaskRow): number {
   if (obstacle === undefined) return fresh.createdAtMs;
   if (fresh.state < TaskState.READY) return Infinity;
   return fresh.err === obstacle ? Math.max(fresh.createdAtMs, lastReportMs(fresh)) : nowMs;
+}
+
+/** When the last task of another version was told to stop, which may be long after `next` was created. */
+function lastStopOrderMs({ nowMs }: Sorted, next: TaskRow, before: readonly TaskRow[]): number {
+  const times = before
+    .filter((row) => row.state === TaskState.RUNNING && row.specVersion !== next.specVersion)
+    .map((row) => (isWanted(row) ? nowMs : millisOf(row.toTask().meta.updatedAt)));
+  return Math.max(0, ...times);
 }
 
 /** Shows the retry delay in the message of a task that failed to prepare. */

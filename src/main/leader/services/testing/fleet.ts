@@ -12,6 +12,7 @@ import type { Transaction } from '../../../store/transaction.ts';
 import type { TaskRow, View } from '../../../store/view.ts';
 import { isGlobal } from '../core/rules.ts';
 import { slotOf } from '../core/survey.ts';
+import type { Puller } from '../slot-pulls.ts';
 import { controllersOf } from '../../leader.ts';
 import { LeaderLab } from '../../testing/lab.ts';
 
@@ -34,6 +35,10 @@ export class Fleet extends LeaderLab {
   readonly fullNodes = new Set<string>();
   /** Which tasks can't be prepared, beside those whose image says so. */
   rejects: (row: TaskRow) => boolean = () => false;
+  /** Whether tasks get beyond their pull. Call `wake` after setting it. */
+  prepares = true;
+  /** For the next leader. */
+  puller: Puller | undefined;
   /** Whether tasks stop when they are told to. */
   stops = true;
   /** Tasks that were made. */
@@ -64,7 +69,11 @@ export class Fleet extends LeaderLab {
 
   /** A manager begins to lead with all that a leader runs. */
   begin(): void {
-    this.lead(controllersOf);
+    this.lead((leading) => controllersOf(leading, undefined, this.puller));
+  }
+
+  wake(): void {
+    for (const id of this.wanted) this.#plan(id);
   }
 
   addNode(id: string): void {
@@ -250,6 +259,7 @@ export class Fleet extends LeaderLab {
     if (row.state > TaskState.RUNNING) return undefined;
     if (row.desiredState >= TaskState.SHUTDOWN) return this.stops ? TaskState.SHUTDOWN : undefined;
     const isBad = behaviourOf(imageOf(row)).kind === 'reject' || this.rejects(row);
+    if (row.state < TaskState.READY && !this.prepares) return undefined;
     if (row.state < TaskState.READY) return isBad ? TaskState.REJECTED : TaskState.READY;
     const starts = row.state === TaskState.READY && row.desiredState !== TaskState.READY;
     if (!starts) return undefined;

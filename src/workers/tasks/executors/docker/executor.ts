@@ -42,6 +42,7 @@ import { VolumeMarkers } from './volume-markers.ts';
 import { VolumeChecks, volumesOf } from './volumes.ts';
 import type { DockerParts } from './parts.ts';
 import { isRun, RUN_LABEL } from '../../../../shared/model/runs.ts';
+import type { PullImageRequest } from '../../../../shared/wire/gen/registries.ts';
 import { RunController } from './run-controller.ts';
 import { usesOfMounts } from './foreign-containers.ts';
 
@@ -204,6 +205,10 @@ class DockerExecutor implements Executor {
     return volumes.uses.length === 0
       ? new DockerController(this.#parts, task, sources)
       : new VolumeController(this.#parts, task, sources, checked);
+  }
+
+  pull(request: PullImageRequest, signal: AbortSignal): Promise<string> {
+    return this.#parts.images.pullAhead(request, signal);
   }
 
   async leftovers(): Promise<readonly string[]> {
