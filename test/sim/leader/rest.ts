@@ -152,10 +152,14 @@ function isSettled(rows: readonly TaskRow[], service: Service, view: View): bool
   if (good.length > 0) return good.length === 1 && alive.every((row) => good.includes(row));
   if (alive.length === 1 && alive.every((row) => fresh.includes(row) && lacksDevice(row, view)))
     return true;
-  // With start-first the old one stays for good where no new one is proven.
-  const stays = alive.length === 1 && startsFirst(service) && alive[0]?.state === TaskState.RUNNING;
+  // The old one stays for good where no new one has prepared (SVC80) or, with start-first, is proven.
+  const isUnreplaced = startsFirst(service) || fresh.some(neverStarted);
+  const stays = alive.length === 1 && isUnreplaced && alive[0]?.state === TaskState.RUNNING;
   return (alive.length === 0 || stays) && !isJob(service) && mayEndThere(fresh, service);
 }
+
+const neverStarted = ({ state }: TaskRow): boolean =>
+  state !== TaskState.COMPLETE && state !== TaskState.FAILED;
 
 /** Whether the restart policy lets nothing follow, by the tasks that ended by themselves. @param fresh newest first */
 function mayEndThere(fresh: readonly TaskRow[], service: Service): boolean {

@@ -71,7 +71,7 @@ test('[SVC41] an update pauses instead of rolling back to a spec whose secret wa
     fleet.service?.updateStatus?.message ?? '',
     /; cannot roll back: secret not found: key$/,
   );
-  assert.equal(fleet.running('a'), 2);
+  assert.equal(fleet.running('a'), 3);
 });
 
 test('[SVC7] start-first updates complete, whatever the mode and the number of tasks', async () => {
@@ -372,11 +372,7 @@ test('[SVC18] an update ends though what is to run once was taken from its node 
   const spec = { ...replicas(1), ...restart(NONE), update: { parallelism: 1 } };
   const fleet = await running('a', spec, 1);
   void fleet.apply('b', spec);
-  const isPlaced = (): boolean =>
-    fleet.store.head((view) =>
-      fleet.wanted.some((id) => view.tasks.get(id)?.state === TaskState.ASSIGNED),
-    );
-  while (!isPlaced()) await fleet.pass(1);
+  while (fleet.running('a') > 0) await fleet.pass(1);
   fleet.setNode('n1', READY, DRAIN);
   await fleet.pass(60_000);
   assert.equal(fleet.running('b'), 0);

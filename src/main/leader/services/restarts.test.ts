@@ -82,6 +82,11 @@ test('[SVC2] a replacement starts when the task that it waits for is deleted', a
   const service = await w.service({ mode: replicated(1n) });
   await w.run();
   await w.update(service.id, image('another'));
+  const next = w.wanted().find(({ desired }) => desired === TaskState.READY);
+  await w.store.update((tx) =>
+    tx.tasks.patch(next?.id ?? '', { nodeId: 'node1', state: TaskState.READY }),
+  );
+  await w.settle();
   const old = w.tasks().find(({ desired }) => desired === TaskState.SHUTDOWN);
   assert.deepEqual(
     w.wanted().map(({ desired }) => desired),
