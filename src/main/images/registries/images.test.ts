@@ -49,7 +49,7 @@ async function addNode(cluster: Linked, nodeId: string) {
   return node;
 }
 
-test('[REG6] [REG7] which images a node removes, and when', async () => {
+test('[REG6] [REG7] [REG9] which images a node removes, and when', async () => {
   await using cluster = await linked();
   const node = await addNode(cluster, 'n1');
   await using engine = node.engine;
@@ -85,7 +85,12 @@ test('[REG6] [REG7] which images a node removes, and when', async () => {
   const { links } = cluster;
   const context = { store, links, env, log, variables: {}, requireSupport: async () => undefined };
   const { signal } = new AbortController();
-  const [, controller = assert.fail()] = registriesJobs({ store, env, log, signal }, context);
+  const coming: Task[] = [];
+  const [, controller = assert.fail()] = registriesJobs(
+    { store, env, log, signal },
+    context,
+    () => coming,
+  );
   const left = async (setting: string | undefined): Promise<string> => {
     await store.update((tx) => {
       const old = tx.clusters.get('c') ?? assert.fail();
@@ -100,6 +105,10 @@ test('[REG6] [REG7] which images a node removes, and when', async () => {
   node.room = 8;
   assert.equal(await left(undefined), '01234689');
   node.room = 0;
+  coming.push(Task.create({ spec: taskSpec('recent:1') }));
+  assert.equal(await left(undefined), '01234689');
+  coming.pop();
+  await markUsed(node.directory, idOf('6'), Date.now() - 2 * DAY_MS);
   assert.equal(await left(undefined), '0123489');
   await pulled('5', 'kept:1', 30);
   node.images.delete(idOf('8'));

@@ -218,6 +218,13 @@ test('a deployer', async (t) => {
       }),
       /the secret shop_next_key/,
     );
+    const { registries } = deployer;
+    await registries.PullServiceImage({ spec: (await stored('shop_db')).spec });
+    for (const each of [
+      spec,
+      { ...theirs, annotations: { ...theirs.annotations, labels: IN_SHOP } },
+    ])
+      await assert.rejects(registries.PullServiceImage({ spec: each }), DENIED);
     await assert.rejects(
       control.CreateService({ spec: { annotations: { name: 'shop_a' } } }),
       /not in that stack/,
