@@ -258,13 +258,13 @@ describe("the README's file", { skip }, () => {
   );
 
   longTest(
-    '[EDG61] a release that accepts connections and does not speak HTTP fails its deploy',
+    '[EDG61] a release that accepts connections and does not speak HTTP is rolled back',
     async () => {
       const { code, stdout, stderr } = await deploy(
         "server.on('connection', (socket) => socket.destroy()).listen(8000)",
         WITH_VOLUME,
       );
-      assert.deepEqual([code, stdout], [1, ''], stderr);
+      assert.deepEqual([code, stdout], [5, ''], stderr);
       assert.match(stderr, /shop\.example\.com got 50[23] from the proxy on node one/);
     },
   );
