@@ -27,6 +27,7 @@ class Host {
   showsContainers = true;
   acceptsConnections = false;
   reads = 0;
+  readonly seen = new Set<string>();
   connections = 0;
   readonly #stored = new Map<string, Uint8Array>();
 
@@ -39,7 +40,11 @@ class Host {
       log: silentLog,
       host: {
         namespaceOf: async (key, pid) => (this.showsContainers ? { key, pid } : undefined),
-        readListeners: async () => ((this.reads += 1), { found: this.listeners, wasCostly: false }),
+        readListeners: async ({ key }) => {
+          this.reads += 1;
+          this.seen.add(key);
+          return { found: this.listeners, wasCostly: false };
+        },
         acceptsConnection: async () => ((this.connections += 1), this.acceptsConnections),
       },
     });
@@ -74,8 +79,8 @@ test('[PRB85] a slow start is no problem, and a port that closes is one after it
   assert.equal(await host.after(60_000), 'open 80');
   assert.equal(host.connections, 0);
   host.listeners = [];
-  assert.equal(await host.after(6000), 'closed 80 wasOpen');
-  assert.equal(await host.after(36_000), 'closed 80 wasOpen isLasting');
+  assert.equal(await host.after(11_000), 'closed 80 wasOpen');
+  assert.equal(await host.after(41_000), 'closed 80 wasOpen isLasting');
   host.probe.gone(['task']);
   assert.equal(await host.after(0), '');
 });
@@ -85,7 +90,7 @@ test('[PRB85] an unused port is a problem after the start timeout', async () => 
   host.listeners = on('[::]', 80);
   host.start([{ targetPort: 80 }, { targetPort: 443 }, { targetPort: 444 }]);
   assert.equal(await host.after(200_000), 'open 80; closed 443,444');
-  assert.equal(await host.after(110_000), 'open 80; closed 443,444 isLasting');
+  assert.equal(await host.after(115_000), 'open 80; closed 443,444 isLasting');
 });
 
 test('[PRB85] a listener counts only on an address at which the task is reached', async () => {
@@ -159,10 +164,10 @@ test('[PRB86] with many tasks the reads are limited, and each task still has its
   );
   host.reads = 0;
   await host.after(60_000);
-  assert.ok(host.reads < 1100, `${host.reads} reads`);
-  host.listeners = [];
-  await host.after(65_000);
-  assert.ok(host.probe.read().groups.every(({ result }) => result?.open.length === 0));
+  assert.ok(host.reads < 450, `${host.reads} reads`);
+  host.seen.clear();
+  await host.after(160_000);
+  assert.equal(host.seen.size, 1000);
 });
 
 test("[PRB85] the kernel's listeners are read without a connection", async (t) => {

@@ -13,6 +13,7 @@ import {
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../shared/lanes/telemetry.ts';
+import { isUp } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { EdgeService } from '../../shared/wire/gen/edge.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
@@ -27,7 +28,7 @@ import { type ProbedPort, ProbedTask } from './core/probed-task.ts';
 const PACE = {
   /** A new task, or one whose port may open at any moment. */
   eager: { periodMs: 500, readMs: 5 },
-  resting: { periodMs: 5000, readMs: 60 },
+  resting: { periodMs: 10_000, readMs: 150 },
 } as const;
 /** A read of /proc reserves this many times as much. */
 const COSTLY_FACTOR = 30;
@@ -108,8 +109,9 @@ export class PortProbe {
       const bytes = this.#entries.has(taskId) ? undefined : taskOf(taskId);
       if (bytes === undefined || address === undefined) continue;
       const stored = Task.decode(bytes);
-      const { state, timestamp } = stored.status;
-      const ageMs = state === TaskState.RUNNING ? Math.max(0, wallMs() - millisOf(timestamp)) : 0;
+      // A new task's status may not be stored yet.
+      const isStored = isUp(stored, undefined);
+      const ageMs = isStored ? Math.max(0, wallMs() - millisOf(stored.status.timestamp)) : 0;
       const runningSinceMs = turns.nowMs() - ageMs;
       const task = new ProbedTask({ task: stored, address, isContainer, runningSinceMs });
       task.setRouted(this.#routed.get(task.serviceId));
