@@ -500,6 +500,21 @@ test('[PRB41] a published port on which nothing listens is only a warning in a d
   assert.equal(await deployVerdict(lab), 'warns: port-closed');
 });
 
+test('[PRB41] with a start timeout of zero, a deploy does not wait for a routed port', async () => {
+  await using lab = await openLab({
+    probes: { a: CLOSED, b: CLOSED },
+    change: (tx) => {
+      const web = tx.services.get(WEB.id) ?? assert.fail();
+      const labels = { ...web.spec.annotations.labels, 'com.skein.start-timeout': '0s' };
+      tx.services.update({
+        ...web,
+        spec: { ...web.spec, annotations: { ...web.spec.annotations, labels } },
+      });
+    },
+  });
+  assert.equal(await deployVerdict(lab), 'warns: port-closed');
+});
+
 test('[PRB40] a deploy fails if no listener can be opened, but not if all are turned off', async () => {
   await using taken = await openLab({ listeners: [{ ...HTTP, error: 'the port is in use' }] });
   assert.equal(await deployVerdict(taken), 'failed: not-serving');

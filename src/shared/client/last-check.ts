@@ -1,5 +1,6 @@
 /** A rollout's last check: a service whose tasks have converged must also serve, as the managers judge it. */
 import { isJob } from '../model/checks/service-checks.ts';
+import { startTimeoutMsOf } from '../model/readiness.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { Cluster } from './cluster.ts';
 import { isOneOff, type Judgement } from './convergence.ts';
@@ -24,6 +25,9 @@ function failureOf(service: Service, condition: Condition): Diagnosis | undefine
   if (ready === 0 && isOneOff(service)) return undefined;
   // The nodes' own settings turn routes off, which no release can change. The CLI warns about that.
   if (ready > 0 && causes.some(({ cause }) => cause === 'listeners-off')) return undefined;
+  // The user has turned off the wait for the routes' ports.
+  const skipsWait = startTimeoutMsOf(service.spec.annotations.labels) === 0;
+  if (ready > 0 && skipsWait && causes.some(({ code }) => code === 'port-closed')) return undefined;
   const failing = endpoints.filter((endpoint) => endpoint.state === 'fails');
   const route = failing.find(({ kind }) => kind === 'route');
   if (route === undefined && state !== 'down') return undefined;

@@ -17,7 +17,6 @@ export type Effect = (typeof ORDER)[number];
 /** Any other code degrades its service, so a new kind of problem is never green. */
 const EFFECTS: Partial<Record<ProblemCode, Effect>> = {
   'route-unreachable': 'fails-routes',
-  'route-errors': 'fails-routes',
   'route-access': 'fails-routes',
   'route-errors': 'fails-routes',
   // The previous version serves.
