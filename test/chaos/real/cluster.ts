@@ -7,7 +7,7 @@ import { build } from 'esbuild';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Node } from '../../../src/shared/wire/gen/objects.ts';
 import type { ManagerReport } from '../../../src/shared/wire/gen/operations.ts';
-import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../src/shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../src/shared/wire/gen/volume_records.ts';
 import { imagesDirectory } from '../../support/images.ts';
@@ -52,6 +52,12 @@ async function responses<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   );
 }
 
+/** How many containers a service has when the cluster has converged. */
+function containersOf({ annotations, mode }: ServiceSpec): number | 'global' {
+  if (annotations.name === 'shop_migrate') return 0;
+  return mode?.case === 'replicated' ? Number(mode.value.replicas) : 'global';
+}
+
 export class Cluster {
   readonly options: ClusterOptions;
   readonly hosts: readonly Host[];
@@ -61,6 +67,8 @@ export class Cluster {
   isLeased = false;
   /** While this is set, the registry drops every connection. */
   isRegistryDown = false;
+  /** What must still hold after the last step. Each throws if it does not. */
+  readonly lastChecks: (() => Promise<void>)[] = [];
   readonly #webhook: Webhook;
   #names = 0;
 
@@ -167,6 +175,7 @@ export class Cluster {
     await build({
       entryPoints: {
         'web/web': `${app}/web.ts`,
+        'web/migrate': `${app}/migrate.ts`,
         'probe/probe': `${app}/probe.ts`,
         'probe/single': `${app}/single.ts`,
       },
@@ -180,7 +189,7 @@ export class Cluster {
       copyFileSync(join(app, name), join(work, name));
     copyFileSync(join(SHOP_DIRECTORY, 'compose.yaml'), join(work, 'shop.yaml'));
     this.write('db-password.txt', PASSWORD);
-    this.write('web/Dockerfile', 'FROM local/base\nCOPY web.mjs release /app/\n');
+    this.write('web/Dockerfile', 'FROM local/base\nCOPY web.mjs migrate.mjs release /app/\n');
     this.write('probe/password', PASSWORD);
     const { intervalMs, retries } = healthCheckOf(traits);
     const variables = Object.entries({
@@ -378,7 +387,7 @@ export class Cluster {
       })),
       services: services.map(({ spec, updateStatus }) => ({
         name: spec.annotations.name,
-        replicas: spec.mode?.case === 'replicated' ? Number(spec.mode.value.replicas) : 'global',
+        replicas: containersOf(spec),
         isUpdating: isUpdating(updateStatus?.state),
       })),
       // The tasks of a removed node keep their last state.

@@ -44,6 +44,7 @@ async function runSteps(): Promise<boolean> {
       : unresolved(lists, seen.reportedCodes);
   }, RESOLVE_MS);
   assert.equal(seen.finalLists.length, cluster.hosts.length, 'every manager lists its problems');
+  for (const check of cluster.lastChecks) await check();
   return true;
 }
 

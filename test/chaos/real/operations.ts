@@ -9,6 +9,7 @@ import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import type { Cluster } from './cluster.ts';
+import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import { HAZARDS } from './hazards.ts';
@@ -16,30 +17,8 @@ import type { Host } from './lab/host.ts';
 import { VOLUME } from './observations.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene, StepRun } from './step.ts';
-import type { Release } from '../../../src/shared/wire/gen/releases.ts';
 
 const WAIT_MS = 150_000;
-
-async function assertRelease({ clients }: Cluster, expected: string): Promise<void> {
-  assert.deepEqual([...new Set((await clients.pages()).map(({ release }) => release))], [expected]);
-}
-
-async function newestRelease(manager: Host): Promise<Release> {
-  const { releases } = await manager.ask((client, options) =>
-    client.releases.ListReleases({ stack: 'shop' }, options),
-  );
-  return releases[0] ?? assert.fail(`${manager.name} has no release`);
-}
-
-/** @param restores 0 for a deploy */
-async function assertRecorded({ hosts }: Cluster, restores: number): Promise<void> {
-  for (const manager of hosts)
-    assert.partialDeepStrictEqual(await newestRelease(manager), {
-      outcome: 'succeeded',
-      current: true,
-      restores,
-    });
-}
 
 async function assertOrders({ hosts, clients }: Cluster): Promise<void> {
   await Promise.all(hosts.map((host) => clients.order(host, 'port')));
@@ -95,28 +74,7 @@ async function failOver(step: StepRun, manager: Host): Promise<Finished> {
 }
 
 export const OPERATIONS = {
-  deploy: {
-    changes: ['web'],
-    weight: 2,
-    leaves: ['rolled-back'],
-    async run({ step, cluster, host }) {
-      const release = cluster.uniqueName('release');
-      await step.deploy(host, cluster.release(release));
-      await step.claim('every node serves the new release', () => assertRelease(cluster, release));
-      await step.claim('every manager has recorded it', () => assertRecorded(cluster, 0));
-    },
-  },
-  'deploy-broken': {
-    changes: ['web'],
-    async run({ step, cluster, host }) {
-      cluster.seen.reportedCodes.push('rolled-back');
-      const { code } = await step.attempt(host, cluster.release(cluster.uniqueName('broken')));
-      assert.ok(step.isDisturbed ? code !== 0 : code === 5, `the deploy exited with ${code}`);
-      await step.claim('every node serves the previous release', () =>
-        assertRelease(cluster, step.before.release),
-      );
-    },
-  },
+  ...DEPLOYS,
   rollback: {
     changes: ['web'],
     leaves: ['rolled-back'],

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DEPLOYS } from './deploys.ts';
 import { FAULTS } from './faults.ts';
 import { OPERATIONS } from './operations.ts';
 import {
@@ -69,6 +70,14 @@ test('any ten consecutive seeds have each trait and hazard several times in thei
       const count = runs.slice(first, first + 10).filter((run) => choice.test(run)).length;
       assert.ok(count >= minimum, `${choice} occurs ${count} times from seed ${first}`);
     }
+  }
+});
+
+test('any five consecutive seeds have each of the five deploys in their first five steps', () => {
+  for (let first = 0; first + 5 <= plans.length; first += 1) {
+    const steps = plans.slice(first, first + 5).flatMap((plan) => plan.slice(0, 5));
+    const names = new Set(steps.map((text) => text.split('@')[0]));
+    assert.deepEqual(new Set(Object.keys(DEPLOYS)).difference(names), new Set());
   }
 });
 

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { Dice } from '../../compose/dice.ts';
+import { DEPLOYS } from './deploys.ts';
 import { DISK_FAILOVERS, FAILOVERS } from './failovers.ts';
 import { type Fault, FAULTS } from './faults.ts';
 import { HOST_NAMES } from './observations.ts';
@@ -31,7 +32,7 @@ const operations = new Map<string, Operation>(Object.entries(OPERATIONS));
 const faults = new Map<string, Fault>(Object.entries(FAULTS));
 
 /** CI runs this seed's first random step. Choose another seed when a change of the tables changes that step. */
-export const SHORT_SEED = 178_867;
+export const SHORT_SEED = 343_154;
 
 /** One fault for each row of the table in docs/high-availability.md. The faults that move no task come first. */
 export const MEASURE: readonly string[] = [
@@ -152,7 +153,8 @@ function openingOf(seed: number, dice: Dice): string[] {
     ['protect@leader', pickFailover(dice)],
     ['protect@leader', pickFailover(dice)],
   ]);
-  return steps.toSpliced(dice.between(1, 2), 0, hazard);
+  const opening = steps.toSpliced(dice.between(1, 2), 0, hazard);
+  return [...opening, pickStep(dice, [inTurn(seed, Object.entries(DEPLOYS))])];
 }
 
 /** The random part of a seed's steps. */

@@ -51,7 +51,7 @@ const LEADER_LOSSES: ReadonlySet<Fault> = new Set(
     (name) => FAULTS[name],
   ),
 );
-const ROLLED_BACK = 5;
+export const ROLLED_BACK = 5;
 
 /** Ends an operation whose command has failed for a good reason. */
 class Interrupted extends Error {}
@@ -207,8 +207,10 @@ export class StepRun {
   /**
    * Runs a deploy or a stack's rollback, which has to survive the loss of a leader on another host. If the fault can
    * also take a new task away, the leader may roll the update back.
+   *
+   * @param excused the exit codes that the loss of a task may cause
    */
-  async deploy(host: Host, args: readonly string[]): Promise<void> {
+  async deploy(host: Host, args: readonly string[], excused = [ROLLED_BACK]): Promise<void> {
     const result = await this.attempt(host, args);
     const { fault } = this.#step;
     const { leader } = this.before;
@@ -217,7 +219,7 @@ export class StepRun {
       LEADER_LOSSES.has(fault.fault) &&
       this.#hostOf(fault.target) === leader;
     const mustSurvive = losesLeader && host !== leader && !this.changes.includes('nodes');
-    const isExcused = result.code === ROLLED_BACK && fault?.fault.isInstant !== true;
+    const isExcused = excused.includes(result.code) && fault?.fault.isInstant !== true;
     if (mustSurvive && result.code !== 0 && !isExcused) {
       throw new Error(
         `exit code ${result.code} beside a leader change: ${result.stderr.slice(-400)}`,

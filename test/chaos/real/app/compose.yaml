@@ -37,7 +37,7 @@ services:
     x-skein:
       routes: [shop.localhost]
     healthcheck:
-      test: [CMD, wget, -q, -O, /dev/null, 'http://127.0.0.1:8000/']
+      test: [CMD, wget, -q, -O, /dev/null, 'http://127.0.0.1:8000/up']
       interval: 10m
       start_period: 5m
       start_interval: 2s

@@ -14,6 +14,7 @@ const SCHEMA = [
   'UPDATE pg_database SET datistemplate = false',
   ...['template0', 'template1', 'postgres'].map((name) => `DROP DATABASE IF EXISTS ${name}`),
   'CREATE TABLE IF NOT EXISTS orders (item text NOT NULL)',
+  'CREATE TABLE IF NOT EXISTS migrations (release text, run text, UNIQUE (release, run))',
   'CREATE TABLE IF NOT EXISTS accounts (id int PRIMARY KEY, balance bigint NOT NULL)',
   `INSERT INTO accounts SELECT generate_series(0, ${ACCOUNTS - 1}), 0 ON CONFLICT DO NOTHING`,
 ];
@@ -22,6 +23,7 @@ const ORDER = `
   INSERT INTO orders VALUES ($1) RETURNING extract(epoch FROM pg_postmaster_start_time())`;
 const AUDIT = `
   SELECT json_build_object('items', ARRAY(SELECT item FROM orders), 'accounts', count(*), 'sum', sum(balance)) FROM accounts`;
+const RUNS = "SELECT json_build_object('runs', count(*)) FROM migrations WHERE release = $1";
 
 /** Looks the database up by name for each connection. */
 async function queryValue(sql: string, ...parameters: readonly string[]): Promise<string> {
@@ -30,6 +32,8 @@ async function queryValue(sql: string, ...parameters: readonly string[]): Promis
 
 async function respond(url: string): Promise<string> {
   const [, action, item = ''] = url.split('/');
+  if (action !== 'up' && release.startsWith('errors')) throw new Error('a bug on every page');
+  if (action === 'runs') return queryValue(RUNS, item);
   if (action === 'audit') return queryValue(AUDIT);
   if (action === 'order') {
     const half = ACCOUNTS / 2;
