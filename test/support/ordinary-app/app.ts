@@ -23,7 +23,10 @@ export async function copyApp(laptop: Laptop): Promise<void> {
   await setRelease(laptop, '1');
 }
 
-/** Changes the image. The web service and the worker report this name. */
+/**
+ * Changes the image. The web service and the worker report this name. Four names change the behaviour: `migrated` needs
+ * a new column, `locked` has a failing migration, `crashing` exits at its start, and `erring` answers 500.
+ */
 export const setRelease = (laptop: Laptop, name: string): Promise<void> =>
   laptop.write('app/dist/release', name);
 

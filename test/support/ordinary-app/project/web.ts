@@ -6,12 +6,16 @@ import { query } from './pool.ts';
 import { redis } from './redis.ts';
 
 const release = await readFile('release', 'utf8');
+if (release === 'crashing') throw new Error('cannot find a module');
+if (release === 'migrated') await query('SELECT owner FROM uploads LIMIT 0');
 
 async function respond(request: IncomingMessage): Promise<unknown> {
   const { method, url = '' } = request;
+  if (release === 'erring') throw new Error('a bug on every page');
   if (url === '/') return { release, replica: hostname() };
   if (url === '/worker') return (await redis('GET worker')) ?? null;
   if (url === '/uploads') return query('SELECT name, sha256, release FROM uploads');
+  if (url === '/migrations') return query('SELECT release FROM migrations ORDER BY at');
   if (url === '/reports') return query('SELECT uploads FROM reports ORDER BY at');
   const [, name] = /^\/uploads\/(\w[\w.-]*)$/.exec(url) ?? [];
   if (name === undefined) return undefined;

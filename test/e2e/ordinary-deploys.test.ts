@@ -1,0 +1,90 @@
+/** An application without any setting for Skein takes good and bad releases during uploads. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { WAIT_MS } from '../support/hosts.ts';
+import { LabNetwork } from '../support/lab-network.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { copyApp, overrideServices, setRelease } from '../support/ordinary-app/app.ts';
+import { Visitors } from '../support/ordinary-app/visitors.ts';
+import { Undo } from '../support/undo.ts';
+import { until } from '../support/until.ts';
+
+const RELEASES = [
+  { release: 'good', code: 0, ends: /app\.test/ },
+  { release: 'migrated', code: 0, ends: /app\.test/ },
+  { release: 'locked', code: 1, says: /lock timeout/ },
+  { release: 'crashing', code: 5, says: /cannot find a module/ },
+  { release: 'erring', code: 5, says: /\b500\b/ },
+];
+
+const skip = whyNoLaptop();
+
+for (const replicas of [1, 2]) {
+  test(`five releases of the ordinary application, ${replicas} of web`, { skip }, async (t) => {
+    using undo = new Undo();
+    const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
+      stack: 'app',
+      images: ['node'],
+    });
+    const names = ['h1', 'h2', 'h3'].slice(0, replicas === 1 ? 1 : 3);
+    const servers = await Promise.all(names.map((name) => addServer(name, 'postgres', 'redis')));
+    for (const [index, { address }] of servers.entries()) {
+      const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
+      await skein(...command, `ssh://root@${address}`, ...SETUP);
+    }
+    await copyApp(laptop);
+    await overrideServices(laptop, { web: { scale: replicas } });
+    const files = ['-c', 'app/compose.yaml', '-c', 'app/compose.override.yaml'];
+    // There is no registry.
+    const deploy = ['stack', 'deploy', '--resolve-image=never', ...files];
+    await skein(...deploy);
+    await using visitors = new Visitors(servers.map(({ address }) => address));
+    await visitors.assertServed();
+
+    let serving = '1';
+    const migrated = [serving];
+    async function assertState(): Promise<void> {
+      const pages = await visitors.pages();
+      assert.deepEqual(new Set(pages.map(({ release }) => release)), new Set([serving]));
+      assert.deepEqual((await visitors.request<string[][]>('/migrations')).flat(), migrated);
+    }
+
+    for (const { release, code, ends = /\S/, says = /\S/ } of RELEASES) {
+      await t.test(`the release "${release}" exits with ${code}`, async (subtest) => {
+        const before = visitors.failures.length;
+        await setRelease(laptop, release);
+        const result = await laptop.try('./skein', ...deploy);
+        const output = result.stderr + result.stdout;
+        subtest.diagnostic(output);
+        if (result.code !== code)
+          assert.fail(`exit code ${result.code}\n${output}${await describe()}`);
+        if (code === 0) serving = release;
+        if (release !== 'locked') migrated.push(release);
+        await assertState();
+        const failures = visitors.failures.slice(before);
+        subtest.diagnostic(`${failures.length} uploads failed`);
+        if (replicas > 1 && release !== 'erring') assert.deepEqual(failures, []);
+        const lines = output.trimEnd().split('\n');
+        assert.ok(lines.length <= (code === 0 ? 15 : 30), output);
+        assert.match(lines.at(-1) ?? '', ends);
+        assert.match(output, says);
+      });
+      if (release !== 'locked') continue;
+      await t.test('the old release survives a crash, and its schema stays', async () => {
+        await visitors.upload('unlock');
+        for (const server of servers)
+          await server.sh('docker ps -qf name=app_web | xargs -r docker kill');
+        await until('the old release serves again', WAIT_MS, async () => {
+          const pages = await visitors.pages();
+          return new Set(pages.map(({ replica }) => replica)).size === replicas;
+        });
+        await assertState();
+        await visitors.assertServed();
+      });
+    }
+    await visitors.stop();
+    await visitors.assertServed();
+    await visitors.assertProcessed();
+    await assertState();
+  });
+}
