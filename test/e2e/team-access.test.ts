@@ -21,7 +21,7 @@ const keysOf = (host: SshHost, user = 'root'): Promise<string> =>
   host.sh('cat "/var/lib/home/$1/.ssh/authorized_keys" 2>/dev/null || true', user);
 
 test(
-  '[TOK25] [REM9] [REM10] [REM11] a team keeps its access',
+  '[MSH33] [TOK25] [REM9] [REM10] [REM11] a team keeps its access',
   { skip: whyNoLaptop() },
   async () => {
     using undo = new Undo();
@@ -61,12 +61,23 @@ test(
     }
     await asTeammate('context', 'add', 'shop', 'ssh://shop', '--use');
 
+    // A node that restarts without tasks has the earlier process's allowed senders, and must add the new hosts.
+    await laptop.write('app/compose.yaml', STACK);
+    const deploy = ['stack', 'deploy', '--resolve-image=never', '-c', 'app/compose.yaml', 'app'];
+    await skein(...deploy, '--timeout=5m');
+    await skein('stack', 'rm', 'app');
+    await until('one has no task', WAIT_MS, async () => (await one.sh('docker ps -aq')) === '');
+    const senders = (): Promise<string> => one.sh('nft list table inet skein_sources');
+    assert.ok(!(await senders()).split(/[\s,]/).includes(two.address));
+    await one.sh('systemctl restart skein-manager');
+
     await two.sh(
       'cd ../admin; mkdir .ssh; printf %s "$1" >.ssh/authorized_keys; chown -R admin .ssh',
       FOREIGN,
     );
     const added = await skein('node', 'add', '--manager', `ssh://admin@${two.address}`, ...SETUP);
     assert.doesNotMatch(added, /SSH keys/);
+    assert.ok((await senders()).split(/[\s,]/).includes(two.address));
     assert.match(await keysOf(two, 'admin'), /^# Kept by hand\nrestrict,command="skein [^\n]+\n$/);
     await skein('node', 'add', `ssh://root@${three.address}`, ...SETUP);
     assert.equal(await keysOf(three), '');
@@ -98,8 +109,6 @@ test(
     assert.doesNotMatch(retired, /no manager/);
     assert.equal(await keysOf(one), '');
 
-    await laptop.write('app/compose.yaml', STACK);
-    const deploy = ['stack', 'deploy', '--resolve-image=never', '-c', 'app/compose.yaml', 'app'];
     await asTeammate(...deploy, '--timeout=5m');
     assert.match(await skein('events', '--since=1h'), /service create +app_web .*by token ci/);
     assert.doesNotMatch(await asTeammate('context', 'ls'), /ssh:\/\/shop/);

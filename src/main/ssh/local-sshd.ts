@@ -5,6 +5,9 @@ import { keyIn, keyText, REQUIRE_FILE, SSHD_SETTINGS } from './authorized-key.ts
 
 const FILE_BYTES_MAX = 4 << 20;
 const HOST_KEYS_MAX = 8;
+const WRITE_ATTEMPTS = 3;
+/** The exit code for a file that has changed since it was read. */
+const OVERTAKEN = 75;
 
 export type Account = {
   readonly name: string;
@@ -64,12 +67,12 @@ export const requireKeysFile = (account: Account): Promise<string> =>
 const READ = '[ ! -e ~/.ssh/authorized_keys ] || base64 <~/.ssh/authorized_keys';
 
 /** One character for each byte, because comments may be in any encoding. */
-export async function readKeysFile(account: Account): Promise<string> {
+async function readKeysFile(account: Account): Promise<string> {
   return Buffer.from(await shell(account, 'user', READ), 'base64').toString('latin1');
 }
 
 const REPLACE = `read -r before; umask 077
-[ -d ~/.ssh ] || { mkdir ~/.ssh; restorecon ~/.ssh 2>/dev/null || true; }
+[ -d ~/.ssh ] || { mkdir -p ~/.ssh; restorecon ~/.ssh 2>/dev/null || true; }
 file=$(readlink -f ~/.ssh/authorized_keys)
 [ -e "$file" ] || : >>"$file"
 [ -O "$file" ] || { echo "$file does not belong to $user" >&2; exit 1; }
@@ -79,16 +82,26 @@ base64 -d >"$new"
 mode=$(stat -c %a "$file")
 [ "$mode" = "$(stat -c %a "$new")" ] || chmod "$mode" "$new"
 sync "$new"
-[ "$(sha256sum <"$file")" = "$before  -" ] || { echo "another program is changing $file" >&2; exit 1; }
+[ "$(sha256sum <"$file")" = "$before  -" ] || { echo "another program keeps changing $file" >&2; exit ${OVERTAKEN}; }
 mv -f "$new" "$file"`;
 
-/** Replaces the file in one step, unless it no longer has the content `before`. @throws RunError */
-export async function replaceKeysFile(
+/** Replaces the file in one step, and starts again if another program has written to it meanwhile. @throws RunError */
+export async function updateKeysFile<T extends { readonly content: string }>(
   account: Account,
-  before: string,
-  after: string,
-): Promise<void> {
-  const hash = createHash('sha256').update(before, 'latin1').digest('hex');
-  const encoded = Buffer.from(after, 'latin1').toString('base64');
-  await shell(account, 'user', REPLACE, `${hash}\n${encoded}\n`);
+  change: (content: string) => T,
+): Promise<T> {
+  for (let attempt = 1; ; attempt += 1) {
+    const before = await readKeysFile(account);
+    const changed = change(before);
+    if (changed.content === before) return changed;
+    const hash = createHash('sha256').update(before, 'latin1').digest('hex');
+    const encoded = Buffer.from(changed.content, 'latin1').toString('base64');
+    try {
+      await shell(account, 'user', REPLACE, `${hash}\n${encoded}\n`);
+      return changed;
+    } catch (error) {
+      const isOvertaken = error instanceof RunError && error.exitCode === OVERTAKEN;
+      if (!isOvertaken || attempt === WRITE_ATTEMPTS) throw error;
+    }
+  }
 }

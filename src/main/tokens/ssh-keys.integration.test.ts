@@ -119,3 +119,11 @@ test('[TOK26] a manager whose sshd reads another file reports that', async (t) =
   assert.equal(await a.reconciled(), '');
   assert.match(await problems(), /^a: cannot install .*sshd reads another file/);
 });
+
+test('[TOK25] a line that another program adds during a write is kept', async (t) => {
+  const { a, program, problems } = await setUp(t, keyText(KEY));
+  program('sync', `grep -q theirs ${a.file} || echo theirs >>${a.file}`);
+  a.setUp();
+  assert.match(await a.reconciled(), /^theirs\nrestrict,[^\n]+\n$/);
+  assert.equal(await problems(), '');
+});

@@ -146,13 +146,13 @@ export class SshKeys implements Component {
       this.#account = account;
       host.hostKeys = await sshd.hostKeys(account);
       if (keys.length > 0) await sshd.requireKeysFile(account);
-      const before = await sshd.readKeysFile(account);
-      const { content, foundKeys, ...states } = withTokenLines(
-        before,
-        keys,
-        this.#context.controlSocket,
+      const {
+        content: _,
+        foundKeys,
+        ...states
+      } = await sshd.updateKeysFile(account, (content) =>
+        withTokenLines(content, keys, this.#context.controlSocket),
       );
-      if (content !== before) await sshd.replaceKeysFile(account, before, content);
       this.#loggedError = '';
       return ReportSshHostRequest.create({ host: { ...host, ...states }, foundKeys });
     } catch (cause) {
