@@ -179,7 +179,9 @@ export function Progress({ run, command }: { run: Run; command: string }): VNode
     <>
       {result === undefined ? (
         <Notice tone="busy">
-          <strong>{isStored ? 'Waiting for the services…' : 'Storing the changes…'}</strong>
+          <strong>
+            {isStored || services.length > 0 ? 'Waiting for the services…' : 'Storing the changes…'}
+          </strong>
           <p>The deploy continues if you leave this page.</p>
         </Notice>
       ) : (

@@ -1,4 +1,4 @@
-/** Scale, restart and roll back. */
+/** Scale, restart and roll back, and stop or start a job. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ServiceDetail } from '../../shared/console/views.ts';
@@ -51,6 +51,8 @@ function Scale({ service, ...props }: Props): VNode {
   );
 }
 
+const isJob = ({ mode }: ServiceDetail): boolean => mode.endsWith('job');
+
 const Restart = ({ service, ...props }: Props): VNode => (
   <ActionDialog
     {...props}
@@ -60,10 +62,37 @@ const Restart = ({ service, ...props }: Props): VNode => (
     destructive
   >
     <p>
-      {service.mode.endsWith('job')
+      {isJob(service)
         ? 'This runs the job again.'
         : "This replaces every task, at the pace of the service's update settings."}
     </p>
+  </ActionDialog>
+);
+
+const Stop = ({ service, ...props }: Props): VNode => (
+  <ActionDialog
+    {...props}
+    action={{ verb: 'stop', service: service.name }}
+    id={service.id}
+    verb="Stop"
+    destructive
+  >
+    <p>
+      This ends the job's running tasks. It is not retried, and skips its scheduled runs until you
+      start it or deploy.
+    </p>
+  </ActionDialog>
+);
+
+const Start = ({ service, ...props }: Props): VNode => (
+  <ActionDialog
+    {...props}
+    action={{ verb: 'start', service: service.name }}
+    id={service.id}
+    verb="Start"
+    destructive={false}
+  >
+    <p>A scheduled job runs again at its next time. Any other job runs now.</p>
   </ActionDialog>
 );
 
@@ -103,14 +132,23 @@ const ACTIONS = [
   },
 ] as const;
 
+const JOB_ACTIONS = [
+  { label: 'Stop', icon: 'idle', Dialog: Stop, obstacle: () => undefined },
+  { label: 'Start', icon: 'check', Dialog: Start, obstacle: () => undefined },
+] as const;
+
 /** The open dialog is in the address, so that a problem can link to it. */
 const setOpen = (ask: string): void => setParameters({ ask });
 
 export function ServiceActions({ service }: { readonly service: ServiceDetail }): VNode {
   const open = useAddress().searchParams.get('ask');
+  // An open dialog stays while its action takes effect.
+  const ofJob = JOB_ACTIONS.filter(
+    ({ label }) => isJob(service) && [open, service.isStopped ? 'Start' : 'Stop'].includes(label),
+  );
   return (
     <>
-      {ACTIONS.map(({ label, icon, Dialog, obstacle }) => {
+      {[...ACTIONS, ...ofJob].map(({ label, icon, Dialog, obstacle }) => {
         const refusal = refusalOf('operate') ?? obstacle(service);
         return (
           <div key={label} class="contents">

@@ -229,6 +229,7 @@ export type ServiceDetail = ServiceRow & {
   /** The count that scaling changes. Null if the mode has none. */
   readonly scale: number | null;
   readonly canRollBack: boolean;
+  readonly isStopped: boolean;
   /** From the previous spec, such as `image: nginx:1.26 -> nginx:1.27`. Null without one. Never has values of variables. */
   readonly differences: readonly string[] | null;
   /** For one task. */

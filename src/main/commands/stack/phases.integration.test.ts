@@ -11,13 +11,14 @@ import { findService } from '../../../shared/client/lookup.ts';
 import { isAbandoned } from '../../../shared/model/job-runs.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import { connect, listReleases } from '../../api.ts';
+import { connect, createToken, listReleases } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
+import { ConsoleApi } from '../../../../test/support/console-api.ts';
 
 const directory = await mkdtempDisposable(join(tmpdir(), 'skein-phases-'));
 const nodes = new Nodes(directory.path);
-await startWithConsole(nodes, 'a');
+const manager = await startWithConsole(nodes, 'a');
 const socket = nodes.socket('a');
 const cluster = connect(socket);
 const { control } = cluster;
@@ -101,6 +102,26 @@ describe('phases', { concurrency: true }, () => {
       (await tasksOf('hung_migrate')).map(({ id, status }) => [id, status.state]),
       [[attempt.id, TaskState.SHUTDOWN]],
     );
+  });
+
+  test('[RLS9] the console deploys in phases too', async () => {
+    const { bearer } = await createToken(cluster, { name: 'page', role: 'admin' });
+    const page = new ConsoleApi(`http://127.0.0.1:${manager.console?.port}`, bearer);
+    const deploy = async (text: string) => {
+      const name = 'compose.yaml';
+      const input = {
+        stack: 'page',
+        compose: [name],
+        variables: {},
+        prune: false,
+        files: [{ name, text }],
+      };
+      return (await page.apply((await page.call('plan', input)).id)).at(-1);
+    };
+    assert.partialDeepStrictEqual(await deploy(app(1)), { outcome: 'deployed' });
+    assert.partialDeepStrictEqual(await deploy(app(2, { exitCode: 1 })), { outcome: 'failed' });
+    assert.equal(await imageOf('page_web'), 'app:1');
+    assert.partialDeepStrictEqual(await deploy(app(3)), { outcome: 'deployed' });
   });
 
   test('[RLS6] an unchanged deploy that has waited marks the newest release as succeeded', async () => {

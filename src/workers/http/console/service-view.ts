@@ -24,6 +24,7 @@ import { clipped, cores, eventRow, isOut, serviceRow, taskRow, timeOf } from './
 import type { ViewContext, ViewSource } from './shared-view.ts';
 import { SideData } from './side-data.ts';
 import { type Traffic, trafficOf, trafficSeries } from './traffic-series.ts';
+import { isStopped } from '../../../shared/model/stopped.ts';
 
 const EVENTS = { rows: 50, spanMs: 7 * 86_400_000 } as const;
 const SPAN_MS = { hour: 3_600_000, day: 86_400_000 } as const;
@@ -134,6 +135,7 @@ function settingsOf({ meta, spec, previousSpec }: Service) {
       .map(([key, value]) => [clipped(key), clipped(value)] as const),
     scale: mode?.case === 'replicated' ? Number(mode.value.replicas) : null,
     canRollBack: previousSpec !== undefined,
+    isStopped: isStopped(spec),
     reserved: perTask(task.resources?.reservations),
     limit: perTask(task.resources?.limits),
   };
