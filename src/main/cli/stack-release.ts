@@ -186,6 +186,7 @@ export class LockedStack {
         message,
         ...planned,
         isDetached: detach,
+        display: briefOf(terminal),
         timeoutMs: timeoutMsOf(timeout),
         awaitPhase: ({ services, timeoutMs }) => wait(services, timeoutMs),
         verify,

@@ -17,6 +17,10 @@ const TIMER_MAX_MS = 2 ** 31 - 1;
 export type PullOptions = Pick<StackLock, 'signal' | 'onNote'> & {
   /** 0 for no limit. */
   readonly timeoutMs: number;
+  /** Shows a slow pull in place of a note. */
+  readonly display?:
+    | { readonly status: (text: string) => void; readonly endStatus: () => void }
+    | undefined;
 };
 
 /** None for a new stack: nothing runs that a wrong image could disturb, and no node is known yet. */
@@ -83,7 +87,10 @@ export async function pullImages(
     }
   };
   const note = cluster.clock.sleep(NOTE_AFTER_MS, signal).then(
-    () => options.onNote?.(`Pulling ${openText()}`),
+    () => {
+      const text = `Pulling ${openText()}`;
+      return options.display === undefined ? options.onNote?.(text) : options.display.status(text);
+    },
     // The pulls have ended first.
     () => undefined,
   );
@@ -99,5 +106,6 @@ export async function pullImages(
   } finally {
     done.abort();
     await note;
+    options.display?.endStatus();
   }
 }
