@@ -67,8 +67,9 @@ test(
     await skein(...deploy, '--timeout=5m');
     await skein('stack', 'rm', 'app');
     await until('one has no task', WAIT_MS, async () => (await one.sh('docker ps -aq')) === '');
-    const senders = (): Promise<string> => one.sh('nft list table inet skein_sources');
-    assert.ok(!(await senders()).split(/[\s,]/).includes(two.address));
+    const allows = async ({ address }: SshHost): Promise<boolean> =>
+      (await one.try('nft', `get element inet skein_sources allowed { ${address} }`)).code === 0;
+    assert.deepEqual([await allows(one), await allows(two)], [true, false]);
     await one.sh('systemctl restart skein-manager');
 
     await two.sh(
@@ -77,7 +78,7 @@ test(
     );
     const added = await skein('node', 'add', '--manager', `ssh://admin@${two.address}`, ...SETUP);
     assert.doesNotMatch(added, /SSH keys/);
-    assert.ok((await senders()).split(/[\s,]/).includes(two.address));
+    assert.ok(await allows(two));
     assert.match(await keysOf(two, 'admin'), /^# Kept by hand\nrestrict,command="skein [^\n]+\n$/);
     await skein('node', 'add', `ssh://root@${three.address}`, ...SETUP);
     assert.equal(await keysOf(three), '');
