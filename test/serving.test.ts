@@ -199,6 +199,7 @@ const firstWord = (text: string): string => text.split(' ')[0] ?? '';
 const listed = (words: Iterable<string>): string => [...words].toSorted().join(' ');
 
 async function metricOf({ store, problems, signal }: Lab, name: string): Promise<string[]> {
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the metrics of a stack read only these sources
   using collector = new Collector({
     store,
     problems,

@@ -15,9 +15,11 @@ async function waited(inner: FakeTerminal, seconds: number): Promise<string> {
     nowMs: () => nowMs,
     sleep: async (ms) => {
       await nextTurn();
-      if (nowMs < seconds * 1000) return void (nowMs += ms);
-      terminal.endStatus();
-      over.resolve();
+      if (nowMs < seconds * 1000) nowMs += ms;
+      else {
+        terminal.endStatus();
+        over.resolve();
+      }
     },
   });
   terminal.status('Building\nweb');

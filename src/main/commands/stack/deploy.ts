@@ -89,7 +89,7 @@ export class StackDeployCommand extends ClientCommand {
       );
       const replan = () => planDeploy(cluster, planned.desired, { prune: flags.prune });
       // The commit says which code runs, so images that were built earlier bring theirs.
-      const isFresh = flags['no-build'] !== true;
+      const isFresh = !flags['no-build'];
       const ofFiles = isFresh || written.builds === undefined ? git : undefined;
       const { commit = '', dirty = false } =
         source ?? runningCommit(planned.desired, isFresh) ?? ofFiles ?? {};

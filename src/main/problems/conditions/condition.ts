@@ -82,7 +82,8 @@ function wayCauses(service: Service, { mesh, entrance }: Reports): Cause[] {
     });
   }
   if (tcpPortsOf(service).some((port) => mesh.problemOf(service, port))) {
-    const [{ message: reason = '', command = '' } = {}] = diagnosePorts(service, mesh);
+    const [found] = diagnosePorts(service, mesh);
+    const [reason, command] = [found?.message ?? '', found?.command ?? ''];
     causes.push({ code: 'port-not-served', reason, command, isProblem: false });
   }
   return causes;

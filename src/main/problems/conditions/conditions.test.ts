@@ -109,7 +109,7 @@ test('[PRB80] a service is changing, serving, degraded or down, by its tasks and
   await fleet.pass(10_000);
   assert.equal(await fleet.brief(), 'serving 2/2');
   const pause = (id = ''): Promise<unknown> =>
-    fleet.write((tx) => void tx.tasks.patch(id, { err: CAUSE_WORDS.paused }));
+    fleet.write((tx) => tx.tasks.patch(id, { err: CAUSE_WORDS.paused }));
   await pause(fleet.wanted[0]);
   assert.equal(await fleet.brief(), 'degraded 1/2 (waiting)');
   await pause(fleet.wanted[1]);
