@@ -11,6 +11,7 @@ import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
 import { withCluster } from '../connection.ts';
+import { reportDangers } from '../confirm.ts';
 import { planOf } from '../present/plan.ts';
 import { desiredStack } from '../stack-files.ts';
 import { planStack } from '../stack-plan.ts';
@@ -62,6 +63,7 @@ async function open(t: TestContext) {
       const flags = { prune: false, 'resolve-image': 'never', 'dry-run': false, isRemote } as const;
       return withCluster(socket.path, async (cluster) => {
         const { plan } = await planStack(cluster, written, flags, terminal);
+        reportDangers(plan, {}, terminal);
         await apply(cluster, plan);
         return terminal.stderr + planOf(plan.changes);
       });
