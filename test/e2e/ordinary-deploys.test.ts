@@ -12,7 +12,7 @@ import { until } from '../support/until.ts';
 const RELEASES = [
   { release: 'good', code: 0, ends: /app\.test/ },
   { release: 'migrated', code: 0, ends: /app\.test/ },
-  { release: 'locked', code: 1, says: /lock timeout/ },
+  { release: 'locked', code: 1, says: /lock timeout[^]*job app_migrate has failed/ },
   { release: 'crashing', code: 5, says: /cannot find a module/ },
   { release: 'erring', code: 5, says: /\b500\b/ },
 ];

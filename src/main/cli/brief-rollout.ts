@@ -9,7 +9,7 @@ import { printedLines } from '../../shared/kit/message-lines.ts';
 import { labelledRoutes } from '../../shared/model/http-routes.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { BriefTerminal } from './brief-terminal.ts';
-import { hintLine, indented, lastLinesText } from './present/diagnoses.ts';
+import { hintLine, lastLinesText } from './present/diagnoses.ts';
 import { namesText } from './present/plan.ts';
 
 export type Failure = Extract<RolloutEvent, { type: 'failed' }>;
@@ -21,7 +21,7 @@ const ERRORS_MAX = 3;
 const FAILURE_LINES = { all: 30, afterLog: 5 + ERRORS_MAX } as const;
 const LOG_LINES = { min: 6, max: 15 } as const;
 
-type Log = { readonly task: string; readonly output: LastLines; readonly hasFailed: boolean };
+type Log = { readonly task: string; readonly output: LastLines; readonly isRunning: boolean };
 
 /** Services that are not ready come first, and one with a problem before the others. */
 const rank = ({ problem, ready, wanted, waitsFor = [] }: Judgement): number =>
@@ -40,8 +40,10 @@ export class BriefRollout {
 
   take(event: RolloutEvent): void {
     const { name } = event.service;
-    if (event.type === 'task-failed')
-      this.#logs.set(name, { task: event.task.name, output: event.output, hasFailed: true });
+    if (event.type === 'task-failed') {
+      const { task, output, isRunning = false } = event;
+      this.#logs.set(name, { task: task.name, output, isRunning });
+    }
     if (event.type === 'progress') this.#noteStart(event.service, event.progress);
     if (event.type === 'progress' && event.progress.outcome === 'waiting')
       this.#waiting.set(name, event.progress);
@@ -95,13 +97,10 @@ export class BriefRollout {
   async #runningLog(cluster: Cluster, service: string): Promise<Log | undefined> {
     const task = this.#firstTasks.get(service);
     if (task === undefined) return undefined;
-    const output = await lastLines(cluster, task.id);
-    return output.lines.length === 0
-      ? undefined
-      : { task: slotName(task), output, hasFailed: false };
+    return { task: slotName(task), output: await lastLines(cluster, task.id), isRunning: true };
   }
 
-  #logText({ task, output, hasFailed }: Log): string {
+  #logText({ task, output, isRunning }: Log): string {
     const left = FAILURE_LINES.all - FAILURE_LINES.afterLog - this.#terminal.printed - 1;
     const room = Math.min(LOG_LINES.max, Math.max(LOG_LINES.min, left));
     // Two earlier lines that look like the cause, each with a gap after it.
@@ -109,9 +108,7 @@ export class BriefRollout {
       output.lines.length <= room
         ? output.lines
         : excerptOf(output.lines, { end: room - 4, causes: 1 });
-    return hasFailed
-      ? lastLinesText(task, { ...output, lines })
-      : `The last log lines of ${task}:\n${indented(lines)}`;
+    return lastLinesText(task, { ...output, lines }, isRunning);
   }
 }
 

@@ -100,7 +100,8 @@ export async function untilInterrupted<T>(work: (signal: AbortSignal) => Promise
 function show(event: RolloutEvent, progress: Progress): void {
   const { name } = event.service;
   if (event.type === 'progress') progress.update(name, event.progress);
-  if (event.type === 'task-failed') progress.note(lastLinesText(event.task.name, event.output));
+  if (event.type === 'task-failed')
+    progress.note(lastLinesText(event.task.name, event.output, event.isRunning));
   if (event.type === 'failed' && event.diagnosis !== undefined) {
     progress.note(hintLine(name, event.diagnosis));
   }

@@ -7,7 +7,10 @@ import { ClientError } from './errors.ts';
 import { specDigest } from './spec-digest.ts';
 
 /** Undefined if the service has converged. A service that is still waiting has timed out. */
-export function failureOf(name: string, judgement: Judgement): ClientError | undefined {
+export function failureOf(
+  { name, awaitsCompletion }: { readonly name: string; readonly awaitsCompletion?: boolean },
+  judgement: Judgement,
+): ClientError | undefined {
   const { outcome, ready, wanted, older, problem, diagnosis } = judgement;
   const because = problem === '' ? '' : `: ${problem}`;
   const kept = older === 0 ? '' : `, ${older} of the previous version still running`;
@@ -24,6 +27,9 @@ export function failureOf(name: string, judgement: Judgement): ClientError | und
   }
   if (outcome === 'failed' && diagnosis?.code === 'not-serving') {
     return new ClientError('failed', `service ${name} runs, but does not serve${because}`);
+  }
+  if (outcome === 'failed' && awaitsCompletion === true) {
+    return new ClientError('failed', `job ${name} has failed${because}`);
   }
   if (outcome === 'failed') {
     const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';

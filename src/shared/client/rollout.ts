@@ -1,4 +1,5 @@
 /** Follows services until each runs as specified, or until it is clear that it will not. */
+import { isUp } from '../model/task-condition.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import { Changes, POLL_MS } from './changes.ts';
 import type { Cluster } from './cluster.ts';
@@ -49,7 +50,13 @@ export type RolloutOptions = {
 export type RolloutEvent = { readonly service: RolloutTarget } & (
   | { readonly type: 'progress'; readonly progress: Judgement }
   /** For the first failed task of a service, and for the one that ends its rollout if its output differs. */
-  | { readonly type: 'task-failed'; readonly task: DiagnosedObject; readonly output: LastLines }
+  | {
+      readonly type: 'task-failed';
+      readonly task: DiagnosedObject;
+      readonly output: LastLines;
+      /** Set for a task that has not ended, but answers with errors. */
+      readonly isRunning?: true;
+    }
   /** The last event of a service that runs as specified and responds on its routes. */
   | { readonly type: 'converged'; readonly warning?: Diagnosis }
   /** The last event of any other service. The error is not thrown, because the other services continue. */
@@ -336,7 +343,13 @@ class Rollout {
         const isRepeat = text === followed.reported?.text;
         followed.reported = { taskId: task.id, text };
         if (isRepeat) continue;
-        yield { type: 'task-failed', service: followed.service, task: taskObject(task), output };
+        yield {
+          type: 'task-failed',
+          service: followed.service,
+          task: taskObject(task),
+          output,
+          ...(isUp(task, undefined) && { isRunning: true }),
+        };
       }
     }
   }
@@ -347,7 +360,7 @@ class Rollout {
     const warning = joined(doubt, this.#lastCheck.warnings.get(service.id));
     this.#open.delete(service.id);
     if (!isTarget) return;
-    const error = failureOf(service.name, judgement);
+    const error = failureOf(service, judgement);
     yield error === undefined
       ? { type: 'converged', service, ...(warning && { warning }) }
       : { type: 'failed', service, error, diagnosis: judgement.diagnosis };

@@ -41,10 +41,16 @@ export function updateNote(service: Service): string {
   return printedLines([`${subject} is paused: ${message}`]) + hintLine(object.name, diagnosis);
 }
 
-export const indented = (lines: readonly string[]): string =>
+const indented = (lines: readonly string[]): string =>
   lines.map((line) => `    ${line}`).join('');
 
-export function lastLinesText(task: string, { lines, error }: LastLines): string {
+export function lastLinesText(
+  task: string,
+  { lines, error }: LastLines,
+  isRunning = false,
+): string {
+  if (isRunning)
+    return lines.length > 0 ? `The last log lines of ${task}:\n${indented(lines)}` : '';
   if (lines.length > 0) {
     return `${task} failed; its last log lines:\n${indented(lines)}`;
   }

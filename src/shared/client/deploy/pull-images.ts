@@ -1,4 +1,5 @@
 /** The first phase of a deploy: gets the new images to the nodes before anything is changed (REG10). */
+import { parseStoredImage } from '../../model/stored-images.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import type { PullServiceImageResponse } from '../../wire/gen/registries.ts';
@@ -34,8 +35,15 @@ function changedSpecs({ steps, services }: Plan): ServiceSpec[] {
   return isNew ? [] : writes.map(({ spec }) => decodeSpec(ServiceSpec, spec));
 }
 
-const imageText = (spec: ServiceSpec): string =>
-  `image ${containerOf(spec).image.replace(/(:[^/@]+)@.*/, '$1')} of service ${spec.annotations.name}`;
+/** A stored image's reference is a loopback address, which would only confuse. */
+function imageText(spec: ServiceSpec): string {
+  const { image } = containerOf(spec);
+  const name =
+    parseStoredImage(image) === undefined
+      ? `image ${image.replace(/(:[^/@]+)@.*/, '$1')}`
+      : 'the image';
+  return `${name} of service ${spec.annotations.name}`;
+}
 
 function failureText(spec: ServiceSpec, { failures }: PullServiceImageResponse): string {
   const [{ node, error } = { node: '', error: '' }, ...more] = failures;
