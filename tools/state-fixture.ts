@@ -80,6 +80,16 @@ services:
     depends_on: { migrate: { condition: service_completed_successfully } }
 `;
 
+const SITE_STACK = `
+services:
+  web:
+    image: busybox
+    command: [sh, -c, 'echo site $RELEASE >/tmp/index.html; exec httpd -f -h /tmp']
+    stop_grace_period: 1s
+    deploy: { update_config: { order: start-first } }
+    x-skein: { routes: [{ host: site.localhost, port: 80, tls: 'off' }] }
+`;
+
 /** A cluster that was restored stores that its earlier targets are read-only. */
 async function restoreItself(a: StoredHost): Promise<void> {
   await a.until('skein node ls | grep ready');
@@ -170,12 +180,18 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
   );
 }
 
-/** A rollback that has skipped a job, and an unfinished update whose old task serves a route on its old port. */
+/**
+ * A rollback that has skipped a job, an abandoned and a stopped job, a release that knows which routes answered before
+ * it, and an unfinished update whose old task serves a route on its old port.
+ */
 async function addUpdates(a: StoredHost): Promise<void> {
   writeFileSync(join(HOME, 'jobs.yaml'), JOBS_STACK);
+  writeFileSync(join(HOME, 'site.yaml'), SITE_STACK);
   await a.sh(`
     export RELEASE
     for RELEASE in 1 2; do skein stack deploy --resolve-image never -c jobs.yaml jobs; done
+    for RELEASE in 1 2; do skein stack deploy --resolve-image never -c site.yaml site; done
+    skein service inspect site_web --format json | grep routed-action
     skein stack rollback jobs
     skein service inspect jobs_web --format json | grep com.skein.skipped-jobs
     skein service inspect jobs_migrate --format json | grep com.skein.completed-for

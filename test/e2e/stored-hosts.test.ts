@@ -127,6 +127,15 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       await host.sh(`skein volume inspect shop_data --format json | grep -i '"noPause":true'`);
       await host.until('skein problems --format json | grep out-of-memory | grep leak');
     }
+    if (Number(/\d+/.exec(name)) >= 13) {
+      await host.until(`${curl} http://site.localhost | grep 'site 2'`);
+      await host.until('skein problems | grep ssh-keys');
+      await host.sh(`
+        skein stack history site | grep '^2 .*succeeded, current'
+        skein service inspect failed_job --format json | grep abandoned-run
+        test $(skein service ps -q failed_job | wc -l) = 1
+        skein service ls | grep ' nightly .*stopped'`);
+    }
     const warnings = readFileSync(join(HOME, 'a/skein.log'), 'utf8')
       .split('\n')
       .filter((line) => /"level":[456]0/.test(line) && line.includes(join(HOME, 'a/state')));
