@@ -214,7 +214,10 @@ async function metricOf({ store, problems, signal }: Lab, name: string): Promise
 }
 
 async function consoleRow({ cluster, signal }: Lab) {
-  const view = servicesView({ signal, rerender: () => undefined }, { name: 'shop', offset: 0 });
+  const view = servicesView(
+    { signal, rerender: () => undefined, isStale: () => false },
+    { name: 'shop', offset: 0 },
+  );
   return (await view.read(cluster))().services[0] ?? assert.fail('no row');
 }
 

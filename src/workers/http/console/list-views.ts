@@ -27,12 +27,11 @@ export class Problems extends SideData<ProblemList> {
   follow({ problems }: Cluster): Promise<void> {
     return this.refresh((signal) => problems.WatchProblems({}, { signal }));
   }
-
-  /** A view keeps its rows while it cannot be read, as without a quorum. Their conditions then no longer count. */
-  current(row: ServiceRow): ServiceRow {
-    return this.value?.stale === false ? row : { ...row, condition: undefined };
-  }
 }
+
+/** A view keeps its rows while it cannot be read, as without a quorum. Their conditions then no longer count. */
+export const currentRow = ({ isStale }: ViewContext, row: ServiceRow): ServiceRow =>
+  isStale() ? { ...row, condition: undefined } : row;
 
 export function notesOf(
   problems: Problems,

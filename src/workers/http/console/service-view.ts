@@ -18,7 +18,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Resources } from '../../../shared/wire/gen/types.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application } from './application.ts';
-import { notesOf, Problems, USAGE_MS } from './list-views.ts';
+import { currentRow, notesOf, Problems, USAGE_MS } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
 import { clipped, cores, eventRow, isOut, serviceRow, taskRow, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
@@ -191,7 +191,7 @@ export function serviceView(context: ViewContext, query: Query): ViewSource<Serv
         const downIds = new Set(isOut(row) ? [id] : []);
         return {
           service: {
-            ...serviceRow(problems.current(row), sum, parts),
+            ...serviceRow(currentRow(context, row), sum, parts),
             ...settingsOf(service),
             differences,
           },

@@ -7,7 +7,7 @@ import { CLUSTER_LABEL, DOCKER_LABEL, ofStack } from '../../../shared/stack/labe
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
 import { Application, releaseRow } from './application.ts';
-import { type ListQuery, notesOf, Problems, USAGE_MS } from './list-views.ts';
+import { currentRow, type ListQuery, notesOf, Problems, USAGE_MS } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
 import { isOut, serviceRow } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
@@ -81,7 +81,7 @@ export function servicesView(
           problemCount: problems.value === undefined ? null : own.length,
           services: rows.map((row) => {
             const { id } = row.service;
-            return serviceRow(problems.current(row), used.get(id), application.of(row.service));
+            return serviceRow(currentRow(context, row), used.get(id), application.of(row.service));
           }),
           releases: (releases && !stack ? runningOf(releases) : releases)?.map(releaseRow) ?? null,
           paging: { offset: page.offset, total: page.matching },

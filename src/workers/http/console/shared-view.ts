@@ -17,6 +17,8 @@ export type ViewContext = {
   readonly signal: AbortSignal;
   /** Renders the view again without reading it. */
   readonly rerender: () => void;
+  /** The view cannot be read now, so it is rendered from the last read. */
+  readonly isStale: () => boolean;
 };
 
 export type ViewSource<View> = {
@@ -56,7 +58,11 @@ export class SharedView<View extends object> {
     watcher: Pick<Cluster, 'watch' | 'clock'>,
   ) {
     this.#watcher = watcher;
-    this.#source = open({ signal: this.ended, rerender: () => this.#publish() });
+    this.#source = open({
+      signal: this.ended,
+      rerender: () => this.#publish(),
+      isStale: () => this.#stale !== undefined,
+    });
   }
 
   get ended(): AbortSignal {
@@ -136,6 +142,7 @@ export class SharedView<View extends object> {
   #setStale(reason: string | undefined, since = Date.now()): void {
     if (reason === this.#stale?.reason) return;
     this.#stale = reason === undefined ? undefined : { since: this.#stale?.since ?? since, reason };
+    this.#publish();
     for (const { wake } of this.#viewers) wake();
   }
 
@@ -171,8 +178,8 @@ export class SharedView<View extends object> {
       this.#watching = { key, changes: await Changes.open(this.#watcher, gathering, this.ended) };
     }
     this.#render = await this.#source.read(cluster);
-    this.#publish();
-    this.#setStale(undefined);
+    if (this.#stale === undefined) this.#publish();
+    else this.#setStale(undefined);
   }
 
   async #untilChange(): Promise<void> {
