@@ -70,11 +70,14 @@ export class BriefRollout {
     terminal.err(hintLine(name, { command }));
   }
 
-  #noteStart({ name, acceptsRollback }: RolloutTarget, { startedTask }: Judgement): void {
+  #noteStart(
+    { name, acceptsRollback }: RolloutTarget,
+    { startedTask, isTaskKept }: Judgement,
+  ): void {
     const { started, hasFailed } = this.#terminal;
     if (startedTask === undefined || acceptsRollback === true || hasFailed) return;
     this.#firstTasks.getOrInsert(name, startedTask);
-    if (started.has(name)) return;
+    if (started.has(name) || isTaskKept === true) return;
     // The service with the site often starts last.
     const isRouted = labelledRoutes(startedTask.serviceAnnotations.labels).length > 0;
     const isSite = isRouted && !started.values().some((each) => each.isRouted);

@@ -17,7 +17,7 @@ import { applyRelease, type ReleaseOptions } from '../../shared/client/deploy/re
 import { isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
 import { resuming } from '../../shared/client/deploy/resume.ts';
 import { planRollback, type Rollback } from '../../shared/client/deploy/rollback.ts';
-import type { DesiredStack } from '../../shared/client/deploy/steps.ts';
+import type { DesiredStack, Plan } from '../../shared/client/deploy/steps.ts';
 import { deployWarnings, updatedSpecs } from '../../shared/client/deploy/warnings.ts';
 import { hasClientCode } from '../../shared/client/errors.ts';
 import { whyOf } from '../../shared/kit/why.ts';
@@ -29,7 +29,7 @@ import { briefOf, withStatus } from './brief-terminal.ts';
 import { asCommandError, CommandError, ExitCode } from './command-error.ts';
 import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
-import { summaryOf, warningsOf } from './present/plan.ts';
+import { namesText, summaryOf, warningsOf } from './present/plan.ts';
 import { releaseText } from './present/releases.ts';
 import { progressOn } from './progress.ts';
 import { waitFlags } from './service/flags.ts';
@@ -98,6 +98,17 @@ export async function preparedRollback(
 type Planned = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
 type Result = Applied & { readonly checkProtection: ProtectionCheck };
 
+/** Names the services that keep their changes although another was rolled back; empty if there are none. */
+function stillNewText(error: unknown, { changes, jobs = [] }: Plan): string {
+  if (!(error instanceof NotConverged) || error.rolledBack.length === 0) return '';
+  const others = new Set([...jobs, ...error.rolledBack]);
+  const names = changes
+    .filter(({ kind, action }) => kind === 'service' && ['created', 'updated'].includes(action))
+    .flatMap(({ name }) => (others.has(name) ? [] : name));
+  if (names.length === 0) return '';
+  return `${namesText(names)} ${names.length === 1 ? 'stays' : 'stay'} on the new release. `;
+}
+
 export class LockedStack {
   readonly #cluster: Cluster;
   readonly #lock: StackLock;
@@ -113,7 +124,7 @@ export class LockedStack {
 
   async deploy(planned: Planned, isAtomic: boolean): Promise<void> {
     const applied = await this.#release(planned).catch(async (error: unknown) => {
-      throw await this.#afterFailure(error, isAtomic);
+      throw await this.#afterFailure(error, planned.plan, isAtomic);
     });
     if (!this.#flags.detach) {
       const changes = await this.#resuming(() =>
@@ -211,7 +222,7 @@ export class LockedStack {
   }
 
   /** Rolls back, or says how to. Returns the error with which the deploy ends. */
-  async #afterFailure(error: unknown, isAtomic: boolean): Promise<unknown> {
+  async #afterFailure(error: unknown, plan: Plan, isAtomic: boolean): Promise<unknown> {
     const { stack, signal } = this.#lock;
     const failure = asCommandError(this.#shortened(error));
     const hasFailed =
@@ -220,13 +231,14 @@ export class LockedStack {
       hasClientCode(error, 'timeout');
     if (failure === undefined || !hasFailed || signal.aborted) return error;
     briefOf(this.#terminal)?.markFailed();
-    const good = (await this.#resuming(() => listReleases(this.#cluster, stack))).find(
-      isSuccessful,
-    );
+    const releases = await this.#resuming(() => listReleases(this.#cluster, stack));
+    const good = releases.find(isSuccessful);
     if (!isAtomic) {
       if (good?.current === false) {
+        // A release has specs once all its changes are stored.
+        const mixed = releases[0]?.restorable === true ? stillNewText(error, plan) : '';
         this.#terminal.err(
-          `To return to the last successful release: skein stack rollback ${stack} ${good.number}\n`,
+          `${mixed}To return to the last successful release: skein stack rollback ${stack} ${good.number}\n`,
         );
       }
       return this.#shortened(error);

@@ -33,11 +33,16 @@ export function timeoutMsOf(text: string): number {
 /** One line for each service that did not converge. The exit code is that of the first. */
 export class NotConverged extends CommandError {
   readonly services: readonly Waited[];
+  /** The names of those that have returned to their previous spec. */
+  readonly rolledBack: readonly string[];
 
   constructor(failures: readonly Failure[]) {
     const texts = failures.map(({ error }) => error.message);
     super(texts, asCommandError(failures[0]?.error)?.exitCode);
     this.services = failures.map(({ service }) => service);
+    this.rolledBack = failures.flatMap(({ service, error }) =>
+      error.code === 'rolled-back' ? service.name : [],
+    );
   }
 }
 

@@ -1,19 +1,20 @@
 /** What the leader records about the runs of jobs: that one is abandoned, and for whom an earlier one has completed. */
-import { valueDigest } from '../../shared/client/spec-digest.ts';
+import { dependentDigest } from '../../shared/client/deploy/completed-for.ts';
 import { isJob } from '../../shared/model/checks/service-checks.ts';
 import { dirtyTest } from '../../shared/model/dirty.ts';
 import {
   ABANDONED_LABEL,
   COMPLETED_FOR_LABEL,
   isAbandoned,
+  UNDONE,
   withServiceLabel,
 } from '../../shared/model/job-runs.ts';
-import { awaitedJobs } from '../../shared/model/releases.ts';
+import { awaitedJobs, migrationTest } from '../../shared/model/releases.ts';
 import { scheduleOf } from '../../shared/model/schedule.ts';
 import { isStopped } from '../../shared/model/stopped.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
-import type { ServiceSpec, TaskSpec } from '../../shared/wire/gen/specs.ts';
+import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../shared/wire/gen/types.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
@@ -55,13 +56,20 @@ export function abandonJob(tx: Transaction, stack: string, name: string): void {
   tx.services.update({ ...service, spec: withServiceLabel(spec, ABANDONED_LABEL, 'true') });
 }
 
-/** Restarting, stopping and moving a service leave it the same. */
-const digestOf = (task: TaskSpec): string =>
-  valueDigest({ ...task, forceUpdate: 0, placement: undefined }).slice(0, 12);
+/** Records that a rollback has finished, after which the abandoned run is no problem (RLS12). */
+export function undoJob(tx: Transaction, stack: string, name: string): void {
+  const service = tx.services.byName(name);
+  if (service === undefined || stackOf(service) !== stack || !isAbandoned(service.spec)) return;
+  const spec = withServiceLabel(service.spec, ABANDONED_LABEL, UNDONE);
+  if (spec !== service.spec) tx.services.update({ ...service, spec });
+}
 
-/** Whether a run of the job has completed while a dependent had this task spec (SVC72). */
-export const hasCompletedFor = ({ annotations }: ServiceSpec, task: TaskSpec): boolean =>
-  annotations.labels[COMPLETED_FOR_LABEL]?.includes(digestOf(task)) ?? false;
+/** Whether the service is a job that another awaits. */
+export function isMigration(view: View, { spec }: Service): boolean {
+  if (!runsToEnd(spec)) return false;
+  const dependents = view.services.find('awaits', spec.annotations.name.toLowerCase());
+  return migrationTest(dependents.map((other) => other.spec))(spec);
+}
 
 /** The spec that an update stores. Whatever the client has sent, the labels about the run are the leader's. */
 export function withNextRun(view: View, stored: Service, spec: ServiceSpec): ServiceSpec {
@@ -71,7 +79,9 @@ export function withNextRun(view: View, stored: Service, spec: ServiceSpec): Ser
     .filter((other) => awaitedJobs(other.spec).includes(name));
   const digests =
     dependents.length > 0 && runsToEnd(stored.spec) && hasSucceeded(view, stored)
-      ? [...new Set(dependents.map((other) => digestOf(other.spec.task)))].toSorted().join(',')
+      ? [...new Set(dependents.map((other) => dependentDigest(other.spec.task)))]
+          .toSorted()
+          .join(',')
       : labels[COMPLETED_FOR_LABEL];
   const resumed = withServiceLabel(spec, ABANDONED_LABEL, undefined);
   return withServiceLabel(resumed, COMPLETED_FOR_LABEL, digests);

@@ -18,7 +18,7 @@ import {
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import type { ReleasesContext } from './context.ts';
-import { abandonJob } from './jobs.ts';
+import { abandonJob, undoJob } from './jobs.ts';
 import { liveLock, requireLock } from './locks.ts';
 import { digestsOf, isRunning, servicesOf, specsOf, withSnapshot } from './snapshot.ts';
 import { RELEASE, releaseKey, releasesOf } from './stored.ts';
@@ -113,11 +113,12 @@ async function abandonJobs(
   { store }: ReleasesContext,
   request: LockedStackRequest,
   names: Iterable<string>,
+  abandon = abandonJob,
 ): Promise<void> {
   for (const name of names) {
     await store.update((tx) => {
       requireLock(tx, request);
-      abandonJob(tx, request.stack, name);
+      abandon(tx, request.stack, name);
     });
   }
 }
@@ -203,6 +204,11 @@ export async function update(
   const before = context.store.view((view) => RELEASE.get(view, releaseKey(request)));
   if (before?.lockId === lockId && (outcome === 'failed' || outcome === 'interrupted'))
     await abandonJobs(context, request, before.openJobs);
+  const restores = before?.lockId === lockId ? before.release.restores : 0;
+  if (restores > 0 && (outcome === 'succeeded' || outcome === 'unverified')) {
+    const all = context.store.view((view) => releasesOf(view, stack)).map(({ release }) => release);
+    await abandonJobs(context, request, jobsSince({ number: restores }, all), undoJob);
+  }
   const response = await context.store.update((tx) => {
     requireLock(tx, request);
     const stored = storedRelease(tx, request);

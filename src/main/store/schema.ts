@@ -4,6 +4,7 @@
  */
 import { heldPorts, holderKey } from '../../shared/model/checks/conflict-checks.ts';
 import { needsOf } from '../../shared/model/depends-on.ts';
+import { awaitedJobs } from '../../shared/model/releases.ts';
 import { labelledRoutes, routeIndexKeys } from '../../shared/model/http-routes.ts';
 import { isIngressNetwork } from '../../shared/model/networks.ts';
 import type { Codec } from '../../shared/wire/runtime.ts';
@@ -142,7 +143,10 @@ const SERVICE: SchemaOf<'service'> = {
         routeIndexKeys([...labelledRoutes(spec.annotations.labels), ...unreadableRoutes(spec)]),
     },
     awaits: {
-      keys: ({ spec }) => needsOf(spec.annotations.labels).map(({ name }) => name.toLowerCase()),
+      keys: ({ spec }) => {
+        const needed = needsOf(spec.annotations.labels).map(({ name }) => name);
+        return [...new Set([...needed, ...awaitedJobs(spec)].map((name) => name.toLowerCase()))];
+      },
       caseless: true,
     },
   },

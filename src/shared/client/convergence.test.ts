@@ -354,6 +354,14 @@ describe('convergence', () => {
     };
     for (const [seen, problem] of [
       [check([lost], { condition: NONE }), /^web\.1: was removed from its node, and/],
+      [
+        {
+          ...check([lost], { condition: NONE }),
+          downNodes: new Map([['node1', 'heartbeat failure']]),
+          nodeNames: new Map([['node1', 'h2']]),
+        },
+        /^web\.1: its node h2 is down \(heartbeat failure\)/,
+      ],
       [check([done(1)], { spec: attempts }), /^web\.1: exited, and its restart policy/],
       [check([waits], { update: UpdateStatusUpdateState.UPDATING }), /but it failed: exit 1$/],
     ] as const) {

@@ -37,6 +37,8 @@ export type Observation = {
   readonly pausedNodes: ReadonlySet<string>;
   /** Why nodes, or their Docker Engines, are down, by id. Tasks that are kept there do not count as running. */
   readonly downNodes: ReadonlyMap<string, string>;
+  /** By id; at least those of `downNodes`. */
+  readonly nodeNames?: ReadonlyMap<string, string>;
   /** Without it, tasks are diagnosed from their status alone. */
   readonly diagnose?: TaskDiagnoser;
 };
@@ -69,6 +71,8 @@ export type Judgement = {
   readonly failedTask?: Task | undefined;
   /** Of the tasks of the newest spec that have been started, the one with the lowest slot. */
   readonly startedTask?: Task | undefined;
+  /** Whether `startedTask` is older than the last change, which has not replaced it. */
+  readonly isTaskKept?: boolean;
   readonly transitions: readonly Transition[];
 };
 
@@ -145,7 +149,10 @@ export class Convergence {
     const startedTask = isIdle
       ? undefined
       : current.filter(wasStarted).toSorted((a, b) => a.slot - b.slot)[0];
-    const base = { ready, wanted, older, ...cause, waitsFor, failedTask, startedTask, transitions };
+    const version = seen.service.specVersion?.index ?? 0;
+    const isTaskKept = (startedTask?.specVersion?.index ?? version) < version;
+    const tasks = { failedTask, startedTask, isTaskKept, transitions };
+    const base = { ready, wanted, older, ...cause, waitsFor, ...tasks };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // Wait for an update's own outcome, which is more informative: it may be rolled back.
@@ -207,10 +214,8 @@ export class Convergence {
   /** Why the service will not converge; undefined while it still may. */
   #failureOf(seen: Observation, current: readonly Task[], count: Count): Diagnosis | undefined {
     if (this.#isHalted(seen.service, current, count)) {
-      const message = 'it was stopped, or its deploy ended, before it completed';
-      const object = serviceObject(seen.service);
-      const command = skeinCommand('service', 'restart', object.name);
-      return diagnosisOf(seen, current) ?? { code: 'task-stopped', object, message, command };
+      const halt = haltOf(seen.service);
+      return isStopped(seen.service.spec) ? halt : (diagnosisOf(seen, current) ?? halt);
     }
     if (this.#keepsFailing(seen, current)) {
       return diagnosisOf(seen, current.filter(hasFailed)) ?? this.#lastFailure;
@@ -219,6 +224,7 @@ export class Convergence {
     if (last === undefined) return undefined;
     const why = last.status.state === TaskState.COMPLETE ? 'exited' : 'was removed from its node';
     return (
+      lossOf(seen, last) ??
       diagnosisOf(seen, [last]) ??
       stopped(last, `${why}, and its restart policy does not allow a replacement`)
     );
@@ -381,6 +387,25 @@ function awaitedBy({ spec }: Service, current: readonly Task[]): readonly string
 function stopped(task: Task, message: string): Diagnosis {
   const command = skeinCommand('service', 'logs', task.id);
   return { code: 'task-stopped', object: taskObject(task), message, command };
+}
+
+/** A job that was stopped, or whose run was abandoned. */
+function haltOf(service: Service): Diagnosis {
+  const object = serviceObject(service);
+  const why = isStopped(service.spec) ? 'it was stopped' : 'its deploy ended';
+  const message = `${why} before it completed; deploy again to run it`;
+  const command = skeinCommand('logs', '--previous', object.name);
+  return { code: 'task-stopped', object, message, command };
+}
+
+/** A task that had not ended when its node went down, and that is not replaced. */
+function lossOf({ downNodes, nodeNames }: Observation, task: Task): Diagnosis | undefined {
+  const { nodeId, status } = task;
+  if (!downNodes.has(nodeId) || status.state > TaskState.RUNNING) return undefined;
+  const node = `${nodeNames?.get(nodeId) ?? nodeId} is down (${downNodes.get(nodeId)})`;
+  const message = `its node ${node}, and its restart policy does not allow a replacement`;
+  const command = skeinCommand('node', 'inspect', '--pretty', nodeId);
+  return { code: 'node-down', object: taskObject(task), message, command };
 }
 
 function downNodeOf({ downNodes }: Observation, current: readonly Task[]): Diagnosis | undefined {

@@ -1,9 +1,11 @@
 /** Why the last update of a service did not complete. */
 import { dataText, specDataUses } from '../model/data.ts';
+import { migrationTest } from '../model/releases.ts';
 import { stallOf } from '../model/update-stall.ts';
 import { DOCKER_LABEL } from '../stack/labels.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
+import type { Control } from './cluster.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 
 const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
@@ -14,6 +16,17 @@ export function dataAfterRollback({ spec }: Service): string {
   if (first === undefined) return '';
   const others = more.length === 0 ? '' : ` and ${more.length} more`;
   return `its data was not rolled back (${dataText(first)}${others})`;
+}
+
+/** The IDs of those services whose update is paused only because a migration has failed, which no rollback fixes. */
+export async function pausedMigrations(
+  control: Control,
+  services: readonly Service[],
+): Promise<ReadonlySet<string>> {
+  const paused = services.filter(({ updateStatus }) => updateStatus?.state === PAUSED);
+  const all = paused.length === 0 ? [] : (await control.ListServices({})).services;
+  const isMigration = migrationTest(all.map(({ spec }) => spec));
+  return new Set(paused.flatMap(({ id, spec }) => (isMigration(spec) ? id : [])));
 }
 
 /** Undefined while the update makes progress, and after it has completed. */

@@ -4,7 +4,7 @@ import type { Service } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import { diagnoseNetworks } from './diagnose-networks.ts';
-import { diagnoseUpdate } from './diagnose-update.ts';
+import { diagnoseUpdate, pausedMigrations } from './diagnose-update.ts';
 import { diagnoseVirtualIps } from './diagnose-virtual-ips.ts';
 import type { Diagnosis } from './diagnosis.ts';
 import { listTasks, type TaskRow } from './lists.ts';
@@ -18,14 +18,15 @@ export async function diagnoseServices(
 ): Promise<readonly Diagnosis[]> {
   if (services.length === 0) return [];
   const serviceIds = services.map(({ id }) => id);
-  const [rows, mesh] = await Promise.all([
+  const [rows, mesh, migrations] = await Promise.all([
     listTasks(cluster.control, { serviceIds, all: true }),
     PortMesh.for(services, cluster),
+    pausedMigrations(cluster.control, services),
   ]);
   const rowsOf = Map.groupBy(rows, ({ task }) => task.serviceId);
   return services.flatMap((service) => {
     const own = rowsOf.get(service.id) ?? [];
-    const update = diagnoseUpdate(service);
+    const update = migrations.has(service.id) ? undefined : diagnoseUpdate(service);
     return [
       ...(update ? [update] : []),
       ...ofSlots(own),

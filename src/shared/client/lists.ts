@@ -2,7 +2,7 @@
 import { byAlphabet } from '../kit/alphabet.ts';
 import { isJob } from '../model/checks/service-checks.ts';
 import { needsOf } from '../model/depends-on.ts';
-import { jobTest } from '../model/releases.ts';
+import { migrationTest } from '../model/releases.ts';
 import { isServing } from '../model/task-condition.ts';
 import { BRIEF } from '../rpc/brief.ts';
 import type {
@@ -64,8 +64,8 @@ export async function serviceRows(
   const unclear = services.filter(
     (service) => haltOf(service) !== undefined || mayBeDone(service, statusOf.get(service.id)),
   );
-  const isAwaited = jobTest(services.map(({ spec }) => spec));
-  const jobs = new Set(services.filter(({ spec }) => isJob(spec) || isAwaited(spec)));
+  const isMigration = migrationTest(services.map(({ spec }) => spec));
+  const jobs = new Set(services.filter(({ spec }) => isJob(spec) || isMigration(spec)));
   const isSmall = (service: Service): boolean => {
     const status = statusOf.get(service.id);
     return status !== undefined && completionsOf(service, status) <= JOB_TASKS_MAX;
@@ -85,7 +85,10 @@ export async function serviceRows(
       const hasRuns =
         status !== undefined &&
         (jobs.has(service) || (status.completedTasks > 0 && status.runningTasks === 0));
-      const diagnosis = haltOf(service);
+      const halt = haltOf(service);
+      // A migration's result says more than the state of its update.
+      const diagnosis =
+        halt?.code === 'update-paused' && isMigration(service.spec) ? undefined : halt;
       return {
         service,
         status,

@@ -4,10 +4,11 @@ import { isNodeDown, isUp } from '../model/task-condition.ts';
 import { BRIEF } from '../rpc/brief.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../wire/gen/specs.ts';
-import { NodeStatusState } from '../wire/gen/types.ts';
+import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
 import type { Control } from './cluster.ts';
 import type { Observation } from './convergence.ts';
 import { isUnplaced, taskDiagnoser } from './diagnose-task.ts';
+import { nodeName } from './diagnosis.ts';
 
 /** Limits the manager's work for one request, and the responses that are in memory at once. */
 const SERVICES_PER_READ = 100;
@@ -44,12 +45,17 @@ async function observeBatch(
   // The statuses leave out tasks on nodes that are down, so the nodes are listed only if some may be.
   const counted = statuses.reduce((sum, { runningTasks }) => sum + runningTasks, 0);
   const mayBeDown = tasks.filter((task) => isUp(task, undefined)).length > counted;
-  const needsNodes = isAnyGlobal || mayBeDown || tasks.some(isUnplaced);
+  const mayBeLost = current.tasks.some(
+    ({ desiredState, status }) =>
+      desiredState === TaskState.SHUTDOWN && status.state <= TaskState.RUNNING,
+  );
+  const needsNodes = isAnyGlobal || mayBeDown || mayBeLost || tasks.some(isUnplaced);
   const { nodes } = needsNodes ? await control.ListNodes({}) : { nodes: [] };
   const diagnose = await taskDiagnoser(control, tasks, nodes);
   const paused = nodes.filter(({ spec }) => spec.availability === NodeSpecAvailability.PAUSE);
   const pausedNodes = new Set(paused.map(({ id }) => id));
   const downNodes = new Map(nodes.filter(isNodeDown).map((node) => [node.id, whyDown(node)]));
+  const nodeNames = new Map(nodes.map((node) => [node.id, nodeName(node)]));
   const upToDate = new Set(current.tasks.map((task) => task.id));
   const tasksOf = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   const statusOf = new Map(statuses.map((status) => [status.serviceId, status]));
@@ -63,6 +69,7 @@ async function observeBatch(
       upToDate,
       pausedNodes: service.spec.mode?.case === 'global' ? pausedNodes : new Set(),
       downNodes,
+      nodeNames,
       diagnose,
     },
   ]);

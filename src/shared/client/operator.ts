@@ -13,7 +13,7 @@ import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import type { Cluster } from './cluster.ts';
 import { ClientError } from './errors.ts';
 import { requireFeature } from './features.ts';
-import { type CheckOptions, unchecked, warnOf } from './service-writes.ts';
+import { type CheckOptions, checkRollback, unchecked, warnOf } from './service-writes.ts';
 
 const UINT32_MAX = 2 ** 32 - 1;
 
@@ -70,11 +70,17 @@ export const startService = checked('start', (cluster, serviceId) =>
   ),
 );
 
-export const rollbackService = checked('rollback', (cluster, serviceId) =>
-  orElse(cluster.operator.RollbackService({ serviceId }), () =>
+/** Refused for a job that a service of its stack awaits. */
+export async function rollbackService(
+  cluster: Cluster,
+  serviceId: string,
+  { onWarnings }: CheckOptions = {},
+): Promise<ServiceActionResponse> {
+  await checkRollback(cluster, serviceId, onWarnings);
+  return await orElse(cluster.operator.RollbackService({ serviceId }), () =>
     updateService(cluster, serviceId, (spec) => spec, true),
-  ),
-);
+  );
+}
 
 /** Like `skein node update --availability drain`, it warns and does not refuse. */
 export async function drainNode(

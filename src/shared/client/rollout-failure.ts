@@ -29,6 +29,8 @@ export function failureOf(
     return new ClientError('failed', `service ${name} runs, but does not serve${because}`);
   }
   if (outcome === 'failed' && awaitsCompletion === true) {
+    if (diagnosis?.code === 'task-stopped' && diagnosis.object.kind === 'service')
+      return new ClientError('failed', `job ${name} has no result: ${diagnosis.message}`);
     return new ClientError('failed', `job ${name} has failed${because}`);
   }
   if (outcome === 'failed') {

@@ -22,6 +22,8 @@ export type ServiceUpdate = {
   readonly spec: ServiceSpec;
   /** Restores the previous spec. The manager still validates `spec`. */
   readonly rollback?: boolean;
+  /** A rollback that would be refused only warns, because Docker's clients expect it to work. */
+  readonly isLenient?: boolean;
   /** By default that of the stored service. */
   readonly version?: Service['meta']['version'];
 };
@@ -32,6 +34,20 @@ export async function warnOf(
   warn: Warn | undefined,
 ): Promise<void> {
   if (warn !== undefined) warn(warningsAmong(await checkChange(cluster, change)));
+}
+
+/** @throws RpcError for a stack's migration (CHG13) */
+export async function checkRollback(
+  cluster: Cluster,
+  service: string,
+  warn: Warn | undefined,
+  isLenient = false,
+): Promise<void> {
+  const results = await checkChange(cluster, { actions: [{ service, verb: 'rollback' }] });
+  const job = results.find(({ code }) => code === 'job-rollback');
+  if (job !== undefined && !isLenient)
+    throw failedPrecondition(`cannot roll back ${job.service}: ${job.text}`);
+  warn?.([...(job === undefined ? [] : [job.text]), ...warningsAmong(results)]);
 }
 
 /** For a change that was checked as part of a plan or an action, or that concerns only routes. */
@@ -87,8 +103,7 @@ export async function updateService(
   warn: Warn,
 ): Promise<Service> {
   const { spec, rollback = false } = update;
-  if (rollback)
-    await warnOf(cluster, { actions: [{ service: stored.id, verb: 'rollback' }] }, warn);
+  if (rollback) await checkRollback(cluster, stored.id, warn, update.isLenient);
   else if (
     mountsData(spec) ||
     !keepsContainers(stored.spec, spec) ||

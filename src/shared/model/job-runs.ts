@@ -10,6 +10,12 @@ export const COMPLETED_FOR_LABEL = 'com.skein.completed-for';
 export const isAbandoned = ({ annotations }: ServiceSpec): boolean =>
   ABANDONED_LABEL in annotations.labels;
 
+/** The value of `ABANDONED_LABEL` once a rollback has finished: no release needs the run any more (RLS12). */
+export const UNDONE = 'undone';
+
+export const isUndone = ({ annotations }: ServiceSpec): boolean =>
+  annotations.labels[ABANDONED_LABEL] === UNDONE;
+
 /** Sets a label, or removes it if the value is undefined. */
 export function withServiceLabel(
   spec: ServiceSpec,

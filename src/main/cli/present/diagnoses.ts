@@ -1,10 +1,11 @@
 /** Diagnoses as lines for standard error. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
-import type { Diagnosis } from '../../../shared/client/diagnosis.ts';
+import { type Diagnosis, skeinCommand } from '../../../shared/client/diagnosis.ts';
 import type { LastLines } from '../../../shared/client/last-lines.ts';
 import type { TaskRow } from '../../../shared/client/lists.ts';
 import { isOver } from '../../../shared/client/task-order.ts';
+import { isUndone } from '../../../shared/model/job-runs.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 
 export const noteLines = (diagnoses: readonly Diagnosis[]): string =>
@@ -31,8 +32,13 @@ export function taskHints(rows: readonly TaskRow[]): string {
   return [...new Set(lines)].join('');
 }
 
-/** Empty unless the update is stalled or paused. */
-export function updateNote(service: Service): string {
+/** Empty unless the update is stalled or paused. `isMigration` is for one of `pausedMigrations`. */
+export function updateNote(service: Service, isMigration = false): string {
+  if (isMigration) {
+    const { name } = service.spec.annotations;
+    const command = skeinCommand('logs', '--previous', name);
+    return isUndone(service.spec) ? '' : hintLine(name, { command });
+  }
   const diagnosis = diagnoseUpdate(service);
   if (diagnosis === undefined || diagnosis.code === 'update-rolled-back') return '';
   const { code, object, message } = diagnosis;
@@ -41,8 +47,7 @@ export function updateNote(service: Service): string {
   return printedLines([`${subject} is paused: ${message}`]) + hintLine(object.name, diagnosis);
 }
 
-const indented = (lines: readonly string[]): string =>
-  lines.map((line) => `    ${line}`).join('');
+const indented = (lines: readonly string[]): string => lines.map((line) => `    ${line}`).join('');
 
 export function lastLinesText(
   task: string,

@@ -12,6 +12,7 @@ import { TasksCommand } from '../../cli/tasks-command.ts';
 import { scheduleText } from '../../cli/present/schedule.ts';
 import { filtersOf } from '../../cli/filters.ts';
 import { realEnv } from '../../env.ts';
+import { pausedMigrations } from '../../../shared/client/diagnose-update.ts';
 import { noteLines, updateNote } from '../../cli/present/diagnoses.ts';
 import { diagnoseReach } from '../../../shared/client/diagnose.ts';
 import { diagnoseVirtualIps } from '../../../shared/client/diagnose-virtual-ips.ts';
@@ -55,16 +56,17 @@ export class ServicePsCommand extends TasksCommand {
         const name = services.find(({ id }) => id === mixed.serviceId)?.spec.annotations.name;
         this.terminal.err(printedLines([`${name}: ${mixedImageText(mixed)}`]));
       }
-      const [mesh, conditions] = await Promise.all([
+      const [mesh, conditions, migrations] = await Promise.all([
         PortMesh.of(cluster),
         serviceConditions(cluster, { serviceIds }),
+        pausedMigrations(control, services),
       ]);
       for (const service of services) {
         const unreached = diagnoseReach(service, rows, mesh);
         this.terminal.err(noteLines(unreached));
         this.terminal.err(failingLines(conditions?.get(service.id), unreached));
         this.terminal.err(noteLines(diagnoseVirtualIps(service, rows)));
-        this.terminal.err(updateNote(service));
+        this.terminal.err(updateNote(service, migrations.has(service.id)));
         this.terminal.err(scheduleText(service, realEnv.nowMs()));
       }
     });

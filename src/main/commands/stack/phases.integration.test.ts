@@ -11,7 +11,7 @@ import { findService } from '../../../shared/client/lookup.ts';
 import { isAbandoned } from '../../../shared/model/job-runs.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import { connect, createToken, listReleases } from '../../api.ts';
+import { connect, createToken, listReleases, rollbackService } from '../../api.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
 import { ConsoleApi } from '../../../../test/support/console-api.ts';
@@ -42,6 +42,19 @@ services:
     depends_on: { migrate: { condition: service_completed_successfully } }
 `;
 
+const pair = (version: number, labels: string): string => `
+services:
+  worker:
+    image: app:${version}
+    deploy: { labels: {}, update_config: { monitor: 200ms } }
+  web:
+    image: app:${version}
+    labels: { ${labels} }
+    deploy:
+      update_config: { monitor: 5s, failure_action: rollback }
+      rollback_config: { monitor: 200ms }
+`;
+
 const specOf = async (name: string) => (await findService(control, name)).spec;
 const imageOf = async (name: string) => containerOf(await specOf(name)).image;
 const tasksOf = async (name: string) =>
@@ -67,6 +80,80 @@ describe('phases', { concurrency: true }, () => {
     assert.deepEqual(await specOf('fails_web'), web);
     assert.deepEqual(await history('fails'), ['succeeded, current', 'failed', 'failed']);
     await project.run('service:restart', ['fails_web']);
+  });
+
+  for (const [stack, more] of [
+    ['usual', ''],
+    ['moded', 'deploy: { mode: replicated-job }'],
+  ] as const) {
+    test(`[RLS5] [RLS12] [CHG13] a failed migration (${stack}) is one problem, which a rollback ends without touching other services`, async () => {
+      await using project = await openProject(socket);
+      const [job, web] = [`${stack}_migrate`, `${stack}_web`];
+      const problems = async () =>
+        (await cluster.problems.ListProblems({})).problems
+          .filter((problem) => problem.stack === stack)
+          .map(({ code, command }) => `${code}: ${command}`);
+      const running = async () => [await specOf(web), (await tasksOf(web)).map(({ id }) => id)];
+      await project.deploy(app(1, { more }), stack);
+      const before = await running();
+      await assert.rejects(project.deploy(app(2, { more, exitCode: 1 }), stack));
+      await until('it is a problem', TIMEOUT_MS, async () => (await problems()).length > 0);
+      assert.deepEqual(await problems(), [`job-failed: skein logs --previous ${job}`]);
+      assert.doesNotMatch((await project.run('service:ps', [job])).stderr, /rollback|paused/);
+
+      const refusal = { message: new RegExp(`"skein stack rollback ${stack}"`) };
+      await assert.rejects(project.run('service:rollback', [job]), refusal);
+      await assert.rejects(project.run('service:update', ['--rollback', job]), refusal);
+      await assert.rejects(rollbackService(cluster, (await findService(control, job)).id), refusal);
+
+      await project.run('stack:rollback', [stack]);
+      assert.deepEqual(await running(), before);
+      await until('the problem ends', TIMEOUT_MS, async () => (await problems()).length === 0);
+      const { stdout } = await project.run('stack:services', [stack]);
+      assert.match(stdout, /idle \(failed /);
+      assert.doesNotMatch(stdout, /paused/);
+
+      const fixed = app(3, { more }).replace(/(web:\s+image: app):3/, '$1:1');
+      await project.deploy(fixed, '--refuse-dangerous', stack);
+      assert.deepEqual(await running(), before);
+      assert.match((await project.run('stack:services', [stack])).stdout, /idle \(succeeded /);
+    });
+
+    test(`[CHG9] a deploy says that its migration (${stack}) was stopped, and the next one runs it`, async () => {
+      await using project = await openProject(socket);
+      const name = `stop${stack}`;
+      const stopped = assert.rejects(project.deploy(app(1, { more, runMs: 600_000 }), name), {
+        message: /it was stopped before it completed; deploy again/,
+      });
+      await until('the migration runs', TIMEOUT_MS, async () => {
+        const { tasks } = await control.ListTasks({});
+        return tasks.some(
+          ({ serviceAnnotations, status }) =>
+            serviceAnnotations.name === `${name}_migrate` && status.state === TaskState.RUNNING,
+        );
+      });
+      await project.run('service:stop', [`${name}_migrate`]);
+      await stopped;
+      await project.deploy(app(2, { more }), '--refuse-dangerous', name);
+    });
+  }
+
+  test('[RLS20] a deploy prints no start for a task that it keeps, and names what stays on a failed release', async () => {
+    await using project = await openProject(socket);
+    await project.deploy(pair(1, ''), 'mixed');
+    const labelled = await project.deploy(
+      pair(1, '').replace('labels: {}', 'labels: { a: b }'),
+      'mixed',
+    );
+    assert.doesNotMatch(labelled.stderr, /starting/);
+    const terminal = new FakeTerminal();
+    const file = await project.write(
+      'compose.yaml',
+      pair(2, 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"'),
+    );
+    const words = ['-c', file, '--resolve-image=never', 'mixed'];
+    await assert.rejects(project.run('stack:deploy', words, terminal), /was rolled back/);
+    assert.match(terminal.stderr, /^mixed_worker stays on the new release\. To return to /m);
   });
 
   test('[RLS10] an attempt outlasts its deploy, and the next deploy and a rollback wait for it', async () => {

@@ -7,6 +7,7 @@ import { projectFlags } from '../../cli/project.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
 import { TASK_FILTERS } from '../../cli/task-filters.ts';
 import { TasksCommand } from '../../cli/tasks-command.ts';
+import { pausedMigrations } from '../../../shared/client/diagnose-update.ts';
 import { updateNote } from '../../cli/present/diagnoses.ts';
 
 export class StackPsCommand extends TasksCommand {
@@ -25,7 +26,9 @@ export class StackPsCommand extends TasksCommand {
       const services = await stackServices(control, stack);
       const serviceIds = services.map(({ id }) => id);
       await this.showTasks(control, flags, { filters, serviceIds, all: true });
-      for (const service of services) this.terminal.err(updateNote(service));
+      const migrations = await pausedMigrations(control, services);
+      for (const service of services)
+        this.terminal.err(updateNote(service, migrations.has(service.id)));
     });
   }
 }

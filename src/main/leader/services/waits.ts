@@ -18,7 +18,7 @@ import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
 import type { ServiceSpec, TaskSpec } from '../../../shared/wire/gen/specs.ts';
-import { hasCompletedFor } from '../../releases/jobs.ts';
+import { hasCompletedFor } from '../../../shared/client/deploy/completed-for.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
 

@@ -14,7 +14,7 @@ import type { Rules } from '../../leader/services/core/rules.ts';
 import { gateOf } from '../../leader/services/core/survey.ts';
 import { endedByItself, isWanted, newestFirst } from '../../leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { downText, isDownProblem } from '../nodes.ts';
+import { downText, isDown, isDownProblem } from '../nodes.ts';
 import type { Found } from '../source.ts';
 import type { Finding } from './slot.ts';
 import { wasInterrupted } from '../../../shared/model/task-cause.ts';
@@ -24,7 +24,13 @@ const ROLLED_BACK_MS = 3_600_000;
 /** A frequent job may skip a few runs without being stuck. */
 const OVERRUN_MS = 600_000;
 
-export type Subject = { readonly service: Service; readonly rules: Rules; readonly view: View };
+export type Subject = {
+  readonly service: Service;
+  readonly rules: Rules;
+  readonly view: View;
+  /** Another service awaits its completion, whatever its mode. */
+  readonly isMigration: boolean;
+};
 
 type Words = Pick<Found, 'reason' | 'command' | 'cause'>;
 
@@ -42,9 +48,10 @@ const showTasks = ({ spec }: Service): string =>
 
 /** One problem for each code. */
 export function describeFindings(subject: Subject, findings: Iterable<Finding>): Found[] {
-  return Array.from(
-    Map.groupBy(findings, ({ code }) => code),
-    ([code, group]) => describeGroup(subject, code, group),
+  const codeOf = ({ code, failure }: Finding): ProblemCode =>
+    subject.isMigration && (code === 'stopped' || failure?.isFinal === true) ? 'job-failed' : code;
+  return Array.from(Map.groupBy(findings, codeOf), ([code, group]) =>
+    describeGroup(subject, code, group),
   );
 }
 
@@ -59,7 +66,8 @@ function describeGroup(subject: Subject, code: ProblemCode, group: readonly Find
   const ids = new Set(group.map(({ downNodeId }) => downNodeId));
   const down = [...ids].flatMap((id) => view.nodes.get(id ?? '') ?? []);
   const example = group.reduce((best, each) => (isBetterExample(each, best) ? each : best));
-  const words = code === 'node-down' ? onDownNodes(down) : wordsOf(subject, example);
+  const describe = subject.isMigration && code === 'job-failed' ? ofFailedMigration : wordsOf;
+  const words = code === 'node-down' ? onDownNodes(down) : describe(subject, example);
   const times =
     code === 'node-down'
       ? down.map(({ meta }) => millisOf(meta.updatedAt))
@@ -118,6 +126,25 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
   }
   const reason = `the task has not started; ${stepText(row)}`;
   return { cause: 'task-waiting', reason, command: showTasks(service) };
+}
+
+/** Running it again by hand would not finish its deploy, so the advice is never to restart it. */
+function ofFailedMigration(subject: Subject, finding: Finding): Words {
+  const { service, view } = subject;
+  const next = stackOf(service) ? '; fix the cause and deploy again' : '';
+  const row = view.tasks.get(finding.taskId);
+  if (row === undefined || (finding.failure !== undefined && !wasInterrupted(row))) {
+    const words = wordsOf(subject, finding);
+    return { ...words, reason: `${words.reason}${next}` };
+  }
+  const node = view.nodes.get(row.nodeId);
+  const where = node === undefined ? '' : ` on node ${nodeName(node)}`;
+  const why = wasInterrupted(row) ? `: ${row.err}` : isDown(node) ? ', which is down' : '';
+  return {
+    cause: 'task-stopped',
+    reason: `its run was cut off${where}${why}; it may have done a part of its work${next}`,
+    command: skeinCommand('logs', '--previous', service.spec.annotations.name),
+  };
 }
 
 function stepText(row: TaskRow | undefined): string {
@@ -188,6 +215,7 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
   const diagnosis = diagnoseUpdate(service);
   if (diagnosis === undefined || subject.rules.isStopped) return undefined;
   const { code: cause, message, command } = diagnosis;
+  if (cause === 'update-paused' && subject.isMigration) return undefined;
   const common = { ...aboutService(service), cause, command };
   if (cause !== 'update-rolled-back') {
     const sinceMs = millisOf(service.meta.updatedAt);

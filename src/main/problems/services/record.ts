@@ -1,4 +1,5 @@
 /** What is known about one service: the slots that have a problem or may get one, and the problems in words. */
+import { isUndone } from '../../../shared/model/job-runs.ts';
 import { isServer } from '../../../shared/model/servers.ts';
 import { scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -7,6 +8,7 @@ import { failureOf } from '../../leader/services/core/progress.ts';
 import { type Rules, rulesOf } from '../../leader/services/core/rules.ts';
 import { gateOf } from '../../leader/services/core/survey.ts';
 import { hasEnded, isWanted } from '../../leader/services/core/tasks.ts';
+import { isMigration } from '../../releases/jobs.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import type { Found } from '../source.ts';
 import {
@@ -55,13 +57,18 @@ export class ServiceRecord {
 
   /** Call after the slots have been judged. */
   describe(view: View, nowMs: number): void {
-    const subject = { service: this.#service, rules: this.#rules, view };
+    const service = this.#service;
+    const subject = { service, rules: this.#rules, view, isMigration: isMigration(view, service) };
     const untilMs = rolledBackUntilMs(this.#service);
     const findings: Finding[] = [];
     this.againMs = untilMs > nowMs ? untilMs : Infinity;
     for (const { finding, againMs = Infinity } of this.slots.values()) {
       if (finding !== undefined) findings.push(finding);
       this.againMs = Math.min(this.againMs, againMs);
+    }
+    if (isUndone(service.spec)) {
+      this.found = [];
+      return;
     }
     const ofSlots = describeFindings(subject, findings);
     this.found = [

@@ -237,6 +237,27 @@ test('[PRB3] [PRB5] a failed job is a problem, and so is the service that waits 
   assert.deepEqual(fleet.problems, []);
 });
 
+test('[PRB5] an awaited service that is lost with its node is a failed job, and the node is named', async () => {
+  const fleet = new Watched();
+  const annotations = { labels: { 'com.skein.skipped-jobs': 'migrate' } };
+  await fleet.deploy(
+    'runs',
+    { ...replicas(1), task: { restart: { condition: NONE } } },
+    5000,
+    'migrate',
+  );
+  const [task] = fleet.store.head((view) => view.tasks.byService('migrate'));
+  fleet.setNode(task?.nodeId ?? '', NodeStatusState.DOWN, ACTIVE);
+  await fleet.pass(60_000);
+  await fleet.deploy('app', { ...replicas(1), annotations }, 10_000);
+  const [found, ...others] = fleet.problems.filter(({ name }) => name === 'migrate');
+  assert.deepEqual(
+    [found?.code, found?.command, others],
+    ['job-failed', 'skein logs --previous migrate', []],
+  );
+  assert.match(found?.reason ?? '', /on node \S+, which is down/);
+});
+
 test('[SVC73] an abandoned run has failed although its policy allows retries, and a stopped job is no problem', async () => {
   for (const [label, expected] of [
     ['com.skein.abandoned-run', 'job-failed web'],

@@ -15,6 +15,7 @@ import { isDown } from '../nodes.ts';
 import type { ProblemSource, SourceReport } from '../source.ts';
 import { ServiceRecord } from './record.ts';
 import { isSuspect } from './slot.ts';
+import { awaitedJobs } from '../../../shared/model/releases.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 
 const TASKS_PER_STEP = 200;
@@ -56,6 +57,7 @@ export class ServiceProblems implements ProblemSource {
           const isMinor = change.action === 'update' && hasSameTasks(change.old, change.object);
           if (isMinor) this.#slotsToJudge(change.object.id);
           else this.#markService(change.object.id, () => true);
+          this.#markAwaitedJobs(change.object, view);
         } else if (change.kind === 'node') {
           this.#haveNodesChanged = true;
           const isMinor = change.action === 'update' && !affectsTasks(change.old, change.object);
@@ -115,6 +117,14 @@ export class ServiceProblems implements ProblemSource {
     const marked = this.#slotsToJudge(id);
     for (const [slot, { againMs = Infinity }] of this.#records.get(id)?.slots ?? []) {
       if (isAffected(againMs)) marked.add(slot);
+    }
+  }
+
+  /** A failed service is described as a job once another awaits it. */
+  #markAwaitedJobs({ spec }: Service, view: View): void {
+    for (const name of awaitedJobs(spec)) {
+      const job = view.services.byName(name);
+      if (job !== undefined && this.#records.has(job.id)) this.#slotsToJudge(job.id);
     }
   }
 

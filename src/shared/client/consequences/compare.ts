@@ -1,4 +1,5 @@
 /** Compares services and their data before and after a change. Pure: the leader runs it, or else the client (CHG1). */
+import { migrationTest } from '../../model/releases.ts';
 import { isRun } from '../../model/runs.ts';
 import { isSticky } from '../../model/volumes.ts';
 import { specAfterRestart, specAfterScale, specAfterStart } from '../../rpc/operator-changes.ts';
@@ -10,6 +11,7 @@ import { discarded, lostVolumes, NOT_MOVED } from './discarded.ts';
 import { drained } from './drain.ts';
 import { elsewhere } from './elsewhere.ts';
 import { boundServices, type Facts, type Finding, type Version, versionOf } from './facts.ts';
+import { jobRollback } from './job-rollback.ts';
 import { leftBehind } from './left-behind.ts';
 import { missingExternal, replaced } from './replaced.ts';
 import {
@@ -54,6 +56,25 @@ function predecessorOf(created: Version, removed: readonly Version[]): Version |
     (old) => old.uses.length > 0 && repositoryOf(old) === repositoryOf(created),
   );
   return candidates.find((old) => alsoWrittenBy(old, created.uses).length > 0) ?? candidates[0];
+}
+
+/** What the change starts, or runs again, against the user's intent. */
+function* ofStarts(
+  facts: Facts,
+  { specs }: PlannedChange,
+  updates: Iterable<Update>,
+): Iterable<Finding> {
+  const sent = new Set(specs.map(({ annotations }) => annotations.name));
+  const isMigration = migrationTest([...specs, ...facts.services.map(({ spec }) => spec)]);
+  for (const update of updates) {
+    const { stored, isRollback, after } = update;
+    // A stopped migration has to run again before its release can start.
+    if (stored !== undefined && isMigration(stored.spec)) {
+      if (isRollback) yield* jobRollback(stored);
+    }
+    // An action either means to start the service or, like its rollback, leaves it stopped.
+    else if (sent.has(after.name)) yield* started(update);
+  }
 }
 
 function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
@@ -111,10 +132,8 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     ],
     facts.services.flatMap(({ spec }) => (touched.has(spec.annotations.name) ? [] : spec)),
   );
-  const sent = new Set(change.specs.map(({ annotations }) => annotations.name));
+  yield* ofStarts(facts, change, updates.values());
   for (const update of updates.values()) {
-    // An action either means to start the service or, like its rollback, leaves it stopped.
-    if (sent.has(update.after.name)) yield* started(update);
     const { after, before = predecessorOf(after, removed) } = update;
     if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
     yield* discarded(update);

@@ -61,6 +61,7 @@ export type Finding = Consequence & {
     | 'second-writer'
     | 'unprotected'
     | 'started'
+    | 'job-rollback'
     | 'emptied'
     | 'tag-moved'
     | 'older-build';

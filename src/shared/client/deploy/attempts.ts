@@ -1,5 +1,6 @@
 /** The attempts of jobs that still run after their deploy has ended. Only `service stop` and a removal end one (RLS10). */
 import { featureRefusal } from '../../model/features.ts';
+import { isStopped } from '../../model/stopped.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import type { Task } from '../../wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
@@ -41,7 +42,9 @@ export async function jobWarnings(
   jobNames: readonly string[],
 ): Promise<string[]> {
   const { services } = await cluster.control.ListServices({ filters: { names: jobNames } });
-  const jobs = services.map(({ id, spec }) => ({ id, name: spec.annotations.name }));
+  const jobs = services.flatMap(({ id, spec }) =>
+    isStopped(spec) ? [] : { id, name: spec.annotations.name },
+  );
   const live = await liveTasksOf(cluster, jobs);
   if (live.length === 0) return [];
   const need = { feature: 'abandoned-runs', of: 'leader' } as const;

@@ -120,7 +120,7 @@ const update: Handler = async (request, context) => {
   await updateService(
     context.cluster,
     service,
-    { spec, rollback, version: serviceVersion },
+    { spec, rollback, isLenient: true, version: serviceVersion },
     addTo(warnings),
   );
   return json({ Warnings: warnings.length === 0 ? null : warnings });
