@@ -72,10 +72,11 @@ const crowd =
   (step) =>
     times(100, (at) => [(step * 100 + at) % 5000, `/page/${at % 7}`, status]);
 const monitor: Traffic = () => [[9001, '/up', 200]];
+const silence: Traffic = () => [];
 const rare =
   (status: number): Traffic =>
   (step) =>
-    step % 3 === 0 ? [[step, '/', status], ...monitor(step)] : monitor(step);
+    step % 3 === 0 ? [[step, `/page/${step % 4}`, status], ...monitor(step)] : monitor(step);
 
 test('[PRB50] [EDG66] no single visitor, path or short outage is a problem', async () => {
   const cases: Record<string, Traffic> = {
@@ -107,7 +108,7 @@ test('[PRB50] [PRB51] lasting errors are listed, stay without requests, and end 
     await run(2, traffic(200));
     site.checkStatus = checkStatus;
     assert.match(await run(4, traffic(500)), /^-{5,12}x+$/, name);
-    assert.match(await run(10, monitor), /^x+$/, name);
+    assert.match(await run(10, silence), /^x+$/, name);
     assert.match(await run(2, traffic(500)), /^x+$/, name);
     site.checkStatus = 200;
     assert.match(await run(6, traffic(200)), /^x{0,9}-+$/, name);
@@ -122,9 +123,11 @@ test('[PRB51] a crawler on a broken URL does not keep the problem', async () => 
   assert.match(await run(8, () => [[1, '/broken', 500]]), /^x{0,9}-+$/);
 });
 
-test('[PRB50] the problem makes routes fail, and an outage is not listed twice', async () => {
+test('[PRB50] the problem makes routes fail, and does not begin during an outage', async () => {
   const { site, source, run } = await setUp();
-  site.checkStatus = 500;
+  Object.assign(site, { checkStatus: 500, isUnreachable: true });
+  assert.match(await run(2, crowd(502)), /^-+$/);
+  site.isUnreachable = false;
   await run(2, crowd(500));
   const [found] = (await source.read()).found;
   assert.match(
@@ -132,6 +135,4 @@ test('[PRB50] the problem makes routes fail, and an outage is not listed twice',
     /^100% of a sample .* for 7 paths and \d+ clients; Skein's own request for shop.test got 500$/,
   );
   assert.equal(effectOf({ ...(found ?? assert.fail()), isProblem: true }), 'fails-routes');
-  site.isUnreachable = true;
-  assert.match(await run(1, crowd(502)), /^-+$/);
 });
