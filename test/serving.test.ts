@@ -314,6 +314,10 @@ const ERRORS = Array.from({ length: 24 }, (_, at) => ({
   ageMs: at * 5000,
 }));
 
+const sampled = (samples: typeof ERRORS): Partial<ProblemsContext> => ({
+  responseSamples: async () => [{ serviceId: WEB.id, samples, abandoned: [], onceGoodPaths: [] }],
+});
+
 const TABLE: Readonly<Record<string, Row>> = {
   'nothing is wrong': {
     traffic: 'a b',
@@ -448,7 +452,7 @@ const TABLE: Readonly<Record<string, Row>> = {
     release: 'true',
   },
   'the application answers 5xx': {
-    tracker: { responseSamples: async () => [{ serviceId: WEB.id, samples: ERRORS }] },
+    tracker: sampled(ERRORS),
     traffic: 'a b',
     names: 'a b',
     state: 'degraded',
@@ -456,6 +460,17 @@ const TABLE: Readonly<Record<string, Row>> = {
     problem: 'route-errors',
     doctor: 'degraded',
     deploy: 'failed: not-serving',
+    release: 'true',
+  },
+  'one of two tasks answers 5xx': {
+    tracker: sampled(ERRORS.map((each, at) => ({ ...each, failed: at % 2 === 0 }))),
+    traffic: 'a b',
+    names: 'a b',
+    state: 'degraded',
+    endpoints: 'answers answers',
+    problem: 'route-errors',
+    doctor: 'degraded',
+    deploy: 'warns: route-errors',
     release: 'true',
   },
   'the network is split': {

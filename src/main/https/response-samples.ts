@@ -19,8 +19,10 @@ export async function responseSamples(
   );
   return [...answers.values()]
     .flatMap(({ services }) => services)
-    .map(({ serviceId, samples }) => ({
+    .map(({ serviceId, samples, abandoned, onceGoodPaths }) => ({
       serviceId,
       samples: samples.slice(0, SAMPLES.periods * SAMPLES.perPeriod),
+      abandoned: abandoned.slice(0, SAMPLES.periods * SAMPLES.perPeriod),
+      onceGoodPaths: onceGoodPaths.slice(0, SAMPLES.goodPaths),
     }));
 }

@@ -10,8 +10,9 @@ export async function ask<Request, Response>(
   { call }: Pick<ProblemsContext, 'call'>,
   method: { path: string; request: Codec<Request>; response: Codec<Response> },
   init: Init<Request>,
+  timeoutMs = ASK_TIMEOUT_MS,
 ): Promise<Response> {
-  const signal = AbortSignal.timeout(ASK_TIMEOUT_MS);
+  const signal = AbortSignal.timeout(timeoutMs);
   let response: Response | undefined;
   try {
     await call({

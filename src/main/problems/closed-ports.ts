@@ -3,19 +3,20 @@ import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { portsOfService } from '../../shared/client/published-ports.ts';
 import { ANY_ROUTE } from '../../shared/model/http-routes.ts';
 import { routedPorts } from '../../shared/model/routed-ports.ts';
-import { isServing } from '../../shared/model/task-condition.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { ClosedPorts, ProbeSummary } from '../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { type PortConfig, PortConfigProtocol } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
 import { askForReports } from './ask.ts';
+import { censusOf } from './conditions/census.ts';
 import type { ProblemsContext } from './context.ts';
+import { InheritedProblems } from './inherited.ts';
 import { aboutService } from './services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 
 const PORTS_NAMED_MAX = 5;
-/** How long a problem stays while no node reports on the service's tasks. */
+/** How long a problem stays while some tasks serve and not all are reported on. */
 const SILENCE_MS = 60_000;
 
 export const tcpPortsOf = (service: Service): PortConfig[] =>
@@ -88,10 +89,31 @@ export function closedPortsOf(
   };
 }
 
-function awaitsReport(serviceId: string, view: View): boolean {
-  const service = view.services.get(serviceId);
-  if (service === undefined || declaredPorts(service).size === 0) return false;
-  return view.tasks.byService(serviceId).some((row) => isServing(row, view.nodes.get(row.nodeId)));
+type Known = { readonly found: Found; readonly atMs: number };
+
+const inheritedProblem = (service: Service): Found => ({
+  ...aboutService(service),
+  code: 'port-closed',
+  cause: 'not-listening',
+  reason: 'the program did not listen on one of its ports, and is not known to listen now',
+  command: skeinCommand('logs', service.spec.annotations.name),
+});
+
+/** A problem outlasts a change of the leader and a move of its task: it ends when the ports are seen open (PRB52). */
+function keptOf(
+  known: Known,
+  summaries: readonly ProbeSummary[],
+  view: View,
+  nowMs: number,
+): Known | undefined {
+  const service = view.services.get(known.found.objectId);
+  if (service === undefined || declaredPorts(service).size === 0) return undefined;
+  const { isIdle, serving, due } = censusOf(service, view);
+  if (isIdle) return undefined;
+  if (serving === 0 || closedPortsOf(service, summaries, () => true) !== undefined)
+    return { ...known, atMs: nowMs };
+  const checked = summaries.reduce((sum, { tasks }) => sum + tasks, 0);
+  return checked < due && nowMs - known.atMs < SILENCE_MS ? known : undefined;
 }
 
 const hasEndpoints = (view: View): boolean =>
@@ -108,8 +130,9 @@ export class ClosedPortProblems implements ProblemSource {
   readonly needsLeader = true;
   readonly pollMs = 2000;
   readonly #context: Context;
-  /** By service ID, with the time of the last report that showed it. */
-  #known = new Map<string, { readonly found: Found; readonly atMs: number }>();
+  readonly #inherited = new InheritedProblems('port-closed');
+  /** By service ID, with the time from which silence is counted. */
+  #known = new Map<string, Known>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -120,20 +143,22 @@ export class ClosedPortProblems implements ProblemSource {
     const probes = store.view(hasEndpoints)
       ? await reportedProbes(this.#context)
       : new Map<string, never>();
+    store.view((view) => {
+      for (const service of this.#inherited.take(view).flatMap((id) => view.services.get(id) ?? []))
+        this.#known.getOrInsert(service.id, {
+          found: inheritedProblem(service),
+          atMs: turns.nowMs(),
+        });
+    });
     const missing = [...this.#known.keys()].filter((id) => !probes.has(id));
     const reported = missing.length === 0 ? probes : await reportedProbes(this.#context, missing);
     const nowMs = turns.nowMs();
     this.#known = store.view((view) => {
-      // The problem outlasts a change of the leader, or a restart of the node.
-      const known = new Map(
-        [...this.#known].filter(
-          ([id, { atMs }]) =>
-            !probes.has(id) &&
-            !reported.has(id) &&
-            nowMs - atMs < SILENCE_MS &&
-            awaitsReport(id, view),
-        ),
-      );
+      const known = new Map<string, Known>();
+      for (const [id, old] of this.#known) {
+        const kept = keptOf(old, probes.get(id) ?? reported.get(id) ?? [], view, nowMs);
+        if (kept !== undefined) known.set(id, kept);
+      }
       for (const [id, summaries] of probes) {
         const service = view.services.get(id);
         const found = service && closedPortsOf(service, summaries, ({ isLasting }) => isLasting);

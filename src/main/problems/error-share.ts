@@ -4,7 +4,7 @@ import type { ResponseSample } from '../../shared/wire/gen/edge.ts';
 
 type Samples = readonly ResponseSample[];
 
-const SHARE = { high: 0.25, most: 0.5, low: 0.1 } as const;
+const SHARE = { nearlyAll: 0.9, high: 0.25, most: 0.5, low: 0.1 } as const;
 const LASTING = { periods: 3, ms: 60_000 } as const;
 const RECENT_MS = 60_000;
 /** Fewer different requests may be those of a monitor. */
@@ -42,30 +42,67 @@ export function lastingErrors(samples: Samples): Samples | undefined {
   return shareOf(since) >= SHARE.high ? since : undefined;
 }
 
-/** @param checkFails whether Skein's own request gets a 5xx, which no visitor can cause */
-export function isWidespread(lasting: Samples, checkFails: boolean): boolean {
-  if (checkFails && shareOf(lasting) >= SHARE.most) return true;
+export const areNearlyAllFailed = (samples: Samples): boolean =>
+  shareOf(samples) >= SHARE.nearlyAll;
+
+/** What is known besides the samples. */
+export type Witnesses = {
+  /** Skein's own request gets a 5xx or hangs. */
+  readonly checkFails: boolean;
+  /** The hashes of paths that have succeeded before. */
+  readonly onceGoodPaths: ReadonlySet<number>;
+};
+
+export const pathsOf = (samples: Samples): ReadonlySet<number> =>
+  new Set(samples.map(({ path }) => path));
+
+/** Skein's own request fails, or several paths have stopped working and at most one still works. */
+function rulesOutVisitor(samples: Samples, { checkFails, onceGoodPaths }: Witnesses): boolean {
+  const working = pathsOf(samples.filter(({ failed }) => !failed));
+  const stopped = pathsOf(samples).difference(working).intersection(onceGoodPaths);
+  return checkFails || (stopped.size >= REQUESTS_MIN && working.size <= 1);
+}
+
+/** What one broken path cannot explain. If only one path is requested, it is the whole site. */
+const beyondOnePath = (samples: Samples): Samples =>
+  pathsOf(samples).size > 1 ? withoutWorst(samples, 'path') : samples;
+
+export function isWidespread(lasting: Samples, witnesses: Witnesses): boolean {
+  if (rulesOutVisitor(lasting, witnesses) && shareOf(beyondOnePath(lasting)) >= SHARE.most)
+    return true;
   const rest = unexplained(lasting);
   return failedOf(rest).length >= REQUESTS_MIN && shareOf(rest) >= SHARE.high;
 }
 
-export type Signs = {
-  readonly checkFails: boolean;
+export type Signs = Witnesses & {
   /** The hashes of the paths that have failed. */
   readonly failedPaths: ReadonlySet<number>;
   /** Something other than the samples shows a repair. */
   readonly isRepaired: boolean;
 };
 
-/** A lack of requests is no recovery. */
+/** No path has failed, or only one during a minute or more. */
+function isAtMostOnePath(samples: Samples): boolean {
+  const { size } = pathsOf(failedOf(samples));
+  return size === 0 || (size === 1 && samples.some(({ ageMs }) => ageMs >= LASTING.ms));
+}
+
+/** A lack of requests is no recovery. Without another sign of a repair, the last minute with requests decides. */
 export function hasRecovered(samples: Samples, signs: Signs): boolean {
-  const recent = distinct(samples.filter(({ ageMs }) => ageMs < RECENT_MS));
-  if (shareOf(signs.checkFails ? recent : unexplained(recent)) >= SHARE.low) return false;
-  const stillFailing = new Set(failedOf(recent).map(({ path }) => path));
+  const endMs = signs.isRepaired
+    ? 0
+    : samples.reduce((ms, { ageMs }) => Math.min(ms, ageMs), Infinity);
+  // Part of that minute has expired, and the rest may mislead.
+  if (endMs + RECENT_MS > SAMPLES.periods * SAMPLES.periodMs) return false;
+  const recent = distinct(samples.filter(({ ageMs }) => ageMs < endMs + RECENT_MS));
+  const judged = rulesOutVisitor(recent, signs) ? beyondOnePath(recent) : unexplained(recent);
+  if (shareOf(judged) >= SHARE.low) return false;
+  const stillFailing = pathsOf(failedOf(recent));
   const good = recent.filter(({ path }) => !stillFailing.has(path));
   return (
     signs.isRepaired ||
     good.length >= REQUESTS_MIN ||
-    good.some(({ path }) => signs.failedPaths.has(path))
+    good.some(({ path }) => signs.failedPaths.has(path)) ||
+    (good.length > 0 && isAtMostOnePath(samples))
   );
 }

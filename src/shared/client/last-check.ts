@@ -9,7 +9,7 @@ import { type Condition, serviceConditions } from './service-conditions.ts';
 
 /** The nodes' reports about the previous tasks, or about a listener that is opening, are replaced within this time. */
 const SETTLE_MS = 10_000;
-/** A high share of 5xx stays a cause for over a minute after its repair. */
+/** If the new tasks' first requests fail too, a high share of 5xx stays a cause for a minute after the last of them. */
 const ERRORS_SETTLE_MS = 90_000;
 const CHECK_EVERY_MS = 500;
 
@@ -44,8 +44,8 @@ function failureOf(service: Service, condition: Condition): Diagnosis | undefine
   };
 }
 
-/** A published port may be optional, and tasks need not reach each other, so these alone are no failure. */
-const WARNED = ['port-closed', 'network-split'] as const;
+/** A published port may be optional, tasks need not reach each other, and a route may fail only in part, so these alone are no failure. */
+const WARNED = ['port-closed', 'network-split', 'route-errors'] as const;
 
 function warningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
   const [warning] = WARNED.flatMap((code) =>

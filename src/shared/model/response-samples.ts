@@ -7,6 +7,10 @@ export const SAMPLES = {
   perPeriod: 24,
   /** So that one client can neither fill a period nor hide the others. */
   perClient: 4,
+  /** A request without any response for this long hangs. */
+  hangMs: 5000,
+  /** How many paths that have succeeded are remembered. */
+  goodPaths: 256,
 } as const;
 
 /** FNV-1a of a client's address or a path. They are only compared. */

@@ -58,6 +58,7 @@ export class RequestRecorder {
         this.samples.add(trace, address, client.target, nowMs);
       },
       onEnd: () => {
+        if (trace.status === 0) this.samples.end(client, address, performance.now());
         if (this.#isLogging) this.#log(lineOf(client, address), services.get(trace.serviceId));
       },
     };

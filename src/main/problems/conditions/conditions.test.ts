@@ -23,6 +23,7 @@ import { ServiceProblems } from '../services/source.ts';
 import type { Found } from '../source.ts';
 import { SplitNetworks } from '../split-networks.ts';
 import { labContext } from '../testing/context.ts';
+import { putSentProblem } from '../testing/sent.ts';
 import { ProblemTracker } from '../tracker.ts';
 
 const { ANY, NONE } = RestartPolicyRestartCondition;
@@ -219,6 +220,29 @@ test('[PRB83] a closed published port degrades its service, and is a problem onc
   fleet.probe({ closed: [{ ports: [80, 443], onlyOn: '127.0.0.1', isLasting: true }] });
   assert.equal(await fleet.brief(), 'degraded 2/2 fails fails port-closed');
   assert.match((await fleet.problems()).join(), /only at 127\.0\.0\.1.* listen on 0\.0\.0\.0/);
+});
+
+test('[PRB52] a closed port stays a problem while its task moves, also under a new leader', async () => {
+  for (const isInherited of [false, true]) {
+    const fleet = new Judged();
+    await fleet.deploy('v1', { ...replicas(1), ...ROUTED });
+    if (isInherited) await fleet.write((tx) => putSentProblem(tx, 'port-closed/service/web'));
+    else fleet.probe({ closed: [{ ports: [3000], isLasting: true }] });
+    const isListed = async (): Promise<boolean> =>
+      /port-closed/.test((await fleet.problems()).join());
+    assert.ok(await isListed());
+    for (const id of ['n1', 'n2']) fleet.setNode(id, NodeStatusState.DOWN, ACTIVE);
+    await fleet.pass(120_000);
+    assert.ok(await isListed(), 'no task serves');
+    for (const id of ['n1', 'n2']) fleet.setNode(id, NodeStatusState.READY, ACTIVE);
+    await fleet.pass(20_000);
+    assert.ok(await isListed(), 'the new task is unchecked');
+    fleet.probe({ closed: [{ ports: [3000], isStarting: true }] });
+    await fleet.pass(120_000);
+    assert.ok(await isListed(), 'its port is closed too');
+    fleet.probe({ open: [3000] });
+    assert.ok(!(await isListed()));
+  }
 });
 
 test('[PRB83] a route is down when its port has closed in every task', async () => {

@@ -2198,6 +2198,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ServiceSamples': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['samples', 'samples', 2, 'skein.v1.ResponseSample', 'repeated'],
+    ['abandoned', 'abandoned', 45, 'skein.v1.ResponseSample', 'repeated'],
+    ['once_good_paths', 'onceGoodPaths', 46, 'uint32', 'repeated'],
   ],
   'skein.v1.ResponseSample': [
     ['client', 'client', 1, 'uint32', 'optional'],

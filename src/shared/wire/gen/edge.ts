@@ -2117,21 +2117,35 @@ export const GetResponseSamplesResponse: Codec<GetResponseSamplesResponse> = {
 export type ServiceSamples = {
   readonly serviceId: string;
   readonly samples: readonly ResponseSample[];
+  readonly abandoned: readonly ResponseSample[];
+  readonly onceGoodPaths: readonly number[];
 };
 
-const KNOWN_ServiceSamples: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ServiceSamples: ReadonlySet<number> = new Set([1, 2, 45, 46]);
 export const ServiceSamples: Codec<ServiceSamples> = {
   name: 'skein.v1.ServiceSamples',
   create(init: Init<ServiceSamples> = {}): ServiceSamples {
     return {
       serviceId: init.serviceId ?? '',
       samples: (init.samples ?? []).map((v) => ResponseSample.create(v)),
+      abandoned: (init.abandoned ?? []).map((v) => ResponseSample.create(v)),
+      onceGoodPaths: [...(init.onceGoodPaths ?? [])],
     };
   },
   encode: (message) => encodeWith(ServiceSamples.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceSamples', ServiceSamples.read, bytes),
   write(w: Writer, m: ServiceSamples): void {
     let mark = 0;
+    for (let i = m.onceGoodPaths.length - 1; i >= 0; i -= 1) {
+      w.varint(m.onceGoodPaths[i]!);
+      w.varint(368);
+    }
+    for (let i = m.abandoned.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ResponseSample.write(w, m.abandoned[i]!);
+      w.close(mark);
+      w.varint(362);
+    }
     for (let i = m.samples.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ResponseSample.write(w, m.samples[i]!);
@@ -2147,6 +2161,8 @@ export const ServiceSamples: Codec<ServiceSamples> = {
     let inner = 0;
     let _serviceId: string = '';
     const _samples: ResponseSample[] = [];
+    const _abandoned: ResponseSample[] = [];
+    const _onceGoodPaths: number[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2157,6 +2173,18 @@ export const ServiceSamples: Codec<ServiceSamples> = {
           _samples.push(ResponseSample.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 362:
+          _abandoned.push(ResponseSample.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 368:
+          _onceGoodPaths.push(r.uint32());
+          break;
+        case 370:
+          inner = r.nested(end);
+          while (r.position < inner) _onceGoodPaths.push(r.uint32());
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ServiceSamples);
       }
@@ -2164,6 +2192,8 @@ export const ServiceSamples: Codec<ServiceSamples> = {
     return {
       serviceId: _serviceId,
       samples: _samples,
+      abandoned: _abandoned,
+      onceGoodPaths: _onceGoodPaths,
     };
   },
 };
