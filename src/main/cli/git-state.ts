@@ -1,8 +1,11 @@
 /** The Git commit that a deploy is made from. */
+import { isAbsolute } from 'node:path';
 import { originOf } from '../../shared/client/build-origin.ts';
+import type { Cluster } from '../../shared/client/cluster.ts';
 import type { DesiredStack } from '../../shared/client/deploy/steps.ts';
 import { run, RunError } from '../../shared/host/run.ts';
 import { isJob } from '../../shared/model/checks/service-checks.ts';
+import type { Build } from '../../shared/stack/build.ts';
 
 export type GitState = { readonly commit: string; readonly dirty: boolean };
 
@@ -52,4 +55,50 @@ export function runningCommit(
   const others = (selection?.others ?? []).filter((spec) => !isJob(spec));
   const all = own.length > 0 ? own : others.flatMap((spec) => originOf(spec) ?? []);
   return all.toSorted((a, b) => b.builtMs - a.builtMs)[0];
+}
+
+/**
+ * Whether the checkout has missed this commit: a complete repository does not know it, or it is on the branch's
+ * upstream and has never been on the branch. False if Git cannot say.
+ */
+export async function lacksCommit(directory: string, commit: string): Promise<boolean> {
+  // A partial clone would fetch an unknown commit.
+  const env = { ...process.env, GIT_NO_LAZY_FETCH: '1' };
+  const git = (...args: string[]) => run('git', args, { cwd: directory, env, timeoutMs: 10_000 });
+  const holds = (...args: string[]): Promise<boolean> =>
+    git(...args).then(
+      () => true,
+      (error: unknown) =>
+        error instanceof RunError && error.exitCode === 1 ? false : Promise.reject(error),
+    );
+  try {
+    if (!(await holds('rev-parse', '--verify', '--quiet', `${commit}^{commit}`)))
+      return (await git('rev-parse', '--is-shallow-repository')).trim() === 'false';
+    if (await holds('merge-base', '--is-ancestor', commit, 'HEAD')) return false;
+    if (!(await holds('merge-base', '--is-ancestor', commit, '@{upstream}'))) return false;
+    // A pushed commit that was amended or rebased here is in the branch's reflog.
+    return !(await git('rev-list', '--walk-reflogs', '@{0}', '--')).includes(commit);
+  } catch (error) {
+    if (error instanceof RunError) return false;
+    throw error;
+  }
+}
+
+/** The services that run a commit which the checkout of their build lacks (CHG11). */
+export async function servicesAhead(
+  { control }: Pick<Cluster, 'control'>,
+  builds: readonly Build[],
+): Promise<readonly string[]> {
+  if (builds.length === 0) return [];
+  const { services } = await control.ListServices({});
+  const running = new Map(services.map(({ spec }) => [spec.annotations.name, originOf(spec)]));
+  const answers = new Map<string, Promise<boolean>>();
+  const ahead: string[] = [];
+  for (const { service, recipe } of builds) {
+    const [{ context }, commit] = [recipe, running.get(service)?.commit];
+    if (!commit || !isAbsolute(context)) continue;
+    const ask = () => lacksCommit(context, commit);
+    if (await answers.getOrInsertComputed(`${commit} ${context}`, ask)) ahead.push(service);
+  }
+  return ahead;
 }

@@ -7,6 +7,7 @@ import type { DesiredStack, Plan } from '../../shared/client/deploy/steps.ts';
 import type { Build } from '../../shared/stack/build.ts';
 import type { RelativeBinds } from '../../shared/stack/outside.ts';
 import { printPlanWarnings } from './brief-plan.ts';
+import { servicesAhead } from './git-state.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
 import { planBinds } from './remote/files.ts';
@@ -48,7 +49,11 @@ export async function planStack(
   const services = await withBuiltImages(cluster, written, building, (others) =>
     withDigests(control, others, options),
   );
-  const desired = { ...written, services };
+  const desired = {
+    ...written,
+    services,
+    aheadOfCheckout: await servicesAhead(cluster, files.builds ?? []),
+  };
   const plan = await planDeploy(cluster, desired, { prune: flags.prune });
   requireAccepted(plan);
   if (flags.isRemote) await requireApproved(cluster, plan);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempDisposable } from 'node:fs/promises';
+import { mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -138,6 +138,14 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
   await assert.rejects(deploy(1, '--refuse-dangerous'), REFUSED);
   await project.run('stack:rollback', ['--detach', '--refuse-dangerous', 'shop', '4']);
   assert.equal((await commits())[0], first);
+
+  // A newer commit, in a repository that has never seen the running one.
+  await rm(join(project.path, '.git'), { recursive: true });
+  git('', 'init', '-q');
+  commit(3);
+  await code('three');
+  await assert.rejects(deploy(1, '--refuse-dangerous'), REFUSED);
+  assert.match((await deploy(1)).stderr, /shop_web runs commit \w{7}, which this checkout lacks/);
 });
 
 const skip = missingCommands('script').length > 0 && 'needs script';

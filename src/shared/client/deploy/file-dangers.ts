@@ -41,7 +41,7 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
     const { name } = spec.annotations;
     const [before, after] = [stored.get(name), changed.get(name)];
     if (before === undefined) continue;
-    yield* olderBuild(before, spec);
+    yield* olderBuild(before, spec, desired.aheadOfCheckout?.includes(name) === true);
     if (after === undefined) continue;
     const unset = [name, ''].flatMap((key) => unsetOf.get(key) ?? []);
     yield* emptied(before, after, unset, payloadOf);

@@ -20,6 +20,8 @@ export type DesiredStack = Pick<
   | 'builtImages'
   | 'unsetValues'
 > & {
+  /** The built services that run a commit which the deploying checkout lacks. */
+  readonly aheadOfCheckout?: readonly string[];
   /** Set if the deploy is limited to some services of the files. */
   readonly selection?: {
     readonly named: readonly string[];
