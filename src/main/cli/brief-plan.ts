@@ -19,10 +19,10 @@ export const hasNewRoutes = (changes: readonly Change[]): boolean =>
   createsService(changes) ||
   changes.some(({ details = [] }) => details.some((text) => text.includes('com.skein.route.')));
 
-export function printPlan(terminal: Terminal, { changes }: Plan): void {
+export function printPlan(terminal: Terminal, { changes }: Plan, isRollback: boolean): void {
   const brief = briefOf(terminal);
   if (brief === undefined) terminal.err(planOf(changes));
-  else if (!brief.hasFailed) terminal.err(briefPlanOf(changes));
+  else if (!brief.hasFailed) terminal.err(briefPlanOf(changes, isRollback));
 }
 
 /** A brief terminal keeps the notes about ignored keys until `printPlanWarnings`. */

@@ -98,3 +98,13 @@ test('a long plan is summarised, but names every removal and keeps every sentenc
     /^.* 22 more\nupdate service paused\n {4}resume.*\nremove .* s29\n.* env;.*\n$/,
   );
 });
+
+test("a rollback's summary names the flag that previews it", () => {
+  const changes = Array.from({ length: 9 }, (_, at): Change => ({
+    action: 'updated',
+    kind: 'service',
+    name: `s${at}`,
+    details: [`replicas: ${at} -> 10`],
+  }));
+  assert.match(briefPlanOf(changes, true), /; --dry-run shows the values before a rollback\n$/);
+});

@@ -190,7 +190,7 @@ export class LockedStack {
     };
     const checkProtection = await protectionCheck(cluster, desired.services);
     const known = await this.#resuming(() => knownRisks(cluster, desired.services));
-    printPlan(terminal, planned.plan);
+    printPlan(terminal, planned.plan, planned.restores !== undefined);
     await confirmDangers(planned.plan, consent, terminal);
     const { applied, release } = await withStatus(terminal, 'Applying the changes', () =>
       applyRelease(cluster, this.#lock, {

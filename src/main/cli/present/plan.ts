@@ -28,7 +28,7 @@ export const namesText = (names: readonly string[], shown = NAMES_SHOWN): string
     : `${names.slice(0, shown).join(', ')} and ${names.length - shown} more`;
 
 /** The planned changes in a few lines. Objects with the same change share a line. */
-export function briefPlanOf(changes: readonly Change[]): string {
+export function briefPlanOf(changes: readonly Change[], isRollback = false): string {
   const shown = changes
     .filter(({ action }) => action !== 'unchanged')
     .map((change) => ({ ...change, details: (change.details ?? []).flatMap(briefDetail) }));
@@ -49,7 +49,10 @@ export function briefPlanOf(changes: readonly Change[]): string {
       ? { ...each, details: each.details.filter((text) => keyOf(text) === undefined) }
       : each,
   );
-  const summary = `The updates change ${namesText([...keys])}; "skein stack diff" shows the values before a deploy`;
+  const preview = isRollback
+    ? '--dry-run shows the values before a rollback'
+    : '"skein stack diff" shows the values before a deploy';
+  const summary = `The updates change ${namesText([...keys])}; ${preview}`;
   return planOf(grouped(withoutKeys)) + printedLines(keys.size === 0 ? [] : [summary]);
 }
 

@@ -72,7 +72,7 @@ longTest('[CHG6] the rollback of --atomic warns, and is never refused', async ()
   const terminal = new FakeTerminal();
   const words = ['-c', file, '--resolve-image=never', '--atomic', '--refuse-dangerous', 'atomic'];
   await assert.rejects(project.run('stack:deploy', words, terminal), { exitCode: 5 });
-  assert.match(terminal.stderr, /^Warning: route c.test returns to its earlier auth/m);
+  assert.match(terminal.stderr, /^Warning: route c.test loses its allow, and becomes public/m);
   assert.equal(await allowOf('atomic_web'), undefined);
 });
 

@@ -183,7 +183,10 @@ test('[OPT14] a restriction that misses an entry node fails the command, and sta
   assert.equal(running('blog_web'), 'web:2');
   await assert.rejects(deploy('web:2', 'a.test:80,allow=::1'), failure);
   assert.match((await deploy('web:3', 'a.test:80,allow=::1')).stderr, /far is not connected/);
-  assert.match((await run('stack:rollback', ['1'])).stderr, /a.test returns to its earlier auth/);
+  assert.match(
+    (await run('stack:rollback', ['1'])).stderr,
+    /a.test loses its allow, and becomes public/,
+  );
   await assert.rejects(
     run('service:create', ['--replicas=0', '--route=a.test/x:80,allow=::1', 'x']),
     failure,

@@ -203,7 +203,7 @@ describe('releases', { concurrency: true }, () => {
       project.run('stack:deploy', ['-c', file, '--resolve-image=never', 'undone'], terminal),
       { exitCode: 5 },
     );
-    assert.match(terminal.stderr, /route undone.test returns to its earlier auth/);
+    assert.match(terminal.stderr, /route undone.test loses its allow, and becomes public/);
     await assert.rejects(project.run('stack:rollback', ['undone']), /release, 1, already runs/);
   });
 

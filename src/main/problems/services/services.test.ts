@@ -361,7 +361,7 @@ test('[PRB4] an automatic rollback names the restriction that it has undone', as
   const update = { failureAction: UpdateConfigFailureAction.ROLLBACK };
   await fleet.deploy('v1', routed('a.test:80'), 5000);
   await fleet.deploy('crash 100', { ...routed('a.test:80,allow=::1'), update }, 60_000);
-  assert.match(fleet.only.reason, /; route a.test returns to its earlier auth and allow/);
+  assert.match(fleet.only.reason, /; route a.test loses its allow, and becomes public/);
 });
 
 test('[PRB6] a service that suffers only from a down node names it', async () => {

@@ -80,9 +80,7 @@ export function* unprotected(
       if (isRollback ? !admitsMore(route, old) : loss === undefined) return undefined;
       if (routeName(route) !== routeName(place))
         return 'is removed, and the route that gets its requests may admit more clients';
-      return isRollback
-        ? 'returns to its earlier auth and allow, which may admit more clients'
-        : loss;
+      return loss ?? 'returns to its earlier auth and allow, which may admit more clients';
     };
     const service = (after ?? before)?.annotations.name ?? '';
     for (const place of [before, after].flatMap(routesOf)) {
