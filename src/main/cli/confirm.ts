@@ -21,8 +21,8 @@ export type DangerFlags = { readonly yes?: boolean; readonly 'refuse-dangerous'?
 
 const canAsk = (): boolean => process.stdin.isTTY && process.stderr.isTTY;
 
-async function requireYes(lead = ''): Promise<void> {
-  if (!/^y(?:es)?$/i.test((await ask(`${lead}Continue? [y/N] `)).trim()))
+async function requireYes(lead: string, signal?: AbortSignal): Promise<void> {
+  if (!/^y(?:es)?$/i.test((await ask(`${lead}Continue? [y/N] `, signal)).trim()))
     throw new CommandError('cancelled; nothing was changed');
 }
 
@@ -60,7 +60,8 @@ export async function confirmDangers(
   plan: Plan,
   flags: DangerFlags,
   terminal: Terminal,
+  signal: AbortSignal,
 ): Promise<void> {
   reportDangers(plan, flags, terminal);
-  if (plan.dangers !== undefined && flags.yes !== true && canAsk()) await requireYes();
+  if (plan.dangers !== undefined && flags.yes !== true && canAsk()) await requireYes('', signal);
 }

@@ -22,6 +22,8 @@ type PlanFlags = BuildFlags & {
   readonly quiet?: boolean;
   /** Whether the cluster is reached over SSH. */
   readonly isRemote: boolean;
+  /** Ends a build or an upload. */
+  readonly signal?: AbortSignal;
 };
 
 /**
@@ -45,7 +47,13 @@ export async function planStack(
     registries: cluster.registries,
     warn: (text: string) => terminal.err(text),
   };
-  const building = { terminal, flags, isQuiet: flags.quiet === true, isDryRun: flags['dry-run'] };
+  const building = {
+    terminal,
+    flags,
+    isQuiet: flags.quiet === true,
+    isDryRun: flags['dry-run'],
+    ...(flags.signal && { signal: flags.signal }),
+  };
   const services = await withBuiltImages(cluster, written, building, (others) =>
     withDigests(control, others, options),
   );

@@ -190,8 +190,9 @@ export class LockedStack {
     };
     const checkProtection = await protectionCheck(cluster, desired.services);
     const known = await this.#resuming(() => knownRisks(cluster, desired.services));
+    signal.throwIfAborted();
     printPlan(terminal, planned.plan, planned.restores !== undefined);
-    await confirmDangers(planned.plan, consent, terminal);
+    await confirmDangers(planned.plan, consent, terminal, signal);
     const { applied, release } = await withStatus(terminal, 'Applying the changes', () =>
       applyRelease(cluster, this.#lock, {
         message,

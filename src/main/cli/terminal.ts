@@ -91,10 +91,15 @@ export function processTerminal(): Terminal {
 }
 
 /** Asks on the terminal and returns the answer, which is empty after Ctrl-C or Ctrl-D. */
-export async function ask(question: string): Promise<string> {
+export async function ask(question: string, signal?: AbortSignal): Promise<string> {
   using lines = createInterface({ input: process.stdin, output: process.stderr });
   const closed = new Promise<string>((resolve) => void lines.once('close', () => resolve('')));
-  return await Promise.race([lines.question(harmless(question)).catch(() => ''), closed]);
+  // Readline takes Ctrl-C as a key. A caller with a signal handles it as it does elsewhere.
+  if (signal !== undefined) lines.once('SIGINT', () => process.kill(process.pid, 'SIGINT'));
+  return await Promise.race([
+    lines.question(harmless(question), { signal }).catch(() => ''),
+    closed,
+  ]);
 }
 
 const CODES = { red: 31, green: 32, yellow: 33, cyan: 36, dim: 2, bold: 1 } as const;

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -148,6 +149,28 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
   assert.match((await deploy(1)).stderr, /shop_web runs commit \w{7}, which this checkout lacks/);
 });
 
+test('Ctrl-C ends the build of a deploy, and releases the lock', async () => {
+  await using project = await openProject(socket);
+  using docker = new FakeDocker(project.path);
+  docker.write(
+    'docker',
+    '#!/bin/sh\ncase $* in *--tag*) touch "$0.started"; exec sleep 600;; esac\necho {}\n',
+  );
+  await project.write('Dockerfile', 'FROM scratch\n');
+  const ended = assert.rejects(project.deploy('services: { web: { build: . } }', 'halted'), {
+    code: 'interrupted',
+    message: 'the deploy was interrupted; nothing was changed',
+  });
+  await until('the build runs', 60_000, () =>
+    existsSync(join(project.path, 'docker/docker.started')),
+  );
+  process.emit('SIGINT');
+  await ended;
+  const { stderr } = await project.deploy(site('d.test:80'), '--detach', 'halted');
+  assert.doesNotMatch(stderr, /is locked/);
+  assert.equal(process.listenerCount('SIGINT'), 0);
+});
+
 const skip = missingCommands('script').length > 0 && 'needs script';
 
 longTest('[CHG6] a terminal is asked, and the lock outlasts the question', { skip }, async () => {
@@ -168,6 +191,7 @@ longTest('[CHG6] a terminal is asked, and the lock outlasts the question', { ski
     return (await closed)[0];
   }
   assert.equal(await answer('n\n'), 1);
+  assert.equal(await answer('\u0003'), 130);
   assert.deepEqual(await allowOf('asked_web'), ['::1/128']);
   const staysLocked = () =>
     assert.rejects(project.deploy(site('b.test:80'), '--timeout=25s', 'asked'), /cannot lock/);

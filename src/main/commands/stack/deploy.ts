@@ -1,7 +1,6 @@
 /** `skein stack deploy`: deploys Compose files to a running cluster. */
 import { dirname } from 'node:path';
 import { Flags } from '@oclif/core';
-import { withStackLock } from '../../../shared/client/deploy/lock.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan.ts';
 import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { resuming } from '../../../shared/client/deploy/resume.ts';
@@ -16,6 +15,7 @@ import { reportDangers } from '../../cli/confirm.ts';
 import { type Clients, withCluster } from '../../cli/connection.ts';
 import { type GitState, gitState, runningCommit } from '../../cli/git-state.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
+import { withInterruptibleLock } from '../../cli/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
 import { composeFiles } from '../../cli/project.ts';
@@ -78,13 +78,14 @@ export class StackDeployCommand extends ClientCommand {
       ? withLogins(written.services, (text) => terminal.err(text))
       : written.services;
     const git = await gitState(dirname(paths[0] ?? '.'));
-    const prepare = async (cluster: Clients) => {
+    const prepare = async (cluster: Clients, signal?: AbortSignal) => {
+      signal?.throwIfAborted();
       const source = await this.#source(cluster, flags['images-from'], git);
       const files = await limitedTo(cluster, { ...written, services }, flags.service ?? []);
       const planned = await planStack(
         cluster,
         source ? withImagesOf(files, source) : files,
-        planFlags,
+        { ...planFlags, ...(signal && { signal }) },
         terminal,
       );
       const replan = () => planDeploy(cluster, planned.desired, { prune: flags.prune });
@@ -102,16 +103,20 @@ export class StackDeployCommand extends ClientCommand {
         return reportDangers(plan, flags, terminal);
       }
       // The lock covers the build, or a slow build could replace the code of a later deploy.
-      return withStackLock(cluster, { ...options, stack, action: 'deploy' }, async (lock) => {
-        if (flags.atomic && lock.lockId === undefined) {
-          await requireFeature(cluster, 'releases');
-          throw new CommandError(
-            'cannot use --atomic: the leader stores no releases; upgrade all managers',
-          );
-        }
-        const planned = await resuming(cluster, () => prepare(cluster), lock);
-        await new LockedStack(cluster, lock, flags, terminal).deploy(planned, flags.atomic);
-      });
+      return withInterruptibleLock(
+        cluster,
+        { ...options, stack, action: 'deploy' },
+        async (lock) => {
+          if (flags.atomic && lock.lockId === undefined) {
+            await requireFeature(cluster, 'releases');
+            throw new CommandError(
+              'cannot use --atomic: the leader stores no releases; upgrade all managers',
+            );
+          }
+          const planned = await resuming(cluster, () => prepare(cluster, lock.signal), lock);
+          await new LockedStack(cluster, lock, flags, terminal).deploy(planned, flags.atomic);
+        },
+      );
     });
   }
 

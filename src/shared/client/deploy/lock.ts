@@ -20,13 +20,17 @@ export type LockOptions = Pick<ResumeOptions, 'onNote'> & {
   readonly timeoutMs?: number;
   /** Takes the lock from another holder. */
   readonly force?: boolean;
+  /** Ends the wait for the lock, and aborts the lock's signal. */
+  readonly signal?: AbortSignal;
+  /** Called by a release just before it changes anything. */
+  readonly onFirstChange?: (() => void) | undefined;
 };
 
-export type StackLock = Pick<ResumeOptions, 'onNote'> & {
+export type StackLock = Pick<LockOptions, 'onNote' | 'onFirstChange'> & {
   readonly stack: string;
   /** Undefined under a leader that has no locks and no releases. */
   readonly lockId: string | undefined;
-  /** Aborted, with a ClientError, when the lock is lost. */
+  /** Aborted, with a ClientError, when the lock is lost or the command is interrupted. */
   readonly signal: AbortSignal;
   /** Renews the lock now. @throws the signal's reason if it is lost */
   readonly confirm: () => Promise<void>;
@@ -46,6 +50,7 @@ async function acquire(cluster: Cluster, request: Request, options: LockOptions)
   const deadlineMs = timeoutMs > 0 ? clock.nowMs() + timeoutMs : Infinity;
   const ask = () => unless(Code.UNIMPLEMENTED, releases.LockStack({ ...request, author, force }));
   for (let reported = ''; ; await clock.sleep(POLL_MS)) {
+    options.signal?.throwIfAborted();
     const answer = await resuming(cluster, ask, { onNote, isFirstCall: reported === '' });
     if (answer === undefined || answer.locked) return answer !== undefined;
     const holder = holderText(answer.holder);
@@ -67,13 +72,16 @@ export async function withStackLock<T>(
   work: (lock: StackLock) => Promise<T>,
 ): Promise<T> {
   const { releases } = cluster;
-  const { onNote } = options;
+  const { onNote, onFirstChange } = options;
   const request = { stack, lockId: randomUUID(), action };
   const lost = new AbortController();
-  const { signal } = lost;
-  if (!(await acquire(cluster, request, options))) {
-    return work({ stack, lockId: undefined, signal, onNote, confirm: () => Promise.resolve() });
-  }
+  const signal = options.signal ? AbortSignal.any([lost.signal, options.signal]) : lost.signal;
+  const run = (lock: Pick<StackLock, 'lockId' | 'confirm'>): Promise<T> =>
+    work({ ...request, signal, onNote, onFirstChange, ...lock }).catch((error: unknown) => {
+      throw signal.aborted ? signal.reason : error;
+    });
+  if (!(await acquire(cluster, request, options)))
+    return run({ lockId: undefined, confirm: () => Promise.resolve() });
   const confirm = async (): Promise<void> => {
     const answer = await unless(
       Code.UNIMPLEMENTED,
@@ -95,9 +103,7 @@ export async function withStackLock<T>(
   };
   const timer = setInterval(() => void confirm().catch(onFailure), RELEASES.renewMs);
   try {
-    return await work({ ...request, signal, onNote, confirm });
-  } catch (error) {
-    throw signal.aborted ? signal.reason : error;
+    return await run({ lockId: request.lockId, confirm });
   } finally {
     clearInterval(timer);
     const unlock = () => releases.UnlockStack(request, { timeoutMs: UNLOCK_MS });
