@@ -77,7 +77,7 @@ export class BriefRollout {
     const { started, hasFailed } = this.#terminal;
     if (startedTask === undefined || acceptsRollback === true || hasFailed) return;
     this.#firstTasks.getOrInsert(name, startedTask);
-    if (started.has(name) || isTaskKept === true) return;
+    if (started.has(name) || isTaskKept === true || this.#terminal.isQuiet) return;
     // The service with the site often starts last.
     const isRouted = labelledRoutes(startedTask.serviceAnnotations.labels).length > 0;
     const isSite = isRouted && !started.values().some((each) => each.isRouted);

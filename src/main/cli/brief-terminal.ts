@@ -18,6 +18,9 @@ export class BriefTerminal implements Terminal {
   /** Notes about the files, which wait for the plan. */
   readonly fileNotes: string[] = [];
 
+  /** Prints no status and no progress. */
+  readonly isQuiet: boolean;
+
   readonly #inner: Terminal;
   readonly #clock: Clock;
   #status: { text: string; readonly sinceMs: number; readonly ended: AbortController } | undefined;
@@ -29,7 +32,8 @@ export class BriefTerminal implements Terminal {
   #printedAtMs: number;
   #reminders = 0;
 
-  constructor(inner: Terminal, clock: Clock = realClock) {
+  constructor(inner: Terminal, clock: Clock = realClock, isQuiet = false) {
+    this.isQuiet = isQuiet;
     this.#inner = inner;
     this.#clock = clock;
     this.#printedAtMs = clock.nowMs();
@@ -77,6 +81,7 @@ export class BriefTerminal implements Terminal {
 
   /** Says what the command is busy with, until `endStatus`: in place on a terminal, and in a log after a silence. */
   status(text: string): void {
+    if (this.isQuiet) return;
     if (this.#status === undefined) {
       this.#status = { text, sinceMs: this.#clock.nowMs(), ended: new AbortController() };
       void this.#tickUntil(this.#status.ended.signal);
@@ -162,7 +167,9 @@ type OutputFlags = Readonly<Record<'verbose' | 'quiet' | 'dry-run', boolean>>;
 
 /** The terminal for the flags of `stack deploy` or `stack rollback`. */
 export const releaseTerminal = (terminal: Terminal, flags: OutputFlags): Terminal =>
-  flags.verbose || flags.quiet || flags['dry-run'] ? terminal : new BriefTerminal(terminal);
+  flags.verbose || flags['dry-run']
+    ? terminal
+    : new BriefTerminal(terminal, realClock, flags.quiet);
 
 /** Runs `work`, which may take long without printing anything. */
 export const withStatus = <T>(

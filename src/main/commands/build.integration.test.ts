@@ -227,7 +227,7 @@ test('a failed build or upload changes no service, and names its cause', async (
   rmSync(join(directory, 'docker/next-amd64'));
   await assert.rejects(
     deploy(WEB, '--quiet'),
-    /service web: "docker build" ended with exit code 1\nthe build broke/,
+    /service web: "docker build" ended with exit code 1\n {4}the build broke/,
   );
   process.env['PATH'] = join(directory, 'empty');
   await assert.rejects(deploy(WEB), /the docker command is not installed/);

@@ -7,6 +7,7 @@ import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts
 import type { EdgeListener } from '../../../shared/wire/gen/edge.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { withStatus } from '../brief-terminal.ts';
+import { namesText } from '../present/plan.ts';
 import type { Terminal } from '../terminal.ts';
 import { singleLine } from '../terminal-text.ts';
 import { unreachableTaskWarnings } from './engine-tasks.ts';
@@ -95,7 +96,7 @@ export async function routeAddresses(
   const first = (await listCertificates(cluster)).filter((each) => isMissing(each) && each.pending);
   if (!detach && first.length > 0) {
     if (!quiet)
-      terminal.err(`Waiting for the certificate of ${first.map(({ name }) => name).join(', ')}\n`);
+      terminal.err(`Waiting for the certificate of ${namesText(first.map(({ name }) => name))}\n`);
     await withStatus(terminal, 'Waiting for the certificate', () =>
       settledCertificates(cluster, isMissing, CERTIFICATE_WAIT_MS),
     );

@@ -71,6 +71,7 @@ export async function builtSpecs(
   const { terminal, flags } = options;
   const isBrief = briefOf(terminal) !== undefined;
   const isQuiet = options.isQuiet || isBrief;
+  const showsSummary = isBrief && !options.isQuiet;
   const images = new StackImages(cluster, nodes, desired.builds, { ...options, isQuiet });
   // Every platform is checked before the first build starts.
   const jobs = [...desired.builds, ...sharedBuilds(desired)].flatMap((build) => {
@@ -80,7 +81,7 @@ export async function builtSpecs(
     return [{ build, spec, stored: stored.get(build.service), platforms }];
   });
   const specs = new Map<string, ServiceSpec>();
-  if (isBrief && jobs.length > 0 && flags['no-build'] !== true && !onlyProcesses(nodes))
+  if (showsSummary && jobs.length > 0 && flags['no-build'] !== true && !onlyProcesses(nodes))
     terminal.err(`Building ${namesText(jobs.map(({ build }) => build.key))}\n`);
   for (const job of jobs) {
     const { service, key } = job.build;
@@ -90,7 +91,7 @@ export async function builtSpecs(
     );
   }
   const { layers, bytes } = images.uploaded;
-  if (isBrief && layers > 0)
+  if (showsSummary && layers > 0)
     terminal.err(`Sent ${layers} layer${layers === 1 ? '' : 's'} (${sizeText(bytes)})\n`);
   return specs;
 }

@@ -110,7 +110,11 @@ test('[CHG11] [CHG12] a release has the commit of its image, and an older one is
   const second = commit(2);
   await code('two');
   process.env['XDG_CACHE_HOME'] = join(directory.path, 'other');
-  await deploy(1, '--refuse-dangerous');
+  const quiet = await deploy(1, '--refuse-dangerous', '--quiet');
+  assert.match(
+    quiet.stderr,
+    /^update service shop_web\n {4}image: build \w{12} -> build \w{12}\n$/,
+  );
   process.env['XDG_CACHE_HOME'] = directory.path;
   await code('one');
   execFileSync(
