@@ -1,5 +1,6 @@
 /** Shows a rollout on the terminal, and turns its result into an exit code. */
 import type { Cluster } from '../../shared/client/cluster.ts';
+import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import {
   followRollout,
   type RolloutEvent,
@@ -46,6 +47,8 @@ export class NotConverged extends CommandError {
   }
 }
 
+const LOGS_COMMAND = skeinCommand('service', 'logs');
+
 const isConsequence = ({ diagnosis }: Failure): boolean => diagnosis?.code === 'dependency-failed';
 
 /**
@@ -60,8 +63,13 @@ export async function waitForServices(
 ): Promise<void> {
   const failures = new Map<string, Failure>();
   const brief = progress.brief && new BriefRollout(progress.brief);
+  /** The IDs of the services whose last failed task has an empty log. */
+  const silent = new Set<string>();
+  const leadsToEmptyLog = ({ service, diagnosis }: Failure): boolean =>
+    silent.has(service.id) && diagnosis?.command.startsWith(LOGS_COMMAND) === true;
   const hasHint = (failure: Failure): boolean =>
     !isConsequence(failure) &&
+    !leadsToEmptyLog(failure) &&
     (failure.diagnosis?.code !== 'update-paused' || options.suggestsRollback !== true);
   try {
     await untilInterrupted(async (interrupted) => {
@@ -74,6 +82,11 @@ export async function waitForServices(
       })) {
         if (event.type === 'converged' && event.warning !== undefined)
           progress.note(`Warning: ${event.service.name}: ${event.warning.message}\n`);
+        if (event.type === 'task-failed') {
+          const { lines, error } = event.output;
+          if (lines.length === 0 && error === undefined) silent.add(event.service.id);
+          else silent.delete(event.service.id);
+        }
         if (brief !== undefined) brief.take(event);
         else if (event.type !== 'failed' || hasHint(event)) show(event, progress);
         if (event.type === 'failed') failures.set(event.service.id, event);

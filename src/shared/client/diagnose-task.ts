@@ -7,7 +7,7 @@ import type { Control } from './cluster.ts';
 import { type PlacementCause, placementCause, schedulerCause } from './diagnose-placement.ts';
 import { type Diagnosis, type DiagnosisCode, skeinCommand, taskObject } from './diagnosis.ts';
 import { isOver } from './task-order.ts';
-import { taskCause } from '../model/task-cause.ts';
+import { firstAwaited, taskCause } from '../model/task-cause.ts';
 
 export type TaskDiagnoser = (task: Task) => Diagnosis | undefined;
 
@@ -82,11 +82,17 @@ function codeOf(task: Task): DiagnosisCode {
   return cause === 'dependency-blocked' ? 'dependency-pending' : 'task-waiting';
 }
 
-function commandFor(code: DiagnosisCode, { id, serviceAnnotations: { name } }: Task): string {
+function commandFor(
+  code: DiagnosisCode,
+  { id, status, serviceAnnotations: { name } }: Task,
+): string {
   if (code === 'task-failed') return skeinCommand('service', 'logs', id);
   if (code === 'allocation-failed') return skeinCommand('network', 'ls');
   if (code === 'dependency-pending' || code === 'dependency-failed') {
-    return skeinCommand('service', 'ls');
+    // The task's own error says why a missing dependency cannot come.
+    const isBlocked = taskCause(status) === 'dependency-blocked';
+    const awaited = isBlocked ? undefined : firstAwaited(status);
+    return skeinCommand('service', 'ps', '--no-trunc', awaited ?? name);
   }
   if (code === 'task-stopped') return skeinCommand('service', 'update', '--force', name);
   return skeinCommand('service', 'ps', '--no-trunc', name);

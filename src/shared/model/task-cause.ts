@@ -84,3 +84,7 @@ export const missingVolumeOf = (err: string): string | undefined => MISSING.exec
 /** Whether a waiting task's error names this dependency, as in `waits for db to start`. */
 export const awaitsService = (err: string, name: string): boolean =>
   [W.dependency, W.nextDependency].some((words) => err.includes(`${words}${name} to `));
+
+/** The first service that a task waits for. */
+export const firstAwaited = ({ err }: { readonly err: string }): string | undefined =>
+  new RegExp(`^${W.dependency}(\\S+) to `).exec(err)?.[1];
