@@ -60,6 +60,24 @@ test('[CHG6] --refuse-dangerous changes nothing, and a script without it gets a 
   assert.equal(await allowOf('site_web'), undefined);
 });
 
+test('[CHG9] starting a service that a command scaled to 0 is a danger, and an edit of the files is none', async () => {
+  await using project = await openProject(socket);
+  const deploy = (replicas: number, web: number, ...flags: string[]) =>
+    project.deploy(
+      `services: { web: { image: "web:${web}", deploy: { replicas: 0 } }, worker: { image: w, deploy: { replicas: ${replicas} } } }`,
+      '--detach',
+      '--refuse-dangerous',
+      ...flags,
+      'scaled',
+    );
+  await deploy(0, 1);
+  await deploy(1, 1);
+  await project.run('service:scale', ['--detach', 'scaled_worker=0']);
+  await assert.rejects(deploy(1, 1), REFUSED);
+  await deploy(1, 2, '--service=web');
+  await assert.rejects(deploy(1, 2), REFUSED);
+});
+
 const withWorker = (route: string, labels: string): string => `
 services:
   web: { image: web, deploy: { replicas: 0 }, x-skein: { routes: ["${route}"] } }

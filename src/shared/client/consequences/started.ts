@@ -9,9 +9,16 @@ export function* started({ deploy, before, after: { name, spec } }: Update): Ite
   if (before === undefined || !isStopped(before.spec) || taskCount(spec) === 0) return;
   // A migration that was stopped has to run again before its release can start.
   if (isJob(spec) && scheduleOf(spec) === undefined) return;
-  const fix =
-    deploy === undefined || deploy.rollback
-      ? ''
-      : '. To keep it stopped, name the other services with "skein stack deploy --service"';
-  yield warning('started', name, '', `service ${name} is stopped, and this starts it${fix}`);
+  yield startedWarning(name, 'is stopped', deploy !== undefined && !deploy.rollback);
+}
+
+export function startedWarning(
+  name: string,
+  state: 'is stopped' | 'was scaled to 0',
+  isDeploy: boolean,
+): Finding {
+  const fix = isDeploy
+    ? '. To keep it stopped, name the other services with "skein stack deploy --service"'
+    : '';
+  return warning('started', name, '', `service ${name} ${state}, and this starts it${fix}`);
 }

@@ -17,6 +17,7 @@ import { planVolumes } from './volumes.ts';
 import { checkChange, warningsAmong, warningText } from '../consequences/check.ts';
 import { consequences } from '../consequences/compare.ts';
 import { specFacts } from '../consequences/facts.ts';
+import { startedWarning } from '../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../wire/gen/consequences.ts';
 
 export type PlanOptions = {
@@ -53,7 +54,14 @@ function draftOf(
   if (prune !== 'services') planPruning(draft, objects, remaining);
   const deploy = { ...(draft.change.deploy ?? PlannedDeploy.create()), rollback: isRollback };
   draft.change = { ...draft.change, deploy };
-  return { draft, planned, ofFiles: isRollback ? [] : [...fileDangers(draft, objects)] };
+  const started = (current.scaledToZero ?? []).map((name) =>
+    startedWarning(name, 'was scaled to 0', !isRollback),
+  );
+  return {
+    draft,
+    planned,
+    ofFiles: [...started, ...(isRollback ? [] : fileDangers(draft, objects))],
+  };
 }
 
 function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Consequence[]): Plan {

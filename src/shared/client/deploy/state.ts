@@ -15,6 +15,7 @@ import type { Cluster, Control } from '../cluster.ts';
 import { managerFeatures, requireFeature } from '../features.ts';
 import { hostsInMaintenance } from '../maintenance.ts';
 import { hasCommand } from '../runnable.ts';
+import { readScaledToZero } from './scaled-to-zero.ts';
 import type { DesiredStack } from './steps.ts';
 import { DIGEST_LABEL, fileName } from './versions.ts';
 import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
@@ -59,6 +60,8 @@ export type ClusterState = KnownVolumes & {
   readonly lastRuns?: ReadonlyMap<string, LastRun>;
   /** The IDs of the stack's services without a running task. Empty if no desired service awaits a job. */
   readonly idle?: readonly string[];
+  /** The names of the services that a command has scaled to 0, and for which replicas are desired. */
+  readonly scaledToZero?: readonly string[];
 };
 
 export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {
@@ -92,6 +95,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     volumeSettings: await checkSettings(cluster, desired),
     ...(await readKnownVolumes(cluster, desired)),
     maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
+    scaledToZero: await readScaledToZero(cluster, ofStack(stack, services), desired),
     ...(await readJobs(control, ofStack(stack, services), desired.services)),
   };
 }
