@@ -199,11 +199,17 @@ test('a dependency that is only slow, or does not exist yet, is waited for', asy
   const web = await lab.addWaiting('web', 'db');
   const api = await lab.addWaiting('api', 'cache', ', but there is no service cache');
   const rollout = followRollout(lab.cluster, targets(web, api), { timeoutMs: 5000 });
-  const codes = (await Array.fromAsync(rollout)).flatMap((event) =>
-    event.type === 'failed' ? [[event.error.code, event.diagnosis?.code]] : [],
-  );
+  const failures = (await Array.fromAsync(rollout)).filter((event) => event.type === 'failed');
+  const codes = failures.map(({ error, diagnosis }) => [error.code, diagnosis?.code]);
   const late = ['timeout', 'dependency-pending'];
   assert.deepEqual(codes, [late, late]);
+  assert.deepEqual(
+    failures
+      .map(({ diagnosis }) => diagnosis?.command)
+      .map(String)
+      .toSorted(),
+    ['skein service ps --no-trunc api', 'skein service ps --no-trunc db'],
+  );
 });
 
 test('the last lines of a crashing task come at its first failure, and are not repeated', async () => {

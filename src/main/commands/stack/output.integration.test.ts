@@ -99,7 +99,10 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     const failed = await deploy('app', ordinary(CRASH), '--atomic');
     assert.ok(failed.lines <= 30, failed.text);
     assert.equal(failed.text.match(/non-zero exit/g)?.length, 1, failed.text);
-    assert.match(failed.text, /^app_migrate: try: [^]*rolled back to release 2\n$/m);
+    assert.match(
+      failed.text,
+      /^app_migrate: try: skein service ps [^]*rolled back to release 2\n$/m,
+    );
 
     docker.write(
       'docker',

@@ -32,7 +32,9 @@ export async function readScaledToZero(
   const found: string[] = [];
   for (const [number, group] of Map.groupBy(names, lastWritten)) {
     if (number === undefined) continue;
-    const release = await unless(Code.NOT_FOUND, cluster.releases.GetRelease({ stack, number }));
+    const read = unless(Code.NOT_FOUND, cluster.releases.GetRelease({ stack, number }));
+    // A viewer may compare files with the cluster.
+    const release = await unless(Code.PERMISSION_DENIED, read);
     const running = new Set(release?.specs.services.filter(hasReplicas).map(nameIn));
     found.push(...group.filter((name) => running.has(name)));
   }
