@@ -199,12 +199,12 @@ test('a dependency that is only slow, or does not exist yet, is waited for', asy
   const web = await lab.addWaiting('web', 'db');
   const api = await lab.addWaiting('api', 'cache', ', but there is no service cache');
   const rollout = followRollout(lab.cluster, targets(web, api), { timeoutMs: 5000 });
-  const failures = (await Array.fromAsync(rollout)).filter((event) => event.type === 'failed');
-  const codes = failures.map(({ error, diagnosis }) => [error.code, diagnosis?.code]);
+  const ended = (await Array.fromAsync(rollout)).filter((event) => event.type === 'failed');
+  const codes = ended.map(({ error, diagnosis }) => [error.code, diagnosis?.code]);
   const late = ['timeout', 'dependency-pending'];
   assert.deepEqual(codes, [late, late]);
   assert.deepEqual(
-    failures
+    ended
       .map(({ diagnosis }) => diagnosis?.command)
       .map(String)
       .toSorted(),
