@@ -1,4 +1,5 @@
 /** Finds the services that a command, and not the files, has scaled to 0 (CHG9). */
+import { jobTest } from '../../model/releases.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -18,7 +19,11 @@ export async function readScaledToZero(
   services: readonly Service[],
   desired: DesiredStack,
 ): Promise<readonly string[]> {
-  const wanted = new Set(desired.services.filter(hasReplicas).map(nameIn));
+  // A migration has to run before its release can start.
+  const isMigration = jobTest(desired.services);
+  const wanted = new Set(
+    desired.services.filter((spec) => hasReplicas(spec) && !isMigration(spec)).map(nameIn),
+  );
   const names = services
     .map(({ spec }) => spec)
     .filter((spec) => wanted.has(nameIn(spec)) && !hasReplicas(spec) && !isStopped(spec))
