@@ -149,6 +149,26 @@ test('[CHG9] a deploy that starts a stopped service is a danger, unless it leave
       assert.deepEqual(await checkChange(cluster, { actions: [{ service: 's_web', verb }] }), []);
   }));
 
+test("[CHG13] a migration's rollback is refused, and only warns for Docker's clients", () =>
+  inCluster(async (cluster) => {
+    const web = {
+      image: 'web',
+      depends_on: { job: { condition: 'service_completed_successfully' } },
+    };
+    for (const image of ['job:1', 'job:2'])
+      await deployStack(cluster, stack({ services: { web, job: { image } } }));
+    const job = await findService(cluster.control, 's_job');
+    const update = { spec: job.spec, rollback: true };
+    const warnings: string[] = [];
+    const rollBack = (isLenient: boolean) =>
+      updateService(cluster, job, { ...update, isLenient }, (found) =>
+        warnings.push(...found.map(warningText)),
+      );
+    await assert.rejects(rollBack(false), /cannot roll back s_job: .*skein stack rollback s/);
+    assert.equal(containerOf((await rollBack(true)).spec).image, 'job:1');
+    assert.match(warnings.join(), /skein stack rollback s/);
+  }));
+
 const pinned = (digit: string, db = {}): DesiredStack =>
   edited(
     stack({
