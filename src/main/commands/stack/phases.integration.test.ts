@@ -117,6 +117,10 @@ describe('phases', { concurrency: true }, () => {
       await project.deploy(fixed, '--refuse-dangerous', stack);
       assert.deepEqual(await running(), before);
       assert.match((await project.run('stack:services', [stack])).stdout, /idle \(succeeded /);
+
+      await assert.rejects(project.deploy(app(4, { more, exitCode: 1 }), '--atomic', stack));
+      await project.run('service:update', ['--env-add', 'A=1', web]);
+      assert.deepEqual(await problems(), []);
     });
 
     test(`[CHG9] a deploy says that its migration (${stack}) was stopped, and the next one runs it`, async () => {

@@ -4,6 +4,7 @@
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../shared/model/depends-on.ts';
+import { isUndone } from '../../../shared/model/job-runs.ts';
 import { isServing } from '../../../shared/model/task-condition.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -156,8 +157,8 @@ export class Waits {
     const other = store.head((view) => view.services.byName(name));
     if (other === undefined) return { is: 'missing' };
     ids.add(other.id);
-    if (condition === 'completed' && hasCompletedFor(other.spec, service.spec.task))
-      return { is: 'completed earlier' };
+    const isNeedless = isUndone(other.spec) || hasCompletedFor(other.spec, service.spec.task);
+    if (condition === 'completed' && isNeedless) return { is: 'completed earlier' };
     const circle = store.head((view) =>
       circleOf(service.spec.annotations, (each) => view.services.byName(each)?.spec.annotations),
     );
