@@ -198,6 +198,9 @@ async function addUpdates(a: StoredHost): Promise<void> {
     echo 'services: { job: { image: busybox, command: "false", restart: "no", deploy: { mode: replicated-job } } }' >failed.yaml
     skein stack deploy --resolve-image never -c failed.yaml failed || true
     skein service inspect failed_job --format json | grep com.skein.abandoned-run
+    sed s/false/true/ failed.yaml | skein stack deploy --resolve-image never -c - undone
+    skein stack deploy --atomic --resolve-image never -c failed.yaml undone || true
+    skein service inspect undone_job --format json | grep '"com.skein.abandoned-run":"undone"'
     skein service create -q --name nightly --resolve-image never --mode replicated-job --schedule @daily busybox true
     skein service stop nightly
     skein service create -q --name moved --resolve-image never --stop-grace-period 1s --replicas 2 \\
