@@ -7,7 +7,11 @@ import {
 } from '../../shared/rpc/operator-changes.ts';
 import { found, required } from '../../shared/rpc/refusals.ts';
 import { UpdateServiceRequestRollback } from '../../shared/wire/gen/control.ts';
-import type { NodeActionResponse, ServiceActionResponse } from '../../shared/wire/gen/operator.ts';
+import type {
+  FailedUpdate,
+  NodeActionResponse,
+  ServiceActionResponse,
+} from '../../shared/wire/gen/operator.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Handlers } from '../rpc/service.ts';
 import { setUnlockKey } from './clusters.ts';
@@ -19,6 +23,11 @@ import { stoppedSpec } from '../../shared/model/stopped.ts';
 const { NONE, PREVIOUS } = UpdateServiceRequestRollback;
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
 
+type Rollback = {
+  readonly rollback: UpdateServiceRequestRollback;
+  readonly failed?: FailedUpdate | undefined;
+};
+
 export function operatorHandlers(context: ControlContext): Handlers<'Operator'> {
   return {
     ScaleService: ({ serviceId, replicas }) =>
@@ -26,7 +35,8 @@ export function operatorHandlers(context: ControlContext): Handlers<'Operator'> 
     RestartService: ({ serviceId }) => changeService(context, serviceId, specAfterRestart),
     StopService: ({ serviceId }) => changeService(context, serviceId, stoppedSpec),
     StartService: ({ serviceId }) => changeService(context, serviceId, specAfterStart),
-    RollbackService: ({ serviceId }) => changeService(context, serviceId, (spec) => spec, PREVIOUS),
+    RollbackService: ({ serviceId, failed }) =>
+      changeService(context, serviceId, (spec) => spec, { rollback: PREVIOUS, failed }),
     DrainNode: ({ nodeId }) => setAvailability(context, nodeId, DRAIN),
     PauseNode: ({ nodeId }) => setAvailability(context, nodeId, PAUSE),
     ActivateNode: ({ nodeId }) => setAvailability(context, nodeId, ACTIVE),
@@ -41,7 +51,7 @@ async function changeService(
   context: ControlContext,
   serviceId: string,
   change: (spec: ServiceSpec) => ServiceSpec,
-  rollback: UpdateServiceRequestRollback = NONE,
+  { rollback, failed }: Rollback = { rollback: NONE },
 ): Promise<ServiceActionResponse> {
   const id = required(serviceId, 'the service ID');
   const stored = context.store.head((view) => found(view.services.get(id), 'service', id));
@@ -50,7 +60,7 @@ async function changeService(
     return await context.store.update(() => ({ service: stored, changed: false }));
   }
   const request = { serviceId, serviceVersion: stored.meta.version, spec, rollback };
-  return { service: await updateService(context, request), changed: true };
+  return { service: await updateService(context, request, failed), changed: true };
 }
 
 function setAvailability(

@@ -24,6 +24,8 @@ import {
   UpdateServiceRequestRollback,
 } from '../../shared/wire/gen/control.ts';
 import { Service } from '../../shared/wire/gen/objects.ts';
+import type { FailedUpdate } from '../../shared/wire/gen/operator.ts';
+import { withCause } from '../../shared/model/rollback-cause.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import {
   JobStatus,
@@ -134,6 +136,7 @@ function list({ store }: ControlContext, { filters }: ListServicesRequest): read
 export function updateService(
   context: ControlContext,
   request: UpdateServiceRequest,
+  failed?: FailedUpdate,
 ): Promise<Service> {
   const id = required(request.serviceId, 'the service ID');
   const version = required(request.serviceVersion, 'the service version');
@@ -151,7 +154,7 @@ export function updateService(
     refuseProblems(fixedFieldProblems(stored.spec, spec));
     const changed =
       request.rollback === UpdateServiceRequestRollback.PREVIOUS
-        ? rolledBack(context, tx, stored)
+        ? rolledBack(context, tx, stored, failed)
         : updatedService(stored, spec, version);
     refuseInCluster(tx, stored, changed.spec);
     tx.services.update({
@@ -189,9 +192,19 @@ function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
 
 /**
  * Swaps the spec and the previous spec, so a second rollback undoes the first. A stopped service
- * stays stopped.
+ * stays stopped. A spec that has `failed` is dropped, as in the leader's own rollback.
  */
-function rolledBack({ env }: ControlContext, view: View, stored: Service): Service {
+function rolledBack(
+  { env }: ControlContext,
+  view: View,
+  stored: Service,
+  failed: FailedUpdate | undefined,
+): Service {
+  if (failed !== undefined && failed.specVersion !== (stored.specVersion?.index ?? 0)) {
+    throw failedPrecondition(
+      `service ${stored.spec.annotations.name} has been changed in the meantime`,
+    );
+  }
   if (stored.previousSpec === undefined) {
     throw failedPrecondition(`service ${stored.id} does not have a previous spec`);
   }
@@ -206,14 +219,18 @@ function rolledBack({ env }: ControlContext, view: View, stored: Service): Servi
   // A job has no rollout to complete the rollback.
   const status = isJob(stored.spec)
     ? { state: ROLLBACK_COMPLETED, message: 'rollback completed', completedAt: now }
-    : { state: ROLLBACK_STARTED, message: 'manually requested rollback' };
+    : {
+        state: ROLLBACK_STARTED,
+        message: failed ? 'update rolled back' : 'manually requested rollback',
+      };
+  const message = withCause(status.message, failed?.cause ?? '');
   return {
     ...stored,
     spec: isStopped(stored.spec) ? stoppedSpec(stored.previousSpec) : stored.previousSpec,
     specVersion: stored.previousSpecVersion,
-    previousSpec: startedSpec(stored.spec),
-    previousSpecVersion: stored.specVersion,
-    updateStatus: UpdateStatus.create({ ...status, startedAt: now }),
+    previousSpec: failed ? undefined : startedSpec(stored.spec),
+    previousSpecVersion: failed ? undefined : stored.specVersion,
+    updateStatus: UpdateStatus.create({ ...status, message, startedAt: now }),
   };
 }
 

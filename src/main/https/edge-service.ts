@@ -73,10 +73,15 @@ export class EdgeService {
     this.implementation = implement('Edge', {
       Watch: ({ listens }, { nodeId }, sink) => this.#watch(nodeId, listens, sink),
       Report: (report, { nodeId }) => (this.#report(nodeId, report), {}),
-      ListRouteChecks: async ({ serviceId }, _caller, { signal }) => {
+      ListRouteChecks: async ({ serviceId, withVisits }, _caller, { signal }) => {
         this.#feed.requireLeader();
-        const { checkRoutes } = await import('./route-checks.ts');
-        return checkRoutes({ store, links, entryIds: [...this.#entryIds] }, serviceId, signal);
+        const { checkRoutes, countVisits } = await import('./route-checks.ts');
+        const context = { store, links, entryIds: [...this.#entryIds] };
+        const [checked, visits] = await Promise.all([
+          checkRoutes(context, serviceId, signal),
+          withVisits ? countVisits(context, serviceId, signal) : [],
+        ]);
+        return { ...checked, visits };
       },
       ListEntryNodes: async ({ probe }, _caller, { signal }) => ({
         nodes: this.#list(),

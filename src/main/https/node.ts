@@ -57,7 +57,8 @@ export class NodeEdge {
       await this.#starting;
       const thread = this.#thread;
       if (thread === undefined) throw threadStopped('edge');
-      return { node: '', checks: await Promise.all(routes.map((route) => thread.check(route))) };
+      const checks = await Promise.all(routes.map((route) => thread.check(route)));
+      return { node: '', checks, visits: [] };
     },
     GetResponseSamples: async ({ serviceIds }) => ({
       services: (await this.#thread?.samples(serviceIds)) ?? [],

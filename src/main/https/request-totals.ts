@@ -2,7 +2,7 @@
 import type { RequestTotals } from '../../shared/lanes/telemetry.ts';
 import type { RequestCounts } from '../../shared/wire/gen/edge.ts';
 
-const totalsOf = ({ serviceId, byClass, latencySumMs }: RequestCounts): RequestTotals => ({
+export const totalsOf = ({ serviceId, byClass, latencySumMs }: RequestCounts): RequestTotals => ({
   serviceId,
   requests: byClass.reduce((sum, count) => sum + count, 0),
   errors: byClass[4] ?? 0,

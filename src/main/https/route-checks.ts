@@ -2,22 +2,31 @@
 import { hasRuntime } from '../../shared/model/node-fit.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { found } from '../../shared/rpc/refusals.ts';
-import { EdgeRoute, type ListRouteChecksResponse } from '../../shared/wire/gen/edge.ts';
+import {
+  EdgeRoute,
+  type ListRouteChecksResponse,
+  type Visits,
+} from '../../shared/wire/gen/edge.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { nodeName } from '../link/no-link.ts';
 import type { NodeLinks } from '../link/node-links.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { routesOf } from '../../shared/model/http-routes.ts';
+import { totalsOf } from './request-totals.ts';
 
 /** One entry node may be cut off from the tasks, which says nothing about the release. */
 const NODES_TRIED = 3;
 /** Longer than a node waits for a task and for its response. */
 const TIMEOUT_MS = 25_000;
+/** The counts are only for a warning, so a silent node must not delay a deploy. */
+const COUNTS_MS = 500;
+
+type Checked = Omit<ListRouteChecksResponse, 'visits'>;
 
 type Context = {
   readonly store: Pick<Store, 'view'>;
-  readonly links: Pick<NodeLinks, 'client'>;
+  readonly links: Pick<NodeLinks, 'client' | 'askAll'>;
   readonly entryIds: readonly string[];
 };
 
@@ -66,9 +75,9 @@ export async function checkRoutes(
   { store, links, entryIds }: Context,
   serviceId: string,
   signal: AbortSignal,
-): Promise<ListRouteChecksResponse> {
+): Promise<Checked> {
   const routes = store.view((view) => routesToCheck(view, serviceId));
-  let failed: ListRouteChecksResponse | undefined;
+  let failed: Checked | undefined;
   const errors: string[] = [];
   for (const { id, name, hasTask } of store.view((view) => nodesToAsk(view, serviceId, entryIds))) {
     try {
@@ -87,4 +96,25 @@ export async function checkRoutes(
   if (failed === undefined && errors.length > 0)
     throw new RpcError(Code.FAILED_PRECONDITION, errors.join('; '));
   return failed ?? { checks: [], node: '' };
+}
+
+export async function countVisits(
+  { store, links, entryIds }: Context,
+  serviceId: string,
+  signal: AbortSignal,
+): Promise<Visits[]> {
+  const ready = store.view((view) =>
+    entryIds.filter((id) => view.nodes.get(id)?.status.state === NodeStatusState.READY),
+  );
+  const { answers } = await links.askAll(
+    ready,
+    'NodeEdge',
+    (node, options) => node.GetRequestCounts({}, options),
+    { timeoutMs: COUNTS_MS, signal },
+  );
+  return [...answers].map(([nodeId, { services }]) => {
+    const counts = services.find((each) => each.serviceId === serviceId);
+    const { requests, errors } = counts ? totalsOf(counts) : { requests: 0, errors: 0 };
+    return { nodeId, requests, errors };
+  });
 }

@@ -53,8 +53,8 @@ async function setUp() {
       if (site.checkStatus === HANGS) throw new RpcError(Code.DEADLINE_EXCEEDED, 'no response');
       const checks = site.isUnchecked
         ? []
-        : [{ route: 'shop.test', status: site.checkStatus, error: '' }];
-      return ListRouteChecksResponse.encode({ node: 'a', checks });
+        : [{ route: 'shop.test', status: site.checkStatus, error: '', redirectedTo: '' }];
+      return ListRouteChecksResponse.encode({ node: 'a', checks, visits: [] });
     }
     const outages = site.isUnreachable ? [{ serviceId: 'web', port: 80 }] : [];
     const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, listeners: [{ port: 80 }], outages }));

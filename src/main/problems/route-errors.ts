@@ -1,4 +1,5 @@
 /** Services that answer a lasting high share of their requests with 5xx, or not at all (PRB50, PRB51, PRB52). */
+import { checkedText } from '../../shared/client/diagnose-routes.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { labelledRoutes } from '../../shared/model/http-routes.ts';
 import { awaitedPorts } from '../../shared/model/readiness.ts';
@@ -218,7 +219,7 @@ export class RouteErrors implements ProblemSource {
       const { checks } = await ask(this.#context, method, { serviceId }, SAMPLES.hangMs);
       const failed = checks.find(({ status }) => status >= 500);
       if (failed === undefined) return { passed: checks };
-      return { failure: `for ${failed.route} got ${failed.status}`, passed: [] };
+      return { failure: `for ${checkedText(failed)} got ${failed.status}`, passed: [] };
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
       if (error.code !== Code.DEADLINE_EXCEEDED) return { passed: [] };

@@ -1,7 +1,7 @@
 /** Whether a service whose tasks run also responds on its routes. */
 import { awaitedPorts } from '../model/readiness.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
-import type { RouteCheck } from '../wire/gen/edge.ts';
+import type { RouteCheck, Visits } from '../wire/gen/edge.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { Cluster } from './cluster.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
@@ -10,37 +10,52 @@ import { isGone } from './outage.ts';
 /** `check` is absent if the request could not be made. */
 export type RouteFinding = { readonly diagnosis: Diagnosis; readonly check?: RouteCheck };
 
+export type RouteReport = {
+  /** One for each route that answers 5xx, those that reach no task first. */
+  readonly findings: readonly RouteFinding[];
+  readonly visits: readonly Visits[];
+};
+
+const NOTHING: RouteReport = { findings: [], visits: [] };
+
+/** What was requested, for a sentence. */
+export const checkedText = ({ route, redirectedTo }: RouteCheck): string =>
+  redirectedTo ? `${route}, redirected to ${redirectedTo},` : route;
+
 const isUnreachable = ({ status, error }: RouteCheck): boolean =>
   error !== '' && (status === 502 || status === 503);
 
-/** One finding for each route that answers 5xx, those that reach no task first. */
 export async function diagnoseRoutes(
   { edge }: Pick<Cluster, 'edge'>,
   service: Service,
   signal?: AbortSignal,
-): Promise<readonly RouteFinding[]> {
-  if (awaitedPorts(service.spec.annotations.labels).length === 0) return [];
+): Promise<RouteReport> {
+  if (awaitedPorts(service.spec.annotations.labels).length === 0) return NOTHING;
   const object = serviceObject(service);
   const command = skeinCommand('logs', object.name);
   try {
-    const { checks, node } = await edge.ListRouteChecks(
-      { serviceId: service.id },
+    const { checks, node, visits } = await edge.ListRouteChecks(
+      { serviceId: service.id, withVisits: true },
       signal && { signal },
     );
-    return checks
+    const findings = checks
       .filter(({ status }) => status >= 500)
       .toSorted((a, b) => Number(isUnreachable(b)) - Number(isUnreachable(a)))
-      .map((check) => {
+      .map((check): RouteFinding => {
         const from =
           check.error === '' ? 'the application' : `the proxy on node ${node}: ${check.error}`;
-        const message = `a request for ${check.route} got ${check.status} from ${from}`;
+        const message = `a request for ${checkedText(check)} got ${check.status} from ${from}`;
         const code = isUnreachable(check) ? 'route-unreachable' : 'route-unconfirmed';
         return { check, diagnosis: { code, object, message, command } };
       });
+    return { findings, visits };
   } catch (error) {
     if (isGone(error) || !(error instanceof RpcError) || signal?.aborted === true) throw error;
-    if (error.code === Code.UNIMPLEMENTED) return [];
+    if (error.code === Code.UNIMPLEMENTED) return NOTHING;
     const message = `cannot check its routes: ${error.message}`;
-    return [{ diagnosis: { code: 'route-unconfirmed', object, message, command } }];
+    return {
+      findings: [{ diagnosis: { code: 'route-unconfirmed', object, message, command } }],
+      visits: [],
+    };
   }
 }

@@ -2,7 +2,7 @@
 import { replacesRunningTasks } from '../model/dirty.ts';
 import { routedPorts } from '../model/routed-ports.ts';
 import { updateConfigOf } from '../model/routed-updates.ts';
-import { retryingConflicts } from '../rpc/errors.ts';
+import { Code, hasCode, retryingConflicts } from '../rpc/errors.ts';
 import { failedPrecondition } from '../rpc/refusals.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import { UpdateConfigFailureAction } from '../wire/gen/types.ts';
@@ -22,15 +22,27 @@ export function hasMovedPort({ spec, previousSpec }: Service): boolean {
 }
 
 /**
+ * An older leader records this as a manual rollback.
+ *
  * @param checked the service as it was checked. A later change of its spec is not rolled back.
  * @throws RpcError
  */
-export function rollBack(cluster: Pick<Cluster, 'control'>, checked: Service): Promise<Service> {
+export function rollBack(
+  cluster: Pick<Cluster, 'control' | 'operator'>,
+  checked: Service,
+  cause: string,
+): Promise<void> {
   // The leader writes the service during its update.
   return retryingConflicts(async () => {
     const { service } = await cluster.control.GetService({ serviceId: checked.id });
     if (service === undefined || service.specVersion?.index !== checked.specVersion?.index)
       throw failedPrecondition('it has been changed in the meantime');
-    return unchecked.update(cluster, service, { spec: service.spec, rollback: true });
+    const failed = { specVersion: checked.specVersion?.index ?? 0, cause };
+    try {
+      await cluster.operator.RollbackService({ serviceId: service.id, failed });
+    } catch (error) {
+      if (!hasCode(error, Code.UNIMPLEMENTED)) throw error;
+      await unchecked.update(cluster, service, { spec: service.spec, rollback: true });
+    }
   });
 }

@@ -8,9 +8,10 @@ import type { Cluster } from './cluster.ts';
 import type { Judgement, Observation } from './convergence.ts';
 import { diagnoseRoutes, type RouteFinding } from './diagnose-routes.ts';
 import { dataAfterRollback } from './diagnose-update.ts';
-import { type Diagnosis, skeinCommand } from './diagnosis.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 import { isGone } from './outage.ts';
 import { isPrevious, type RouteBaseline } from './route-baseline.ts';
+import { RouteDoubts } from './route-doubts.ts';
 import { hasMovedPort, rollBack, wantsRollback } from './route-rollback.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
@@ -45,6 +46,7 @@ export class RouteVerdict {
   undone: Diagnosis | undefined;
   readonly #cluster: Cluster;
   readonly #options: RouteVerdictOptions;
+  readonly #doubts = new RouteDoubts();
   #errors: Errors | undefined;
   #nextCheckMs = 0;
   #ready = 0;
@@ -60,6 +62,7 @@ export class RouteVerdict {
     // Each new task gets the whole time to warm up.
     if (this.#errors !== undefined && (ready > this.#ready || moment.othersChange))
       Object.assign(this.#errors, { sinceMs: this.#cluster.clock.nowMs(), checks: 0 });
+    if (moment.othersChange) this.#doubts.noteCheck(false, this.#cluster.clock.nowMs());
     this.#ready = ready;
     if (ready === 0 || (outcome !== 'converged' && outcome !== 'waiting')) return judgement;
     const isLast = outcome === 'converged' && moment.isLast;
@@ -70,7 +73,9 @@ export class RouteVerdict {
     if (!isLast && !isWatched) return judgement;
     const isDue = this.#cluster.clock.nowMs() >= this.#nextCheckMs;
     const failure =
-      isDue || (isLast && this.#errors === undefined) ? await this.#check(seen, isLast) : undefined;
+      isDue || (isLast && this.#errors === undefined)
+        ? await this.#check(seen, judgement, isLast)
+        : undefined;
     if (failure !== undefined) return this.#fail(seen, judgement, failure);
     const recheckAtMs = Math.min(
       this.#nextCheckMs,
@@ -90,22 +95,48 @@ export class RouteVerdict {
     );
   }
 
+  #doubt({ service }: Observation): Diagnosis | undefined {
+    const { message } = this.#doubts;
+    if (message === '') return undefined;
+    const object = serviceObject(service);
+    return {
+      code: 'route-unconfirmed',
+      object,
+      message,
+      command: skeinCommand('logs', object.name),
+    };
+  }
+
   /** Returns the finding that fails the service, if there is one. */
-  async #check(seen: Observation, isLast: boolean): Promise<RouteFinding | undefined> {
-    const findings = await diagnoseRoutes(this.#cluster, seen.service, this.#options.signal);
+  async #check(
+    seen: Observation,
+    { ready, wanted }: Judgement,
+    isLast: boolean,
+  ): Promise<RouteFinding | undefined> {
+    // A task that hangs has been failing since the request was sent.
+    const sentMs = this.#cluster.clock.nowMs();
+    const { findings, visits } = await diagnoseRoutes(
+      this.#cluster,
+      seen.service,
+      this.#options.signal,
+    );
     const nowMs = this.#cluster.clock.nowMs();
     this.#nextCheckMs = nowMs + CHECK_EVERY_MS;
     const [first] = findings;
-    this.warning = first?.diagnosis;
-    if (isLast && first?.diagnosis.code === 'route-unreachable') return first;
     const worse = findings.find((each) => this.#answered(seen, each).length > 0);
+    const isNew =
+      worse && this.#answered(seen, worse).some((each) => isPrevious(seen.service, each));
+    this.#doubts.noteCheck(isNew === true, nowMs);
+    if (ready >= wanted) this.#doubts.noteVisits(visits);
+    this.warning = first?.diagnosis ?? this.#doubt(seen);
+    if (isLast && first?.diagnosis.code === 'route-unreachable') return first;
     if (worse === undefined) {
       if (this.#errors !== undefined && (this.#errors.goodChecks += 1) >= GOOD_CHECKS)
         this.#errors = undefined;
       return undefined;
     }
     const { diagnosis, check } = worse;
-    const { sinceMs = nowMs, checks = 0 } = this.#errors ?? {};
+    const { sinceMs = sentMs, checks = 0 } = this.#errors ?? {};
     this.#errors = { sinceMs, checks: checks + 1, goodChecks: 0, diagnosis };
     const limitMs = check?.status === 500 ? CONFIRM.ms : CONFIRM.startingMs;
     if (checks + 1 < CONFIRM.checks || nowMs - sinceMs < limitMs) return undefined;
@@ -136,7 +167,7 @@ export class RouteVerdict {
       return { ...failed, diagnosis: { ...diagnosis, command } };
     }
     try {
-      await rollBack(this.#cluster, service);
+      await rollBack(this.#cluster, service, diagnosis.message);
     } catch (error) {
       if (isGone(error) || !(error instanceof RpcError)) throw error;
       return { ...failed, problem: `${failed.problem}; cannot roll it back: ${error.message}` };
@@ -152,7 +183,8 @@ export class RouteVerdict {
     const { service } = seen;
     const isBack = service.updateStatus?.state === ROLLBACK_COMPLETED;
     if (now.outcome === 'converged' || (now.outcome === 'rolled-back' && isBack)) {
-      const [still] = await diagnoseRoutes(this.#cluster, service, this.#options.signal);
+      const { findings } = await diagnoseRoutes(this.#cluster, service, this.#options.signal);
+      const [still] = findings;
       const rest = still ? `; after the rollback, ${still.diagnosis.message}` : '';
       const data = dataAfterRollback(service);
       const problem = cause.message + rest + (data && `; ${data}`);

@@ -74,7 +74,7 @@ export class Edge {
       { send },
       {
         finish: (id) => this.#gateway.finish(id),
-        check: (route) => checkRoute(this.#context, EdgeRoute.decode(route)),
+        check: (route) => checkRoute(this.#context, this.#router.routes, EdgeRoute.decode(route)),
         samples: (serviceIds) => this.#recorder.samples.read(serviceIds, performance.now()),
       },
     );

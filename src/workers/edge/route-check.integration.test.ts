@@ -29,10 +29,38 @@ for (const place of PLACES) {
       route: 'shop.test/api',
       status: 503,
       error: '',
+      redirectedTo: '',
     });
     assert.deepEqual(seen, ['shop.test/']);
     const closed = await edge.check({ path: '/closes' });
     assert.deepEqual([closed.status, closed.error === ''], [502, false]);
+  });
+
+  test(`[EDG67] the check follows redirects within its route, on ${place}`, async () => {
+    await using edge = await TestEdge.start(await testCluster(), { place });
+    const locations: Record<string, string> = {
+      '/': 'start',
+      '/start': 'http://shop.test/login?next=1',
+      '/away': 'https://other.test/away/login',
+      '/loop': '/loop/again',
+      '/loop/again': '/loop',
+    };
+    const seen: string[] = [];
+    await edge.task(({ url = '' }, response) => {
+      seen.push(url);
+      const location = url.startsWith('/deep') ? `${url}/x` : locations[url];
+      response.writeHead(location ? 302 : 500, location ? { location } : {}).end();
+    });
+    const check = async (path: string) => {
+      seen.length = 0;
+      const { status, redirectedTo } = await edge.check({ path });
+      return [status, redirectedTo, new Set(seen).size];
+    };
+    assert.deepEqual(await check('/'), [500, '/login', 3]);
+    assert.equal(seen.at(-1), '/login?next=1');
+    assert.deepEqual(await check('/away'), [302, '', 1]);
+    assert.deepEqual(await check('/loop'), [302, '/loop/again', 2]);
+    assert.deepEqual(await check('/deep'), [302, '/deep/x/x/x/x/x', 6]);
   });
 }
 

@@ -13,8 +13,11 @@ import { followRollout, type RolloutEvent } from '../../../shared/client/rollout
 import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
 import { GRACE_MS } from '../../../shared/client/unanswered.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
+import { rollbackCauseOf } from '../../../shared/model/rollback-cause.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
+import { ListRouteChecksResponse, type Visits } from '../../../shared/wire/gen/edge.ts';
 import { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
 import { Node, type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { Release } from '../../../shared/wire/gen/releases.ts';
@@ -270,10 +273,11 @@ test("[EDG61] without a baseline, only the proxy's own 502 or 503 fails a rollou
     [502, 'closed', 'failed', 'route-unreachable'],
     [503, 'refused', 'failed', 'route-unreachable'],
   ] as const) {
-    const ListRouteChecks = async () => ({
-      node: 'h2',
-      checks: [{ route: 'shop.test', status, error }],
-    });
+    const ListRouteChecks = async () =>
+      ListRouteChecksResponse.create({
+        node: 'h2',
+        checks: [{ route: 'shop.test', status, error }],
+      });
     const cluster = { ...lab.cluster, edge: { ...lab.cluster.edge, ListRouteChecks } };
     const last = (await Array.fromAsync(followRollout(cluster, targets(web)))).at(-1);
     assert.ok(last?.type === 'failed' || last?.type === 'converged');
@@ -304,7 +308,10 @@ test('[EDG63] a new port that does not respond is rolled back, if that is the fa
       });
     }
     const checks = [{ route: 'shop.test', status: 503, error: 'refused' }];
-    const edge = { ...lab.cluster.edge, ListRouteChecks: async () => ({ node: 'h2', checks }) };
+    const edge = {
+      ...lab.cluster.edge,
+      ListRouteChecks: async () => ListRouteChecksResponse.create({ node: 'h2', checks }),
+    };
     const waited = waitForServices(
       { ...lab.cluster, edge },
       [{ id: web.id, name: 'web', acceptsRollback }],
@@ -344,10 +351,14 @@ async function setUpRouted(
     });
     await replaceTask();
   };
+  const site: { redirectedTo: string; visits: Visits[] } = { redirectedTo: '', visits: [] };
   const ListRouteChecks = async () => {
     const left = statuses[image()] ?? [];
     const status = (left.length > 1 ? left.shift() : left[0]) ?? assert.fail();
-    return { node: 'h2', checks: [{ route: 'shop.test', status, error: '' }] };
+    const error = status === 504 ? 'no response' : '';
+    if (status === 504) await lab.cluster.clock.sleep(10_000);
+    const checks = [{ route: 'shop.test', status, error, redirectedTo: site.redirectedTo }];
+    return ListRouteChecksResponse.create({ node: 'h2', checks, visits: site.visits.splice(0, 1) });
   };
   const cluster = { ...lab.cluster, edge: { ...lab.cluster.edge, ListRouteChecks } };
   const follow = async (followed: Parameters<typeof followRollout>[1]) => {
@@ -355,11 +366,11 @@ async function setUpRouted(
     for await (const event of followRollout(cluster, followed, { rollsBackRoutes: true })) {
       if (event.type === 'task-failed') seen.push(...event.output.lines);
       else if (event.type === 'failed') seen.push(event.error.code, event.error.message);
-      else if (event.type === 'converged') seen.push(event.warning?.code ?? 'converged');
+      else if (event.type === 'converged') seen.push(event.warning?.message ?? 'converged');
       else if (stored().updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED) {
         await replaceTask();
         const state = UpdateStatusUpdateState.ROLLBACK_COMPLETED;
-        const updateStatus = UpdateStatus.create({ state });
+        const updateStatus = UpdateStatus.create({ ...stored().updateStatus, state });
         await lab.store.update((tx) => tx.services.update({ ...stored(), updateStatus }));
         seen.push('old task runs');
       }
@@ -367,30 +378,85 @@ async function setUpRouted(
     return seen;
   };
   await update('old');
-  return { ...lab, cluster, web: targets(web), image, update, follow };
+  return { ...lab, cluster, web: targets(web), image, update, follow, stored, site };
 }
+
+const unimplemented = () => Promise.reject(new RpcError(Code.UNIMPLEMENTED, 'unknown'));
 
 const LOG = 'no such table\n';
 const CAUSE =
   'a request for shop.test got 500 from the application, repeatedly; it had no such error before this change';
 const UNDONE = [LOG, 'old task runs', 'rolled-back', `service web was rolled back: ${CAUSE}`];
+const AS_BEFORE = 'a request for shop.test got 500 from the application';
+const warmedUp = (seconds: number) =>
+  `its new tasks answered with errors for ${seconds} s after they took traffic; ` +
+  'a health check that fails until the application is ready prevents this';
 const KEPT = [LOG, 'failed', `service web runs, but answers with errors: ${CAUSE}`];
 
-test('[EDG64] a lasting 5xx fails a change only if the route answered before it', async () => {
+test('[EDG64] [EDG68] a lasting 5xx fails a change only if the route answered before it', async () => {
   const warmUp = Array.from({ length: 15 }, () => 503);
   const mixed = Array.from({ length: 100 }, (_, at) => (at % 2 === 0 ? 500 : 200));
   for (const [old, next, expected, image] of [
     [[200], [500], UNDONE, 'old'],
     [[404], mixed, UNDONE, 'old'],
-    [[200], [500, 500, 200], ['converged'], 'new'],
-    [[200], [...warmUp, 200], ['converged'], 'new'],
-    [[500], [500], ['route-unconfirmed'], 'new'],
+    [[200], [500, 200], ['converged'], 'new'],
+    [[200], [500, 500, 200], [warmedUp(2)], 'new'],
+    [[200], [...warmUp, 200], [warmedUp(15)], 'new'],
+    [[500], [500], [AS_BEFORE], 'new'],
   ] as const) {
     await using lab = await setUpRouted({ old: [...old], new: [...next] });
     const followed = await withRouteBaselines(lab.cluster, lab.web);
     await lab.update('new');
     assert.deepEqual([await lab.follow(followed), lab.image()], [expected, image]);
   }
+});
+
+test('[EDG64] a release that hangs is rolled back, and the error names the path', async () => {
+  await using lab = await setUpRouted({ old: [200], new: [504, 504, 504, 200] });
+  const followed = await withRouteBaselines(lab.cluster, lab.web);
+  await lab.update('new');
+  lab.site.redirectedTo = '/login';
+  const error = (await lab.follow(followed)).at(-1) ?? '';
+  assert.match(error, /rolled back: a request for shop.test, redirected to \/login, got 504/);
+});
+
+test("[EDG68] a rollout warns if most visitors' requests fail", async () => {
+  for (const [errors, expected] of [
+    [109, '9 of the last 10 requests from visitors got a 5xx status'],
+    [104, 'converged'],
+  ] as const) {
+    // One failed check keeps the rollout open for further ones.
+    await using lab = await setUpRouted({ old: [404], new: [500, 404] });
+    const followed = await withRouteBaselines(lab.cluster, lab.web);
+    await lab.update('new');
+    lab.site.visits.push(
+      { nodeId: 'n2', requests: 100, errors: 100 },
+      { nodeId: 'n2', requests: 200, errors: 100 },
+      { nodeId: 'n2', requests: 210, errors },
+    );
+    assert.deepEqual(await lab.follow(followed), [expected]);
+  }
+});
+
+test('[EDG65] the rollback is an automatic one with its cause, unless the leader is too old', async () => {
+  for (const isOld of [false, true]) {
+    await using lab = await setUpRouted({ old: [200], new: [500] });
+    if (isOld) lab.cluster.operator = { ...lab.cluster.operator, RollbackService: unimplemented };
+    const followed = await withRouteBaselines(lab.cluster, lab.web);
+    await lab.update('new');
+    assert.deepEqual(await lab.follow(followed), UNDONE);
+    const { previousSpec, updateStatus } = lab.stored();
+    assert.equal(previousSpec !== undefined, isOld);
+    assert.equal(rollbackCauseOf(updateStatus), isOld ? '' : CAUSE.replace(';', ','));
+  }
+});
+
+test('[EDG65] the rollback of a failed spec leaves a later one alone', async () => {
+  await using lab = await setUpRouted({});
+  const { id: serviceId, specVersion } = lab.stored();
+  await lab.update('new');
+  const failed = { specVersion: specVersion?.index ?? 0, cause: 'errors' };
+  await assert.rejects(lab.cluster.operator.RollbackService({ serviceId, failed }), /changed/);
 });
 
 test('[EDG65] errors undo neither a requested rollback nor a service with another failure action', async () => {
@@ -416,7 +482,7 @@ test('[EDG65] a rollback says so if the previous version fails too', async () =>
 test('[EDG64] a repeated deploy keeps the baseline of the killed one, and a further change does not', async () => {
   for (const [next, expected] of [
     [undefined, UNDONE],
-    ['newer', ['route-unconfirmed']],
+    ['newer', [AS_BEFORE]],
   ] as const) {
     await using lab = await setUpRouted({ old: [200], new: [500], newer: [500] });
     const [killed] = await withRouteBaselines(lab.cluster, lab.web);

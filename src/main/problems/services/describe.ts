@@ -5,6 +5,7 @@ import { diagnoseTask, isUnplaced, unplaced } from '../../../shared/client/diagn
 import { dataAfterRollback, diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
 import { nodeName, nodeNames, skeinCommand } from '../../../shared/client/diagnosis.ts';
 import type { ProblemCode } from '../../../shared/model/problems.ts';
+import { rollbackCauseOf } from '../../../shared/model/rollback-cause.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
@@ -229,6 +230,8 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
 }
 
 function updateError({ service, rules, view }: Subject): string {
+  const cause = rollbackCauseOf(service.updateStatus);
+  if (cause !== '') return `: ${cause}`;
   const failed = view.tasks
     .byService(service.id)
     .filter((row) => endedByItself(row) && !rules.isFresh(row, view.nodes.get(row.nodeId)));

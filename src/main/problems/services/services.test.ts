@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { withCause } from '../../../shared/model/rollback-cause.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import { durationOf, millisOf, timestampOf } from '../../../shared/model/time.ts';
@@ -14,6 +15,8 @@ import {
   TaskState,
   UpdateConfigFailureAction,
   UpdateConfigUpdateOrder,
+  UpdateStatus,
+  UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { desiredAndCompleted } from '../../leader/services/core/counts.ts';
@@ -349,6 +352,28 @@ test('[PRB4] a paused update is a problem, and an automatic rollback for an hour
   assert.equal(fleet.only.code, 'rolled-back');
   await fleet.pass(3_600_000);
   assert.deepEqual(fleet.problems, []);
+});
+
+test('[EDG65] the problem of a rollback by a client names its cause', async () => {
+  const fleet = new Watched();
+  await fleet.deploy('v1', replicas(1), 30_000);
+  await fleet.deploy('v2', replicas(1), 30_000);
+  const message = withCause('update rolled back', 'got 500;\u001B stalled: no');
+  const state = UpdateStatusUpdateState.ROLLBACK_STARTED;
+  const updateStatus = UpdateStatus.create({
+    state,
+    message,
+    startedAt: timestampOf(fleet.env.nowMs()),
+  });
+  const written = fleet.store.update((tx) => {
+    const stored = tx.services.get('web') ?? assert.fail();
+    const { previousSpec: spec = assert.fail(), previousSpecVersion: specVersion } = stored;
+    tx.services.update({ ...stored, spec, specVersion, previousSpec: undefined, updateStatus });
+  });
+  await fleet.pass(30_000);
+  await written;
+  assert.equal(fleet.only.code, 'rolled-back');
+  assert.match(fleet.only.reason, /was rolled back: got 500, {2}stalled: no$/);
 });
 
 const routed = (route: string) => ({

@@ -2165,15 +2165,25 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['guards', 'guards', 10, 'skein.v1.EdgeGuards', 'optional'],
     ['overload', 'overload', 30, 'string', 'optional'],
   ],
-  'skein.v1.ListRouteChecksRequest': [['service_id', 'serviceId', 1, 'string', 'optional']],
+  'skein.v1.ListRouteChecksRequest': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['with_visits', 'withVisits', 50, 'bool', 'optional'],
+  ],
   'skein.v1.ListRouteChecksResponse': [
     ['checks', 'checks', 1, 'skein.v1.RouteCheck', 'repeated'],
     ['node', 'node', 2, 'string', 'optional'],
+    ['visits', 'visits', 50, 'skein.v1.Visits', 'repeated'],
+  ],
+  'skein.v1.Visits': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['requests', 'requests', 2, 'uint64', 'optional'],
+    ['errors', 'errors', 3, 'uint64', 'optional'],
   ],
   'skein.v1.RouteCheck': [
     ['route', 'route', 1, 'string', 'optional'],
     ['status', 'status', 2, 'uint32', 'optional'],
     ['error', 'error', 3, 'string', 'optional'],
+    ['redirected_to', 'redirectedTo', 50, 'string', 'optional'],
   ],
   'skein.v1.RequestRoutesRequest': [['routes', 'routes', 1, 'skein.v1.EdgeRoute', 'repeated']],
   'skein.v1.GetRequestCountsRequest': [],
@@ -2575,7 +2585,14 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.UnfenceVolumeResponse': [],
   'skein.v1.UnlockRequest': [['unlock_key', 'unlockKey', 1, 'bytes', 'optional']],
   'skein.v1.UnlockResponse': [],
-  'skein.v1.ServiceActionRequest': [['service_id', 'serviceId', 1, 'string', 'optional']],
+  'skein.v1.ServiceActionRequest': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['failed', 'failed', 50, 'skein.v1.FailedUpdate', 'optional'],
+  ],
+  'skein.v1.FailedUpdate': [
+    ['spec_version', 'specVersion', 1, 'uint64', 'optional'],
+    ['cause', 'cause', 2, 'string', 'optional'],
+  ],
   'skein.v1.ScaleServiceRequest': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['replicas', 'replicas', 2, 'uint32', 'optional'],

@@ -1623,20 +1623,26 @@ export const EntryNode: Codec<EntryNode> = {
 
 export type ListRouteChecksRequest = {
   readonly serviceId: string;
+  readonly withVisits: boolean;
 };
 
-const KNOWN_ListRouteChecksRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_ListRouteChecksRequest: ReadonlySet<number> = new Set([1, 50]);
 export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
   name: 'skein.v1.ListRouteChecksRequest',
   create(init: Init<ListRouteChecksRequest> = {}): ListRouteChecksRequest {
     return {
       serviceId: init.serviceId ?? '',
+      withVisits: init.withVisits ?? false,
     };
   },
   encode: (message) => encodeWith(ListRouteChecksRequest.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.ListRouteChecksRequest', ListRouteChecksRequest.read, bytes),
   write(w: Writer, m: ListRouteChecksRequest): void {
+    if (m.withVisits !== false) {
+      w.bool(m.withVisits);
+      w.varint(400);
+    }
     if (m.serviceId !== '') {
       w.string(m.serviceId);
       w.varint(10);
@@ -1644,11 +1650,15 @@ export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
   },
   read(r: Reader, end: number): ListRouteChecksRequest {
     let _serviceId: string = '';
+    let _withVisits: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _serviceId = r.string();
+          break;
+        case 400:
+          _withVisits = r.bool();
           break;
         default:
           r.skip(tag, KNOWN_ListRouteChecksRequest);
@@ -1656,6 +1666,7 @@ export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
     }
     return {
       serviceId: _serviceId,
+      withVisits: _withVisits,
     };
   },
 };
@@ -1663,15 +1674,17 @@ export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
 export type ListRouteChecksResponse = {
   readonly checks: readonly RouteCheck[];
   readonly node: string;
+  readonly visits: readonly Visits[];
 };
 
-const KNOWN_ListRouteChecksResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ListRouteChecksResponse: ReadonlySet<number> = new Set([1, 2, 50]);
 export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
   name: 'skein.v1.ListRouteChecksResponse',
   create(init: Init<ListRouteChecksResponse> = {}): ListRouteChecksResponse {
     return {
       checks: (init.checks ?? []).map((v) => RouteCheck.create(v)),
       node: init.node ?? '',
+      visits: (init.visits ?? []).map((v) => Visits.create(v)),
     };
   },
   encode: (message) => encodeWith(ListRouteChecksResponse.write, message),
@@ -1679,6 +1692,12 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     decodeWith('skein.v1.ListRouteChecksResponse', ListRouteChecksResponse.read, bytes),
   write(w: Writer, m: ListRouteChecksResponse): void {
     let mark = 0;
+    for (let i = m.visits.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      Visits.write(w, m.visits[i]!);
+      w.close(mark);
+      w.varint(402);
+    }
     if (m.node !== '') {
       w.string(m.node);
       w.varint(18);
@@ -1694,6 +1713,7 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     let inner = 0;
     const _checks: RouteCheck[] = [];
     let _node: string = '';
+    const _visits: Visits[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1704,6 +1724,10 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
         case 18:
           _node = r.string();
           break;
+        case 402:
+          _visits.push(Visits.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ListRouteChecksResponse);
       }
@@ -1711,6 +1735,67 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     return {
       checks: _checks,
       node: _node,
+      visits: _visits,
+    };
+  },
+};
+
+export type Visits = {
+  readonly nodeId: string;
+  readonly requests: number;
+  readonly errors: number;
+};
+
+const KNOWN_Visits: ReadonlySet<number> = new Set([1, 2, 3]);
+export const Visits: Codec<Visits> = {
+  name: 'skein.v1.Visits',
+  create(init: Init<Visits> = {}): Visits {
+    return {
+      nodeId: init.nodeId ?? '',
+      requests: init.requests ?? 0,
+      errors: init.errors ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(Visits.write, message),
+  decode: (bytes) => decodeWith('skein.v1.Visits', Visits.read, bytes),
+  write(w: Writer, m: Visits): void {
+    if (m.errors !== 0) {
+      w.varint(m.errors);
+      w.varint(24);
+    }
+    if (m.requests !== 0) {
+      w.varint(m.requests);
+      w.varint(16);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): Visits {
+    let _nodeId: string = '';
+    let _requests: number = 0;
+    let _errors: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 16:
+          _requests = r.varint();
+          break;
+        case 24:
+          _errors = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_Visits);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      requests: _requests,
+      errors: _errors,
     };
   },
 };
@@ -1719,9 +1804,10 @@ export type RouteCheck = {
   readonly route: string;
   readonly status: number;
   readonly error: string;
+  readonly redirectedTo: string;
 };
 
-const KNOWN_RouteCheck: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_RouteCheck: ReadonlySet<number> = new Set([1, 2, 3, 50]);
 export const RouteCheck: Codec<RouteCheck> = {
   name: 'skein.v1.RouteCheck',
   create(init: Init<RouteCheck> = {}): RouteCheck {
@@ -1729,11 +1815,16 @@ export const RouteCheck: Codec<RouteCheck> = {
       route: init.route ?? '',
       status: init.status ?? 0,
       error: init.error ?? '',
+      redirectedTo: init.redirectedTo ?? '',
     };
   },
   encode: (message) => encodeWith(RouteCheck.write, message),
   decode: (bytes) => decodeWith('skein.v1.RouteCheck', RouteCheck.read, bytes),
   write(w: Writer, m: RouteCheck): void {
+    if (m.redirectedTo !== '') {
+      w.string(m.redirectedTo);
+      w.varint(402);
+    }
     if (m.error !== '') {
       w.string(m.error);
       w.varint(26);
@@ -1751,6 +1842,7 @@ export const RouteCheck: Codec<RouteCheck> = {
     let _route: string = '';
     let _status: number = 0;
     let _error: string = '';
+    let _redirectedTo: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1763,6 +1855,9 @@ export const RouteCheck: Codec<RouteCheck> = {
         case 26:
           _error = r.string();
           break;
+        case 402:
+          _redirectedTo = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_RouteCheck);
       }
@@ -1771,6 +1866,7 @@ export const RouteCheck: Codec<RouteCheck> = {
       route: _route,
       status: _status,
       error: _error,
+      redirectedTo: _redirectedTo,
     };
   },
 };

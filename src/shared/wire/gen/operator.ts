@@ -12,31 +12,46 @@ import { Node, Service } from './objects.ts';
 
 export type ServiceActionRequest = {
   readonly serviceId: string;
+  readonly failed: FailedUpdate | undefined;
 };
 
-const KNOWN_ServiceActionRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_ServiceActionRequest: ReadonlySet<number> = new Set([1, 50]);
 export const ServiceActionRequest: Codec<ServiceActionRequest> = {
   name: 'skein.v1.ServiceActionRequest',
   create(init: Init<ServiceActionRequest> = {}): ServiceActionRequest {
     return {
       serviceId: init.serviceId ?? '',
+      failed: init.failed === undefined ? undefined : FailedUpdate.create(init.failed),
     };
   },
   encode: (message) => encodeWith(ServiceActionRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceActionRequest', ServiceActionRequest.read, bytes),
   write(w: Writer, m: ServiceActionRequest): void {
+    let mark = 0;
+    if (m.failed !== undefined) {
+      mark = w.length;
+      FailedUpdate.write(w, m.failed);
+      w.close(mark);
+      w.varint(402);
+    }
     if (m.serviceId !== '') {
       w.string(m.serviceId);
       w.varint(10);
     }
   },
   read(r: Reader, end: number): ServiceActionRequest {
+    let inner = 0;
     let _serviceId: string = '';
+    let _failed: FailedUpdate | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _serviceId = r.string();
+          break;
+        case 402:
+          _failed = FailedUpdate.read(r, (inner = r.nested(end)));
+          r.leave(inner);
           break;
         default:
           r.skip(tag, KNOWN_ServiceActionRequest);
@@ -44,6 +59,56 @@ export const ServiceActionRequest: Codec<ServiceActionRequest> = {
     }
     return {
       serviceId: _serviceId,
+      failed: _failed,
+    };
+  },
+};
+
+export type FailedUpdate = {
+  readonly specVersion: number;
+  readonly cause: string;
+};
+
+const KNOWN_FailedUpdate: ReadonlySet<number> = new Set([1, 2]);
+export const FailedUpdate: Codec<FailedUpdate> = {
+  name: 'skein.v1.FailedUpdate',
+  create(init: Init<FailedUpdate> = {}): FailedUpdate {
+    return {
+      specVersion: init.specVersion ?? 0,
+      cause: init.cause ?? '',
+    };
+  },
+  encode: (message) => encodeWith(FailedUpdate.write, message),
+  decode: (bytes) => decodeWith('skein.v1.FailedUpdate', FailedUpdate.read, bytes),
+  write(w: Writer, m: FailedUpdate): void {
+    if (m.cause !== '') {
+      w.string(m.cause);
+      w.varint(18);
+    }
+    if (m.specVersion !== 0) {
+      w.varint(m.specVersion);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): FailedUpdate {
+    let _specVersion: number = 0;
+    let _cause: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _specVersion = r.varint();
+          break;
+        case 18:
+          _cause = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_FailedUpdate);
+      }
+    }
+    return {
+      specVersion: _specVersion,
+      cause: _cause,
     };
   },
 };

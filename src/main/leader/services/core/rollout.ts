@@ -1,4 +1,5 @@
 /** Plans an update or rollback across a service's slots: which may begin, and when it ends. */
+import { rollbackCauseOf, withCause } from '../../../../shared/model/rollback-cause.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import {
@@ -107,5 +108,5 @@ function completion(service: Service, { failed, size }: Ledger): RolloutStatus {
     ? [ROLLBACK_COMPLETED, 'rollback completed']
     : [COMPLETED, 'update completed'];
   const message = failed.size === 0 ? words : `${words}; ${failed.size} of ${size} tasks failed`;
-  return { state, message };
+  return { state, message: withCause(message, rollbackCauseOf(service.updateStatus)) };
 }
