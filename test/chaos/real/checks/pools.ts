@@ -2,6 +2,7 @@
 import {
   type DatabaseStart,
   HOST_NAMES,
+  LEASE_LEFT_MS,
   type Observations,
   type Order,
   seconds,
@@ -12,6 +13,14 @@ import { limitMs } from './outages.ts';
 
 const FOLLOW_GOAL = 5;
 
+/** The host that an automatic failover has left was down, so its probe is replaced, even if the fault ends first. */
+const failedOverFrom = ({ isLeased, disturbances, placement }: StepRecord, to: string): string[] =>
+  disturbances
+    .filter(({ startMs, endMs = Infinity }) => isLeased && endMs - startMs >= LEASE_LEFT_MS)
+    .flatMap(({ hosts }) =>
+      hosts.filter((each) => each !== to && placement.db.ever.includes(each)),
+    );
+
 /** The hosts whose pools can reach the new database from its start. Others may wait for TCP's retransmissions. */
 function undisturbedHosts(step: StepRecord, { host, acceptsMs }: DatabaseStart): string[] {
   const lasting = new Set(
@@ -21,7 +30,8 @@ function undisturbedHosts(step: StepRecord, { host, acceptsMs }: DatabaseStart):
   );
   if (lasting.has(host) || lasting.size > 1) return [];
   const withoutProbe = step.disturbances.flatMap(({ hosts, reboots }) => (reboots ? hosts : []));
-  return HOST_NAMES.filter((each) => !lasting.has(each) && !withoutProbe.includes(each));
+  const excused = lasting.union(new Set([...withoutProbe, ...failedOverFrom(step, host)]));
+  return HOST_NAMES.filter((each) => !excused.has(each));
 }
 
 /** For each new database and each of those pools: when the pool, and when any other client, first had an order stored. */

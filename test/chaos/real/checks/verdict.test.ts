@@ -233,6 +233,11 @@ test('each pool that can reach a new database must follow it soon', () => {
     passes({ ...seen, orders, steps: isolated(host, 60_000) });
     fails({ ...seen, orders, steps: isolated(host, 30_000) }, /pool on h2/);
   }
+  const leased = (endMs: number) =>
+    isolated('h3', endMs).map((each) => ({ ...each, isLeased: true }));
+  passes({ ...prompt, steps: leased(40_000) });
+  fails({ ...prompt, steps: leased(8000) }, /pool on h3/);
+  fails({ ...prompt, steps: isolated('h3', 40_000) }, /pool on h3/);
 });
 
 test('only the recovery of a slow database needs no cause', () => {
