@@ -26,7 +26,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'global-start-first-loops': {
     what: 'a node’s new task is repeatedly stopped as surplus',
-    seed: 8,
+    seed: 9,
     file: PLAN,
     changes: [
       {
@@ -146,13 +146,13 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'drains-use-up-attempts': {
     what: 'a task that was drained from its node counts as an attempt',
-    seed: 21,
+    seed: 46,
     file: RESTART,
     changes: [{ right: 'sameVersion(rows).filter(endedByItself);', wrong: 'sameVersion(rows);' }],
   },
   'device-gone-task-stays': {
     what: 'a task keeps running although its node no longer offers its device',
-    seed: 192,
+    seed: 210,
     file: 'src/main/leader/constraints/core/violators.ts',
     changes: [
       {
@@ -193,7 +193,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'followers-forget-when-they-heard': {
     what: 'a manager that got a task from the raft log does not know when its status was last reported',
-    seed: 90,
+    seed: 100,
     file: 'src/main/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },
@@ -285,7 +285,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'finished-task-runs-again': {
     what: 'a task that exited with 0 is restarted under on-failure',
-    seed: 61,
+    seed: 73,
     file: RESTART,
     changes: [
       {
