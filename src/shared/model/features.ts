@@ -8,6 +8,7 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import type { ManagerFeatures } from '../wire/gen/operations.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL, ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
+import { DEFAULTS_LABEL, hasComposeDefaults } from './compose-defaults.ts';
 import { DATA_LABEL, sharesData } from './data-sharing.ts';
 import { labelledSocketMode, SOCKET_LABEL } from './docker-socket.ts';
 import { FORMER_MANAGER_LABEL, isFormerManager } from './engine-managers.ts';
@@ -128,6 +129,11 @@ const TABLE = {
     title: 'data that replicas share',
     without: 'replicas may start on other nodes, each with volumes and directories of its own',
     inService: (spec) => (sharesData(spec) ? [DATA_LABEL] : []),
+  },
+  'compose-defaults': {
+    title: "Compose's defaults",
+    without: 'services of Compose files behave partly as in Swarm',
+    inService: ({ annotations }) => (hasComposeDefaults(annotations) ? [DEFAULTS_LABEL] : []),
   },
   'host-access': {
     title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',

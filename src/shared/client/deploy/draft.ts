@@ -4,6 +4,7 @@ import { stackOf } from '../../stack/labels.ts';
 import type { ClusterState } from './state.ts';
 import type {
   Change,
+  ComposeDifference,
   DesiredStack,
   ObjectKind,
   Plan,
@@ -40,6 +41,7 @@ export class Draft {
   readonly changes: Change[] = [];
   readonly refusals: Refusal[] = [];
   readonly warnings: string[] = [];
+  readonly differences: ComposeDifference[] = [];
   /** What the plan does to services, for the check of their data. */
   change = PlannedChange.create();
   runs: Pick<Plan, 'jobs' | 'phases'> = {};

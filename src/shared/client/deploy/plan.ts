@@ -66,7 +66,7 @@ function draftOf(
 
 function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Consequence[]): Plan {
   const found = [...checked, ...ofFiles];
-  const { refusals, changes, steps, warnings } = draft;
+  const { refusals, changes, steps, warnings, differences } = draft;
   for (const { severity, service: name, text } of found)
     if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });
   warnings.push(...warningsAmong(found).map(warningText));
@@ -82,6 +82,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
         services: planned,
         ...draft.runs,
         ...(warnings.length > 0 && { warnings }),
+        ...(differences.length > 0 && { differences }),
         ...(dangers.length > 0 && { dangers }),
       };
 }

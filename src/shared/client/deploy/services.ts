@@ -12,6 +12,8 @@ import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import { withStoredOrigin } from '../build-origin.ts';
 import { withNetworkTargets } from '../references.ts';
 import { specDigest } from '../spec-digest.ts';
+import { withComposeDefaults } from './compose-defaults.ts';
+import { composeDifferences } from './compose-differences.ts';
 import { DataDefaults, withStoredDataLabels } from './data-defaults.ts';
 import { differencesOf } from './differences.ts';
 import { byLowerName, type Draft, nameOf } from './draft.ts';
@@ -45,7 +47,7 @@ export function planServices(
 ): ServicesPlan {
   const data = new DataDefaults(draft);
   const jobs = new Jobs(draft, isRollback);
-  const transitions = transitionsOf(draft, objects, data, jobs);
+  const transitions = transitionsOf(draft, objects, { data, jobs, isRollback });
   checkServices(draft, transitions, objects.networks);
   draft.change = changeOf(draft, transitions);
   checkMovedRoutes(draft, transitions);
@@ -54,6 +56,7 @@ export function planServices(
     if (before !== undefined && before !== after)
       draft.warnings.push(...olderDefaultsWarnings(after.spec));
   }
+  if (!isRollback) draft.differences.push(...composeDifferences(draft, transitions));
   const writer = new ServiceSteps(draft, objects, data, jobs);
   for (const { old, awaitsTasks } of earlierWriters(transitions))
     writer.remove(old, awaitsTasks ? { awaitsTasks } : undefined);
@@ -79,12 +82,13 @@ export function planServices(
   return { planned, remaining: [...writer.services.values()] };
 }
 
+type Defaults = { readonly data: DataDefaults; readonly jobs: Jobs; readonly isRollback: boolean };
+
 /** One for each service that the files or the cluster have: those of the files first. */
 function transitionsOf(
   draft: Draft,
   objects: PlannedObjects,
-  data: DataDefaults,
-  jobs: Jobs,
+  { data, jobs, isRollback }: Defaults,
 ): readonly Transition[] {
   const resolve = resolverOf(draft, objects);
   const { services } = draft.current;
@@ -93,10 +97,10 @@ function transitionsOf(
   for (const desired of draft.desired.services) {
     const subject = { kind: 'service', name: desired.annotations.name } as const;
     const holder = byName.get(subject.name.toLowerCase());
+    const asJob = jobs.withDefaults(desired, holder?.spec);
+    const meant = isRollback ? asJob : withComposeDefaults(draft, asJob, holder?.spec);
     const spec = withRoutedDefaults(
-      withRouteFallbacks(
-        withSocketGuard(resolve(draft.labelled(jobs.withDefaults(desired, holder?.spec)))),
-      ),
+      withRouteFallbacks(withSocketGuard(resolve(draft.labelled(meant)))),
       holder?.spec,
     );
     if (

@@ -133,6 +133,13 @@ export type Phase = {
   readonly jobs: readonly string[];
 };
 
+/** One way in which services will not run as under Docker Compose. */
+export type ComposeDifference = {
+  readonly code: string;
+  readonly services: readonly string[];
+  readonly text: string;
+};
+
 export type Plan = {
   /** A plan with refusals has no steps. */
   readonly refusals: readonly Refusal[];
@@ -149,6 +156,8 @@ export type Plan = {
   readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */
   readonly warnings?: readonly string[];
+  /** Absent if there are none. */
+  readonly differences?: readonly ComposeDifference[];
   /** The warnings about which a user should be asked first. Absent if there are none. */
   readonly dangers?: readonly Pick<Consequence, 'code' | 'service' | 'text'>[];
 };

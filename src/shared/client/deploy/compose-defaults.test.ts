@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
+import { DEFAULTS_LABEL, hasComposeDefaults } from '../../model/compose-defaults.ts';
+import type { Cluster } from '../cluster.ts';
+import { deployFile, storedSpec } from './testing/compose-project.ts';
+
+async function inCluster(run: (cluster: Cluster) => Promise<void>): Promise<void> {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, run);
+}
+
+const isCompose = async (cluster: Cluster, key: string) =>
+  hasComposeDefaults((await storedSpec(cluster, key)).annotations);
+
+test("[MNG1] only a new service gets Compose's defaults, and an older one is left unchanged", () =>
+  inCluster(async (cluster) => {
+    await deployFile(cluster, { services: { old: { image: 'a' } } }, { isOlder: true });
+    const services = { old: { image: 'a' }, new: { image: 'a' } };
+    const { changes } = await deployFile(cluster, { services });
+    assert.equal(changes.find(({ name }) => name === 's_old')?.action, 'unchanged');
+    assert.equal(await isCompose(cluster, 'new'), true);
+    await deployFile(cluster, { services: { old: { image: 'b' }, new: { image: 'b' } } });
+    assert.equal(await isCompose(cluster, 'old'), false);
+    assert.equal(await isCompose(cluster, 'new'), true);
+  }));
+
+test('[MNG1] [MNG2] the label in the file decides', () =>
+  inCluster(async (cluster) => {
+    const file = (value: string) => ({
+      services: { web: { image: 'a', deploy: { labels: { [DEFAULTS_LABEL]: value } } } },
+    });
+    assert.equal((await deployFile(cluster, file('swarm'))).differences, undefined);
+    assert.equal(await isCompose(cluster, 'web'), false);
+    await deployFile(cluster, file('compose'));
+    assert.equal(await isCompose(cluster, 'web'), true);
+    assert.deepEqual((await deployFile(cluster, file('compose'))).steps, []);
+  }));
+
+test('[MNG3] a difference is named by the deploy that brings it about', () =>
+  inCluster(async (cluster) => {
+    const named = async (image: string) => {
+      const file = { services: { web: { image } } };
+      const { differences = [] } = await deployFile(cluster, file, { isOlder: true });
+      return differences.find(({ code }) => code === 'swarm-defaults')?.services;
+    };
+    assert.deepEqual(await named('a'), ['s_web']);
+    assert.equal(await named('b'), undefined);
+  }));

@@ -1,0 +1,42 @@
+/** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
+import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
+import { DOCKER_LABEL } from '../../stack/labels.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { type Draft, nameOf } from './draft.ts';
+import type { Transition } from './order.ts';
+import type { ComposeDifference } from './steps.ts';
+
+export type Difference = {
+  /** What happens, and how to avoid it. It is the same for every service. */
+  readonly text: string;
+  readonly applies: (spec: ServiceSpec, draft: Draft) => boolean;
+};
+
+/** By code. */
+export const DIFFERENCES = {
+  'swarm-defaults': {
+    text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
+    applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
+  },
+} as const satisfies Readonly<Record<string, Difference>>;
+
+/** Those that the deploy brings about. One that was already true is not repeated. */
+export function composeDifferences(
+  draft: Draft,
+  transitions: readonly Transition[],
+): readonly ComposeDifference[] {
+  if (draft.desired.owner.label !== DOCKER_LABEL) return [];
+  const changing = transitions.filter(({ role }) => role === 'created' || role === 'updated');
+  return Object.entries<Difference>(DIFFERENCES).flatMap(([code, { text, applies }]) => {
+    const services = changing
+      .filter(
+        ({ before, after }) =>
+          applies(after.spec, draft) && (before === undefined || !applies(before.spec, draft)),
+      )
+      .map(({ after }) => nameOf(after));
+    return services.length === 0 ? [] : { code, services, text };
+  });
+}
+
+export const differenceText = ({ services, text }: ComposeDifference): string =>
+  `unlike Compose (${services.join(', ')}): ${text}`;

@@ -1,0 +1,10 @@
+/** Whether a service has Compose's defaults or Swarm's (MNG1). */
+
+/** `compose` or `swarm`. A service without the label has Swarm's. */
+export const DEFAULTS_LABEL = 'com.skein.defaults';
+export const COMPOSE_DEFAULTS = 'compose';
+
+/** @param annotations of a service spec, or a task's `serviceAnnotations` */
+export const hasComposeDefaults = (annotations: {
+  readonly labels: Readonly<Record<string, string>>;
+}): boolean => annotations.labels[DEFAULTS_LABEL] === COMPOSE_DEFAULTS;
