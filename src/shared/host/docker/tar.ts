@@ -1,4 +1,4 @@
-/** Writes small tar archives (ustar) for the engine: images, and files for containers. */
+/** Writes small tar archives (ustar) for the engine: images, and files for containers. Reads single files. */
 import assert from 'node:assert/strict';
 
 export type TarEntry = {
@@ -60,4 +60,28 @@ function splitPath(path: string): [prefix: string, name: string] {
   const slash = path.indexOf('/', path.length - 100);
   assert(slash > 0 && slash <= 155 && bytes <= 255, `path too long for an archive: ${path}`);
   return [path.slice(0, slash), path.slice(slash + 1)];
+}
+
+/** The first entry of an archive from the engine; undefined if it is neither a file nor a symbolic link. */
+export function firstTarEntry(
+  archive: Buffer,
+):
+  | { readonly kind: 'file'; readonly data: Buffer }
+  | { readonly kind: 'link'; readonly target: string }
+  | undefined {
+  let longTarget: string | undefined;
+  for (let at = 0; at + BLOCK <= archive.length;) {
+    const field = (from: number, width: number): string =>
+      archive.toString('utf8', at + from, at + from + width).split('\0')[0] ?? '';
+    const size = Number.parseInt(field(124, 12), 8);
+    const data = archive.subarray(at + BLOCK, at + BLOCK + size);
+    const type = field(156, 1);
+    if (type === TYPES.file) return { kind: 'file', data };
+    if (type === TYPES.link) return { kind: 'link', target: longTarget ?? field(157, 100) };
+    // A PAX header describes the next entry.
+    if (type !== 'x') break;
+    longTarget = /^\d+ linkpath=(.*)$/m.exec(data.toString())?.[1];
+    at += BLOCK + Math.ceil(size / BLOCK) * BLOCK;
+  }
+  return undefined;
 }

@@ -1,0 +1,58 @@
+/** Resolves the user that a container runs as to numeric IDs, as the engine does when it starts the container. */
+import type Docker from 'dockerode';
+import { call } from '../../../../shared/host/docker/calls.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { FatalError } from '../../../../shared/host/tasks/errors.ts';
+import { readContainerFile } from './container-files.ts';
+
+export type Owner = { readonly uid: number; readonly gid: number };
+
+/** The largest /etc/passwd or /etc/group that is read. */
+const TABLE_BYTES_MAX = 4 * 1024 * 1024;
+
+const isNumeric = (text: string): boolean => /^\d+$/.test(text);
+
+/**
+ * @param container need not have started. Its user is the spec's `user`, or else the image's USER
+ * @throws FatalError if the container has no user or group of that name
+ */
+export async function containerUser(
+  container: Docker.Container,
+  cancellation?: Cancellation,
+): Promise<Owner> {
+  const { Config } = await call(() => container.inspect(), cancellation);
+  return resolveUser(Config.User, async (path) => {
+    const data = await readContainerFile(container, path, TABLE_BYTES_MAX, cancellation);
+    return data?.toString() ?? '';
+  });
+}
+
+/**
+ * @param text `USER[:GROUP]`, each a name or a number; empty for root
+ * @param read the text of a file in the container; empty if it is missing
+ */
+export async function resolveUser(
+  text: string,
+  read: (path: string) => Promise<string>,
+): Promise<Owner> {
+  const [user = '', group = ''] = text.split(':');
+  const find = async (kind: 'user' | 'group', wanted: string): Promise<readonly string[]> => {
+    const path = kind === 'user' ? '/etc/passwd' : '/etc/group';
+    const entry = (await read(path))
+      .split('\n')
+      .map((line) => line.trim().split(':'))
+      .find(
+        ([name, , id = '']) =>
+          isNumeric(id) && (isNumeric(wanted) ? Number(id) === Number(wanted) : name === wanted),
+      );
+    if (entry !== undefined || isNumeric(wanted)) return entry ?? ['', '', wanted];
+    throw new FatalError(
+      `cannot find ${kind} ${JSON.stringify(wanted)}: the image's ${path} has no such entry`,
+    );
+  };
+  const needsEntry = user !== '' && (!isNumeric(user) || group === '');
+  const [, , uid, primary = ''] = needsEntry ? await find('user', user) : ['', '', user];
+  const [, , gid = ''] =
+    group === '' || isNumeric(group) ? ['', '', group || primary] : await find('group', group);
+  return { uid: Number(uid), gid: isNumeric(gid) ? Number(gid) : 0 };
+}
