@@ -14,6 +14,19 @@ export const lastLines = (text: string, count: number): readonly string[] =>
     .filter((line) => line !== '')
     .slice(-count);
 
+/** ssh skips a private key that it cannot use, and ends with the same error as for a wrong key. */
+function keyProblem(stderr: string): string | undefined {
+  const [, open] = /^Permissions \d+ for '(.+)' are too open/m.exec(stderr) ?? [];
+  if (open !== undefined)
+    return `ssh ignored the private key ${open}, because other users can read it; change its mode to 600`;
+  const [, damaged, cause] = /^Load key "(.+)": ([^\r\n]+)/m.exec(stderr) ?? [];
+  if (damaged !== undefined)
+    return `ssh cannot load the private key ${damaged}: ${cause}. The file must be the whole private key, with LF line ends and a final newline`;
+  const [, missing] =
+    /(?:^no such identity:|Identity file) (.+?)(?::| not accessible)/m.exec(stderr) ?? [];
+  return missing && `ssh cannot find the private key ${missing}`;
+}
+
 /** Undefined if ssh logged in and ran the command. */
 export function sshFailure(address: SshAddress, { code, stderr }: Exit): string | undefined {
   if (code === undefined) return 'ssh was interrupted';
@@ -30,6 +43,8 @@ export function sshFailure(address: SshAddress, { code, stderr }: Exit): string 
     return `the host's key is not known. Run ${login} once, and check the fingerprint before you accept it`;
   }
   const denied = /Permission denied \(.*\)|Too many authentication failures/.exec(stderr)?.[0];
+  const key = denied === undefined ? undefined : keyProblem(stderr);
+  if (key !== undefined) return `the host refused the login, and ${key}`;
   if (denied !== undefined) {
     return `the host refused the login: ${denied}. Check the user name and your key with ${login}. A token's key is also refused on a retired or demoted host, and once the token is removed or has expired`;
   }
