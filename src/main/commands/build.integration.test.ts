@@ -137,9 +137,10 @@ test('dry runs and diffs build nothing, and show no change of the image', async 
   assert.match(stderr, /service web was not built/);
 });
 
-test('a service with an image is built only with --build or --push', async (t) => {
+test("a service that runs a registry's image is built only with --build or --push", async (t) => {
   const { docker, store, deploy, service } = await setUp(t);
   const text = 'services: { web: { build: ., image: registry.test/web:2 } }';
+  await deploy('services: { web: { image: registry.test/web:1 } }');
   await deploy(text);
   assert.deepEqual([(await service())?.image, docker.takeCalls(/./)], ['registry.test/web:2', []]);
   await deploy(text, '--push');
@@ -152,13 +153,35 @@ test('a service with an image is built only with --build or --push', async (t) =
   assert.match((await service())?.image ?? '', /^127\.0\.0\.1:7949\/shop\/web:2@/);
 });
 
+test('a new service whose image no registry has is built, also by later deploys', async (t) => {
+  const { docker, deploy, service } = await setUp(t);
+  const text = 'services: { web: { build: { tags: [a] }, image: app }, job: { image: app } }';
+  const { stderr } = await deploy(text);
+  assert.match(stderr, /Note: app:latest comes from its "build"/);
+  assert.match(stderr, /"build.tags" is ignored/);
+  const first = (await service())?.image ?? '';
+  assert.match(first, /^127\.0\.0\.1:7949\/shop\/web:latest@/);
+  assert.equal((await service('shop_job'))?.image, first);
+  await docker.prepare([BASE, SECOND]);
+  assert.doesNotMatch((await deploy(text)).stderr, /comes from/);
+  assert.notEqual((await service())?.image, first);
+});
+
+test("a service with Swarm's defaults is not built for want of an image", async (t) => {
+  const { docker, deploy, service } = await setUp(t);
+  await deploy(
+    'services: { web: { build: ., image: app, deploy: { labels: [com.skein.defaults=swarm] } } }',
+  );
+  assert.deepEqual([(await service())?.image, docker.takeCalls(/./)], ['app:latest', []]);
+});
+
 test('a service that names the image of a build runs that build', async (t) => {
   const { docker, deploy, service } = await setUp(t);
   const others = 'job: { image: "app:latest" }, old: { image: "app:1" }';
   const text = `services: { web: { build: ., image: app }, ${others} }`;
   const images = () =>
     Promise.all(['web', 'job', 'old'].map(async (key) => (await service(`shop_${key}`))?.image));
-  await deploy(text);
+  await deploy(text, '--no-build');
   assert.deepEqual(await images(), ['app:latest', 'app:latest', 'app:1']);
   await deploy(text, '--build');
   const [web = '', ...rest] = await images();

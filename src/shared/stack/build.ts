@@ -42,6 +42,8 @@ export type Build = {
   /** The image's name in the local Docker Engine: `image`, or `shop-web:latest` as with Docker Compose. */
   readonly image: string;
   readonly hasImageKey: boolean;
+  /** Set if it is built only when no registry has `image`, with the warnings to print then. */
+  readonly unlessPulled?: { readonly notes: readonly string[] };
   /** Such as `linux/arm64`. Empty if the nodes decide. */
   readonly platforms: readonly string[];
   /** The service's own `platform`. */
@@ -49,5 +51,5 @@ export type Build = {
   readonly recipe: Recipe;
 };
 
-/** Which services with a `build` key are built: those without `image` or with `pull_policy: build`, or all. */
+/** Which services with a `build` key are always built: those without `image` or with `pull_policy: build`, or all. */
 export type BuildScope = 'without-image' | 'all';

@@ -4,7 +4,8 @@ import { type BuildScope, PLATFORM } from '../../../shared/stack/build.ts';
 
 export const buildFlags = {
   build: Flags.boolean({
-    description: 'Also build the services that have both "build" and "image"',
+    description:
+      'Build the services that have "build" and "image", even if a registry has the image',
     exclusive: ['no-build'],
   }),
   'no-build': Flags.boolean({

@@ -56,3 +56,5 @@ async function removeOlder(
     }
   }
 }
+
+export const isLocalBuild = (image: string): boolean => TAG.test(image);

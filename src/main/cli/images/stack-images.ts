@@ -244,6 +244,7 @@ class StackImages {
   #unbuilt({ build, spec, stored, platforms }: Job): ServiceSpec {
     const wanted = platforms.length === 0 ? '' : ` for ${platformsText(platforms)}`;
     const cause = `there is no local image ${build.image}${wanted}`;
+    if (stored === undefined && build.unlessPulled !== undefined) return spec;
     if (stored === undefined) {
       throw new CommandError(
         `cannot deploy service ${build.key} with --no-build: ${cause}; run "skein build" first, or omit --no-build`,

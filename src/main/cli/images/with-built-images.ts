@@ -15,7 +15,9 @@ export async function withBuiltImages(
 ): Promise<Specs> {
   if (builds.length === 0) return resolve(services);
   const { builtSpecs } = await import('./stack-images.ts');
-  const specs = await builtSpecs(cluster, { services, builds }, options);
+  const { neededBuilds } = await import('./needed-builds.ts');
+  const needed = await neededBuilds(cluster, { services, builds }, options);
+  const specs = await builtSpecs(cluster, { services, builds: needed }, options);
   const others = await resolve(services.filter(({ annotations }) => !specs.has(annotations.name)));
   for (const spec of others) specs.set(spec.annotations.name, spec);
   return services.map((spec) => specs.get(spec.annotations.name) ?? spec);

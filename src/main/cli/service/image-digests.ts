@@ -88,6 +88,15 @@ export function withDigest(
   return new Resolver(control, options).resolve(candidate);
 }
 
+/** Undefined if a registry has the service's image. */
+export function whyNotInRegistry(
+  control: Control,
+  spec: ServiceSpec,
+  options: ResolveOptions,
+): Promise<string | undefined> {
+  return new Resolver(control, options).whyMissing(spec);
+}
+
 class Resolver {
   readonly #control: Control;
   readonly #options: ResolveOptions;
@@ -132,6 +141,15 @@ class Resolver {
     return hasPlatforms ? withPlacement(pinned, { platforms: manifest.platforms }) : pinned;
   }
 
+  async whyMissing(spec: ServiceSpec): Promise<string | undefined> {
+    const { engineAddress, environment = process.env } = this.#options;
+    if (hostPullPolicy(environment) === 'missing')
+      return 'no registry is asked with DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1';
+    const engine = await findEngine(engineAddress, environment);
+    const answer = await this.#ask(engine, { spec, stored: undefined });
+    return typeof answer === 'string' ? `it cannot be pulled (${answer})` : undefined;
+  }
+
   #isWanted(candidate: Candidate): boolean {
     const { which, environment = process.env } = this.#options;
     const { spec, stored, isNamed = false } = candidate;
@@ -155,18 +173,36 @@ class Resolver {
     return list?.logins.map(({ host }) => host);
   }
 
-  /**
-   * The leader is asked if it has a login, or if this host has no engine. Otherwise the engine knows more:
-   * the user's logins, mirrors, and registries without TLS.
-   */
-  async #lookUp(engine: Engine, candidate: Candidate): Promise<Manifest | undefined> {
-    const { which, warn, registries, timeoutMs } = this.#options;
-    const { spec, stored = spec } = candidate;
-    const image = tagOf(spec);
-    const isPinned = pinOf(candidate) !== undefined;
+  async #hasLogin(image: string): Promise<boolean> {
     const hosts = await (this.#clusterLogins ??= this.#listClusterLogins());
-    const hasLogin = hosts?.includes(registryOfImage(image) ?? '') === true;
-    const isExpected = which !== undefined || isPinned || hasLogin;
+    return hosts?.includes(registryOfImage(image) ?? '') === true;
+  }
+
+  async #lookUp(engine: Engine, candidate: Candidate): Promise<Manifest | undefined> {
+    const answer = await this.#ask(engine, candidate);
+    if (typeof answer !== 'string') return answer;
+    const { which, warn } = this.#options;
+    const image = tagOf(candidate.spec);
+    const isPinned = pinOf(candidate) !== undefined;
+    const isExpected = which !== undefined || isPinned || (await this.#hasLogin(image));
+    // A host without an engine is normal, and so is an image that only the nodes have.
+    if (!engine.isThere && !isExpected) return undefined;
+    const effect = isPinned
+      ? 'the service keeps its current digest'
+      : 'each node pulls the tag or uses its local copy';
+    warn(`Warning: cannot resolve image ${image}: ${answer}; ${effect}\n`);
+    return undefined;
+  }
+
+  /**
+   * Returns the manifest, or why there is none. The leader is asked if it has a login, or if this host has no engine.
+   * Otherwise the engine knows more: the user's logins, mirrors, and registries without TLS.
+   */
+  async #ask(engine: Engine, { spec, stored = spec }: Candidate): Promise<Manifest | string> {
+    const { which, registries, timeoutMs } = this.#options;
+    const image = tagOf(spec);
+    const hasLogin = await this.#hasLogin(image);
+    const hosts = await this.#clusterLogins;
     const storedAuth = isSameTag(stored, spec) ? containerOf(stored).pullOptions : undefined;
     const failures: unknown[] = [];
     if (registries !== undefined && hosts !== undefined) {
@@ -189,16 +225,9 @@ class Resolver {
         failures.push(error);
       }
     }
-    // A host without an engine is normal, and so is an image that only the nodes have.
-    if (!engine.isThere && !isExpected) return undefined;
-    const effect = isPinned
-      ? 'the service keeps its current digest'
-      : 'each node pulls the tag or uses its local copy';
-    const reason = whyOf(failures[0] ?? engine.description)
+    return whyOf(failures[0] ?? engine.description)
       .replace(/^\(HTTP code \d+\) [^-]*- /, '')
       .trim();
-    warn(`Warning: cannot resolve image ${image}: ${reason}; ${effect}\n`);
-    return undefined;
   }
 }
 

@@ -29,7 +29,7 @@ import { LockedStack, lockOptions, releaseFlags } from '../../cli/stack-release.
 export class StackDeployCommand extends ClientCommand {
   static override summary = 'Deploy or update a stack from Compose files';
   static override description =
-    'Builds the services that have "build" and no "image", and sends their images to the cluster. Then ' +
+    'Builds the services that have "build", unless a registry has their "image", and sends their images to the cluster. Then ' +
     'prints the planned changes, applies them, and waits until all services have converged. In a terminal it asks before a dangerous change. ' +
     'Objects that already match the files are not changed. The deploy is stored as a release. The supported Compose keys are ' +
     'listed in docs/compose.md.';
@@ -91,7 +91,8 @@ export class StackDeployCommand extends ClientCommand {
       const replan = () => planDeploy(cluster, planned.desired, { prune: flags.prune });
       // The commit says which code runs, so images that were built earlier bring theirs.
       const isFresh = !flags['no-build'];
-      const ofFiles = isFresh || written.builds === undefined ? git : undefined;
+      const hasBuilds = written.builds?.some(({ unlessPulled }) => unlessPulled === undefined);
+      const ofFiles = isFresh || hasBuilds !== true ? git : undefined;
       const { commit = '', dirty = false } =
         source ?? runningCommit(planned.desired, isFresh) ?? ofFiles ?? {};
       return { ...planned, replan, commit, dirty };

@@ -30,7 +30,7 @@ test('a service without an image is built under the name that Docker Compose giv
   assert.deepEqual(desired.notes, []);
 });
 
-test('a service with an image is built only on request, and its build is not checked before', () => {
+test('a service with an image still runs it if its build has errors', () => {
   const text = 'services: { web: { image: r.test/web:1, build: { contxt: ., args: [{ A: b }] } } }';
   const desired = read([text]);
   assert.equal(desired.builds, undefined);

@@ -11,6 +11,7 @@ import {
   type Recipe,
 } from '../build.ts';
 import type { Outside } from '../outside.ts';
+import { problemLines } from '../problems.ts';
 import {
   flag,
   keys,
@@ -23,7 +24,7 @@ import {
   text,
 } from '../source/shapes.ts';
 import type { Entry, SourcePosition, Tree } from '../source/tree.ts';
-import type { Diagnostics } from './diagnostics.ts';
+import { Diagnostics } from './diagnostics.ts';
 import { isUrl } from './paths.ts';
 import {
   entriesAt,
@@ -79,8 +80,8 @@ type Reading = {
 };
 
 /**
- * Takes the builds out of a file. In the returned file, each service that is built has an `image` and no `build`.
- * The `build` of any other service is not checked, because it has no effect.
+ * Takes the builds out of a file. In the returned file, each service that can be built has an `image` and no `build`.
+ * A `build` that may not be needed stays in the file if it has errors: the service can still run its `image`.
  */
 export function takeBuilds(
   file: Tree,
@@ -94,7 +95,10 @@ export function takeBuilds(
     if (entry === undefined || entry.value.kind === 'nothing') return service;
     if (reading.scope === undefined) return service;
     const isForced = reading.scope === 'all' || textOf(service, 'pull_policy') === 'build';
-    if (image !== undefined && !isForced) return service;
+    const isOptional = image !== undefined && !isForced;
+    const diagnostics = isOptional ? new Diagnostics() : reading.diagnostics;
+    const read = new BuildReader(file, entry, { ...reading, diagnostics }).read();
+    if (isOptional && diagnostics.problems.length > 0) return service;
     const local = localImage(reading.stack, key, service);
     const platform = PLATFORM.exec(textOf(service, 'platform') ?? '')?.[0];
     builds.push({
@@ -104,11 +108,12 @@ export function takeBuilds(
       image: withTag(local),
       hasImageKey: image !== undefined,
       ...(platform !== undefined && { platform }),
-      ...new BuildReader(file, entry, reading).read(),
+      ...(isOptional && { unlessPulled: { notes: problemLines(diagnostics.notes) } }),
+      ...read,
     });
     for (const source of secretsOf(entry.value)) buildSecrets.add(source);
     const others = without(
-      platform === undefined ? service : without(service, 'platform'),
+      platform === undefined || isOptional ? service : without(service, 'platform'),
       'build',
     );
     if (image !== undefined) return others;
