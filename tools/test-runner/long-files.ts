@@ -6,6 +6,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/load.test.ts',
   'test/e2e/ordinary-deploys.test.ts',
   'test/e2e/ordinary-failover.test.ts',
+  'test/e2e/run-from-files.test.ts',
   'test/e2e/overload.test.ts',
   // Kills and damage at many points.
   'test/e2e/damage.test.ts',

@@ -3,6 +3,7 @@ import { ClientCommand } from './client-command.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { type Clients, withCluster } from './connection.ts';
 import type { ProjectFlags } from './project.ts';
+import type { Selection } from './remote/selection.ts';
 import { readProject, ShortNames, type Word } from './short-names.ts';
 
 type StackSelection = { readonly stack: string; readonly socket: string };
@@ -44,16 +45,18 @@ export abstract class ProjectCommand extends ClientCommand {
   protected async withTargets<T>(
     flags: ProjectFlags,
     targets: readonly string[],
-    use: (cluster: Clients, names: readonly string[]) => Promise<T>,
+    use: (cluster: Clients, names: readonly string[], selection: Selection) => Promise<T>,
   ): Promise<T> {
     const words = targets.map((text): Word => ({ form: 'service', text }));
     const short = await ShortNames.among(words, flags, this.terminal);
     const context = await short.context(flags, (ofFile) => this.selection(ofFile));
-    return withCluster((await this.selectCluster(context)).socket, async (cluster) => {
+    const selection = await this.selectCluster(context);
+    return withCluster(selection.socket, async (cluster) => {
       const full = await short.expand(cluster);
       return use(
         cluster,
         words.map((word) => full.get(word) ?? word.text),
+        selection,
       );
     });
   }

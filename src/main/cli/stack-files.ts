@@ -56,6 +56,8 @@ export const desiredStackFlags = {
 
 type FileFlags = ProjectFlags & {
   readonly profile: readonly string[];
+  /** Services whose profiles are active too. */
+  readonly targets?: readonly string[];
 };
 
 /** @throws CommandError if a file cannot be read */
@@ -117,6 +119,7 @@ export async function desiredStack(
     const options = {
       ...(name !== undefined && { name }),
       profiles: flags.profile,
+      targets: flags.targets ?? [],
       builds: scopeOf(flags),
     };
     const loaded = loadComposeFiles(sources, projectContext(flags), options);

@@ -26,20 +26,18 @@ type PlanFlags = BuildFlags & {
   readonly signal?: AbortSignal;
 };
 
-/**
- * Replaces relative bind mounts, builds and pins the images, plans, and prints the warnings.
- *
- * @throws ClientError with every reason why the cluster would refuse the stack
- */
-export async function planStack(
+type Files = DesiredStack & {
+  readonly builds?: readonly Build[];
+  readonly relativeBinds: RelativeBinds;
+};
+
+/** Replaces relative bind mounts, and builds and pins the images. */
+export async function preparedStack(
   cluster: Cluster & WithUploads,
-  files: DesiredStack & {
-    readonly builds?: readonly Build[];
-    readonly relativeBinds: RelativeBinds;
-  },
+  files: Files,
   flags: PlanFlags,
   terminal: Terminal,
-): Promise<{ readonly desired: DesiredStack; readonly plan: Plan }> {
+) {
   const { control } = cluster;
   const { stack: written, warnings, describe } = await planBinds(cluster, files, flags.isRemote);
   const options = {
@@ -62,6 +60,21 @@ export async function planStack(
     services,
     aheadOfCheckout: await servicesAhead(cluster, files.builds ?? []),
   };
+  return { desired, warnings, describe };
+}
+
+/**
+ * Prepares and plans a stack, and prints the warnings.
+ *
+ * @throws ClientError with every reason why the cluster would refuse the stack
+ */
+export async function planStack(
+  cluster: Cluster & WithUploads,
+  files: Files,
+  flags: PlanFlags,
+  terminal: Terminal,
+): Promise<{ readonly desired: DesiredStack; readonly plan: Plan }> {
+  const { desired, warnings, describe } = await preparedStack(cluster, files, flags, terminal);
   const plan = await planDeploy(cluster, desired, { prune: flags.prune });
   requireAccepted(plan);
   if (flags.isRemote) await requireApproved(cluster, plan);

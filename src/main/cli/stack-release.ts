@@ -66,6 +66,8 @@ type ReleaseFlags = DangerFlags & {
   readonly detach: boolean;
   readonly quiet: boolean;
   readonly timeout: string;
+  /** Leaves standard output to the caller. */
+  readonly omitsAddresses?: boolean;
 };
 
 export const lockOptions = (
@@ -215,6 +217,7 @@ export class LockedStack {
     if (!detach) await withStatus(this.#terminal, 'Checking the routes', checkProtection);
     const count = services.length === 1 ? '1 service is' : `${services.length} services are`;
     if (!detach && !quiet) this.#terminal.err(`${this.#lock.stack}: ${count} up to date\n`);
+    if (this.#flags.omitsAddresses === true) return;
     const ids = services.map(({ id }) => id);
     const isRepeat = briefOf(this.#terminal) !== undefined && !hasNewRoutes(changes);
     await this.#resuming(() =>

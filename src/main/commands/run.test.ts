@@ -27,7 +27,7 @@ const stackOf = (content: string, exec = true) => {
   );
 };
 
-test("[RUN1] a run gets none of its service's traffic, outlives deploys, and goes with its stack", async () => {
+test("[RUN1] [RUN6] a run gets none of its service's traffic, outlives deploys, and goes with its stack", async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     const { control } = cluster;
@@ -64,6 +64,11 @@ test("[RUN1] a run gets none of its service's traffic, outlives deploys, and goe
     await control.GetService({ serviceId });
     await control.GetConfig({ configId: configs[0]?.configId ?? '' });
     assert.throws(plan, /x-skein.exec/);
+    const withSpec = () =>
+      socket.store.view((view) =>
+        planRun(view, { ...request, spec: stackOf('1').services[0] }, 'a'),
+      );
+    assert.throws(withSpec, /x-skein.exec/);
     await removeStack(cluster, stackOf('1').owner.value);
     assert.deepEqual((await control.ListServices({})).services, []);
   });

@@ -1,9 +1,12 @@
 /** `skein run`: a command in a new task of a service. */
 import { fstatSync } from 'node:fs';
 import { Flags } from '@oclif/core';
+import { hasClientCode } from '../../shared/client/errors.ts';
 import { findService } from '../../shared/client/lookup.ts';
 import { runCommand, type RunOptions } from '../../shared/client/runs.ts';
 import { printedLines } from '../../shared/kit/message-lines.ts';
+import { shellWords } from '../../shared/spec/syntax/words.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
 import {
   attached,
   commandFlags,
@@ -16,14 +19,20 @@ import { CommandError, ExitCode } from '../cli/command-error.ts';
 import type { Clients } from '../cli/connection.ts';
 import { projectFlags } from '../cli/project.ts';
 import { ProjectCommand } from '../cli/project-command.ts';
+import type { FileRunFlags } from '../cli/run-from-files.ts';
+import { readProject } from '../cli/short-names.ts';
 import { attempt } from '../cli/task-target.ts';
 import { untilInterrupted } from '../cli/wait.ts';
+
+/** An empty one clears the image's entrypoint, as in Docker. */
+const entrypointOf = (text: string): readonly string[] => (text === '' ? [''] : shellWords(text));
 
 export class RunCommand extends ProjectCommand {
   static override summary = 'Run a one-off command in a new task of a service';
   static override description =
     "The task has the service's image, variables, secrets, configs, networks and volumes, and gets none of its traffic. " +
     'It runs once, and is removed when it ends or the connection is lost. Volumes that another task writes to are read-only.\n\n' +
+    'With --build, or if the service is not deployed, its settings come from the Compose files, and missing dependencies are deployed first.\n\n' +
     "In a terminal the command is interactive, as with -it. The exit code is the command's, or 125 if Skein itself fails.";
   static override usage = 'run [FLAGS] SERVICE [-- COMMAND [ARGUMENT...]]';
   static override examples = [
@@ -39,13 +48,17 @@ export class RunCommand extends ProjectCommand {
       description: 'Start the command, print its name, and leave it running',
       exclusive: ['interactive', 'tty'],
     }),
-    entrypoint: Flags.string({ description: "Program to run instead of the service's entrypoint" }),
+    entrypoint: Flags.string({
+      description: "Command line to run instead of the service's entrypoint",
+    }),
     'write-volumes': Flags.boolean({
       description: 'Keep volumes and bind mounts writable even if another task writes to them',
     }),
     build: Flags.boolean({
-      description: "Build the service's image from the Compose files, and run that",
+      description: "Build the service's image, and take its settings from the Compose files",
     }),
+    'no-deps': Flags.boolean({ description: 'Do not deploy the missing services of depends_on' }),
+    rm: Flags.boolean({ description: 'No effect: the task is always removed', hidden: true }),
     ...projectFlags,
   };
 
@@ -68,20 +81,39 @@ export class RunCommand extends ProjectCommand {
     const options = {
       ...settingsOf(flags),
       command,
-      entrypoint: flags.entrypoint === undefined ? [] : [flags.entrypoint],
+      entrypoint: flags.entrypoint === undefined ? [] : entrypointOf(flags.entrypoint),
       detach: flags.detach,
       writeVolumes: flags['write-volumes'],
     };
-    return await this.withTargets(flags, [target], (cluster, [name = target]) =>
+    return await this.withTargets(flags, [target], (cluster, [name = target], { addresses }) =>
       attempt(`run a command in ${name}`, async () => {
-        const service = await findService(cluster.control, name);
-        const building = flags.build ? await import('../cli/images/run-image.ts') : undefined;
-        const image = await building?.builtImageOf(cluster, service, flags, this.terminal);
+        const isRemote = addresses.length > 0;
+        const { serviceId, ...settings } = await this.#settings(cluster, name, {
+          ...flags,
+          isRemote,
+        });
         return await attached(this.terminal, mode, (streams) =>
-          this.#start(cluster, service.id, { ...options, ...image, ...streams }, mode.json),
+          this.#start(cluster, serviceId, { ...options, ...settings, ...streams }, mode.json),
         );
       }),
     );
+  }
+
+  async #settings(cluster: Clients, name: string, flags: FileRunFlags) {
+    const keyInFiles = async (): Promise<string | undefined> => {
+      const project = await readProject(flags, this.terminal, false);
+      return project?.names.services.entries().find(([, full]) => full === name)?.[0];
+    };
+    const stored = await findService(cluster.control, name).catch(async (error: unknown) => {
+      if (hasClientCode(error, 'not-found') && (await keyInFiles()) !== undefined) return undefined;
+      throw error;
+    });
+    if (stored !== undefined && !flags.build) return { serviceId: stored.id };
+    const { FileRun } = await import('../cli/run-from-files.ts');
+    const full = stored?.spec.annotations.name ?? name;
+    const key = (await keyInFiles()) ?? full.slice(`${stored && stackOf(stored)}_`.length);
+    const run = new FileRun(cluster, { name: full, key, stored }, flags, this.terminal);
+    return { serviceId: stored?.id ?? '', ...(await run.settings()) };
   }
 
   #start(

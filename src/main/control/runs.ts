@@ -1,4 +1,4 @@
-/** The `Runs` service. The manager derives a run's spec, so a caller gets nothing that the service does not have. */
+/** The `Runs` service. The manager derives a run's spec from a stored service, or from a spec that the caller could deploy. */
 import { isRun } from '../../shared/model/runs.ts';
 import { failedPrecondition, found } from '../../shared/rpc/refusals.ts';
 import type { Handlers } from '../rpc/service.ts';

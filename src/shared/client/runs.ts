@@ -14,7 +14,10 @@ const REMOVE_MS = 5000;
 
 export type RunOptions = ExecOptions &
   Partial<
-    Pick<CreateRunRequest, 'entrypoint' | 'detach' | 'writeVolumes' | 'image' | 'platforms'>
+    Pick<
+      CreateRunRequest,
+      'entrypoint' | 'detach' | 'writeVolumes' | 'image' | 'platforms' | 'spec'
+    >
   > & {
     readonly onCreated?: (run: CreateRunResponse) => void;
     /** Receives each new reason why the task does not start yet. */

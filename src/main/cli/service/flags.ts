@@ -48,6 +48,8 @@ const updatedLists = Object.fromEntries(
   ]),
 );
 
+export const DEFAULT_TIMEOUT = '10m';
+
 export const waitFlags = {
   detach: Flags.boolean({
     char: 'd',
@@ -55,7 +57,7 @@ export const waitFlags = {
   }),
   timeout: Flags.string({
     description: 'Maximum time to wait, e.g. 90s; 0 waits indefinitely',
-    default: '10m',
+    default: DEFAULT_TIMEOUT,
   }),
   quiet: Flags.boolean({ char: 'q', description: 'Do not print progress' }),
 };

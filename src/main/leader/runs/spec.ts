@@ -11,10 +11,10 @@ import {
   SHARES_VOLUMES_LABEL,
 } from '../../../shared/model/runs.ts';
 import { allowsAccess } from '../../../shared/model/task-access.ts';
-import { failedPrecondition, found } from '../../../shared/rpc/refusals.ts';
+import { failedPrecondition, found, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { CLUSTER_LABEL } from '../../../shared/stack/labels.ts';
-import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { Service } from '../../../shared/wire/gen/objects.ts';
 import type { CreateRunRequest } from '../../../shared/wire/gen/runs.ts';
 import {
   type ContainerSpec,
@@ -102,17 +102,29 @@ function containerFor(container: ContainerSpec, request: CreateRunRequest): Init
   };
 }
 
+/** The stored service, or the request's spec in its place (RUN6). */
+function serviceOf(view: View, { serviceId, spec }: CreateRunRequest): Service {
+  const stored =
+    spec === undefined
+      ? found(view.services.get(serviceId), 'service', serviceId)
+      : (view.services.byName(spec.annotations.name) ?? { ...Service.create(), spec });
+  for (const { annotations } of [stored.spec, spec ?? stored.spec]) {
+    if (isRun(annotations)) throw failedPrecondition('it is a one-off command itself');
+    if (!allowsAccess(annotations.labels))
+      throw failedPrecondition('the service forbids it (x-skein.exec)');
+  }
+  if (spec !== undefined && spec.task.runtime?.case !== 'container')
+    throw invalidArgument('the service spec has no container');
+  return { ...stored, spec: spec ?? stored.spec };
+}
+
 /** @param id random, for the name */
 export function planRun(
   view: View,
   request: CreateRunRequest,
   id: string,
 ): { readonly spec: ServiceSpec; readonly readOnly: readonly string[] } {
-  const service = found(view.services.get(request.serviceId), 'service', request.serviceId);
-  const { annotations } = service.spec;
-  if (isRun(annotations)) throw failedPrecondition('it is a one-off command itself');
-  if (!allowsAccess(annotations.labels))
-    throw failedPrecondition('the service forbids it (x-skein.exec)');
+  const service = serviceOf(view, request);
   const writeVolumes = request.writeVolumes || writesOnlySharedFiles(view, service);
   const { mounts, readOnly, node, needsConstraint } = dataOfRun(view, service, writeVolumes);
   if (!(node === undefined ? [...view.nodes.all()] : [node]).some(constraintTest([CAN_RUN]))) {

@@ -158,6 +158,13 @@ test('a deployer', async (t) => {
       deployer.runs.CreateRun({ serviceId: own, image: '127.0.0.1:7949/blog/web' }),
       DENIED,
     );
+    const { spec } = await stored('shop_web');
+    const named = (name: string) => ({ ...spec, annotations: { ...spec.annotations, name } });
+    const runOf = (given: typeof spec) => deployer.runs.CreateRun({ serviceId: own, spec: given });
+    await assert.rejects(runOf(spec), { code: Code.FAILED_PRECONDITION });
+    await assert.rejects(runOf(withContainer(spec, { capabilityAdd: ['CAP_SYS_ADMIN'] })), DENIED);
+    await assert.rejects(runOf(named('shop_next_web')), { code: Code.NOT_FOUND });
+    await assert.rejects(runOf(named('blog_new')), DENIED);
     await assert.rejects(deployer.runs.RemoveRun({ serviceId: own }), /not a one-off command/);
     for (const id of [
       'service:ls',

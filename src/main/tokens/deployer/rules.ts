@@ -169,9 +169,14 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
     );
   }),
 
-  checked(SERVICES.Runs.CreateRun, ({ serviceId, image }, own) => {
-    storedService(own, serviceId);
+  checked(SERVICES.Runs.CreateRun, (request, own) => {
+    const { serviceId, image, spec } = request;
+    const id = spec === undefined ? serviceId : own.view.services.byName(spec.annotations.name)?.id;
+    const stored = id === undefined ? undefined : storedService(own, id).spec;
     refuse(own, unlessAllowed(image === '' || own.mayRun(image), `the image ${image}`));
+    if (spec === undefined) return request;
+    checkService(own, spec, stored);
+    return { ...request, spec: withStoredLogin(spec, stored ?? spec) };
   }),
   rule(SERVICES.Runs.RemoveRun, ownService),
 

@@ -3,6 +3,7 @@ import { mountsOf } from '../../model/docker-socket.ts';
 import { needsOf } from '../../model/depends-on.ts';
 import { specReferences } from '../../model/spec-references.ts';
 import { ofStack } from '../../stack/labels.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Cluster } from '../cluster.ts';
 import { ClientError } from '../errors.ts';
 import { nameOf } from './draft.ts';
@@ -15,7 +16,7 @@ import type { DesiredStack } from './steps.ts';
  * @throws ClientError `not-found` if the files have no such service
  */
 export async function limitedTo<T extends DesiredStack>(
-  { control }: Pick<Cluster, 'control'>,
+  cluster: Pick<Cluster, 'control'>,
   files: T,
   names: readonly string[],
 ): Promise<T> {
@@ -31,14 +32,38 @@ export async function limitedTo<T extends DesiredStack>(
       `cannot deploy service ${name}: the files do not have it, or its profile is not active; their services are ${known.join(', ')}`,
     );
   });
-  const all = (await control.ListServices({})).services;
-  const stored = new Map(ofStack(stack, all).map((service) => [nameOf(service), service.spec]));
+  const stored = await storedSpecs(cluster, files);
   const needs = (name: string) => needsOf(written.get(name)?.annotations.labels ?? {});
   const reached = new Set(named);
   for (const name of reached) for (const need of needs(name)) reached.add(need.name);
   const chosen = new Set([...named, ...reached.difference(stored)]);
   for (const name of chosen)
     for (const need of needs(name)) if (need.condition === 'completed') chosen.add(need.name);
+  return selected(files, { named, chosen, stored });
+}
+
+/** The services of exactly these names, and their objects. */
+export async function withOnly<T extends DesiredStack>(
+  cluster: Pick<Cluster, 'control'>,
+  files: T,
+  named: readonly string[],
+): Promise<T> {
+  const stored = await storedSpecs(cluster, files);
+  return selected(files, { named, chosen: new Set(named), stored });
+}
+
+async function storedSpecs({ control }: Pick<Cluster, 'control'>, { owner }: DesiredStack) {
+  const { services } = await control.ListServices({});
+  return new Map(ofStack(owner.value, services).map((service) => [nameOf(service), service.spec]));
+}
+
+type Choice = {
+  readonly named: readonly string[];
+  readonly chosen: ReadonlySet<string>;
+  readonly stored: ReadonlyMap<string, ServiceSpec>;
+};
+
+function selected<T extends DesiredStack>(files: T, { named, chosen, stored }: Choice): T {
   const services = files.services.filter(({ annotations }) => chosen.has(annotations.name));
   const used = new Set([
     ...services.flatMap(specReferences).map(({ kind, name }) => `${kind} ${name}`),
@@ -48,7 +73,7 @@ export async function limitedTo<T extends DesiredStack>(
     (kind: string) =>
     ({ name }: { readonly name: string }): boolean =>
       used.has(`${kind} ${name}`);
-  const others = [...written.keys()].flatMap((name) =>
+  const others = files.services.flatMap(({ annotations: { name } }) =>
     chosen.has(name) ? [] : (stored.get(name) ?? []),
   );
   return {

@@ -13,7 +13,7 @@ import { asDockerWrites } from './docker-form.ts';
 import { Files } from './files.ts';
 import { lowered } from './lowering.ts';
 import { nameInCluster, STACK_LABEL } from './objects.ts';
-import { activeProfiles, withProfiles } from './profiles.ts';
+import { activeProfiles, profilesOf, withProfiles } from './profiles.ts';
 import { Project, type ProjectOptions, type Source } from './project.ts';
 import { PROJECT_NAME, projectName } from './project-name.ts';
 import { Diagnostics } from './diagnostics.ts';
@@ -26,6 +26,8 @@ import { withStackNames } from './route-key.ts';
 export type ComposeOptions = ProjectOptions & {
   /** The stack's name; the file's own, or that of its folder, when it is not given. */
   readonly name?: string;
+  /** Services whose profiles are active too. */
+  readonly targets?: readonly string[];
   /** Undefined if the caller builds no images. Each service then needs `image`. */
   readonly builds?: BuildScope;
 };
@@ -64,7 +66,8 @@ export function loadComposeFiles(
     name === PROJECT_NAME ? outside.valueOf(name) || stack : outside.valueOf(name);
   const project = new Project({ outside, files, problems, keepsVariables });
   const profiles = activeProfiles(options.profiles, outside.valueOf('COMPOSE_PROFILES'));
-  const active = select(withProfiles(project.load(parsed, variables), profiles));
+  const merged = project.load(parsed, variables);
+  const active = select(withProfiles(merged, profiles.union(profilesOf(merged, options.targets))));
   for (const error of errorsIn(active)) problems.push(error);
   const tree = keepsVariables
     ? active

@@ -113,7 +113,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ...Object.fromEntries(Object.entries(LOST).map(([key, instead]) => [key, lost(instead)])),
   build: rule(
     differs(
-      'A service that also has `image` is built only with `--build` or `--push`. See [build images](build.md)',
+      'A service that also has `image` is built if no registry has it. See [build images](build.md)',
     ),
   ),
   image: same('image', {

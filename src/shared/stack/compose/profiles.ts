@@ -1,11 +1,18 @@
 /** Leaves out the services of inactive profiles. */
-import type { Tree } from '../source/tree.ts';
+import { type Tree, treeAt } from '../source/tree.ts';
 import { entriesAt, entriesOf, itemsOf, textOf, withEntries, wordOf } from './trees.ts';
 import { routeSecretsIn } from './route-key.ts';
 
 /** `--profile` replaces `COMPOSE_PROFILES`. */
 export const activeProfiles = (flags: readonly string[], variable = ''): ReadonlySet<string> =>
   new Set((flags.length > 0 ? flags : variable.split(',')).map((name) => name.trim()));
+
+export const profilesOf = (tree: Tree, services: readonly string[] = []): ReadonlySet<string> =>
+  new Set(
+    services
+      .flatMap((key) => itemsOf(treeAt(tree, ['services', key, 'profiles'])))
+      .flatMap((item) => wordOf(item) ?? []),
+  );
 
 /** Secrets and configs that only those services use are left out too: their files need not exist. */
 export function withProfiles(tree: Tree, active: ReadonlySet<string>): Tree {

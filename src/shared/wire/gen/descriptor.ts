@@ -3065,6 +3065,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['write_volumes', 'writeVolumes', 10, 'bool', 'optional'],
     ['image', 'image', 11, 'string', 'optional'],
     ['platforms', 'platforms', 12, 'docker.swarmkit.v1.Platform', 'repeated'],
+    ['spec', 'spec', 13, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
   ],
   'skein.v1.CreateRunResponse': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],

@@ -7,6 +7,7 @@ import {
   type Reader,
   type Writer,
 } from '../runtime.ts';
+import { ServiceSpec } from './specs.ts';
 import { Platform } from './types.ts';
 
 export type CreateRunRequest = {
@@ -22,10 +23,11 @@ export type CreateRunRequest = {
   readonly writeVolumes: boolean;
   readonly image: string;
   readonly platforms: readonly Platform[];
+  readonly spec: ServiceSpec | undefined;
 };
 
 const KNOWN_CreateRunRequest: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13,
 ]);
 export const CreateRunRequest: Codec<CreateRunRequest> = {
   name: 'skein.v1.CreateRunRequest',
@@ -43,12 +45,19 @@ export const CreateRunRequest: Codec<CreateRunRequest> = {
       writeVolumes: init.writeVolumes ?? false,
       image: init.image ?? '',
       platforms: (init.platforms ?? []).map((v) => Platform.create(v)),
+      spec: init.spec === undefined ? undefined : ServiceSpec.create(init.spec),
     };
   },
   encode: (message) => encodeWith(CreateRunRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.CreateRunRequest', CreateRunRequest.read, bytes),
   write(w: Writer, m: CreateRunRequest): void {
     let mark = 0;
+    if (m.spec !== undefined) {
+      mark = w.length;
+      ServiceSpec.write(w, m.spec);
+      w.close(mark);
+      w.varint(106);
+    }
     for (let i = m.platforms.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       Platform.write(w, m.platforms[i]!);
@@ -114,6 +123,7 @@ export const CreateRunRequest: Codec<CreateRunRequest> = {
     let _writeVolumes: boolean = false;
     let _image: string = '';
     const _platforms: Platform[] = [];
+    let _spec: ServiceSpec | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -154,6 +164,10 @@ export const CreateRunRequest: Codec<CreateRunRequest> = {
           _platforms.push(Platform.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 106:
+          _spec = ServiceSpec.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_CreateRunRequest);
       }
@@ -171,6 +185,7 @@ export const CreateRunRequest: Codec<CreateRunRequest> = {
       writeVolumes: _writeVolumes,
       image: _image,
       platforms: _platforms,
+      spec: _spec,
     };
   },
 };
