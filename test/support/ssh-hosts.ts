@@ -102,6 +102,11 @@ export class SshHost {
     return this.namespace.address;
   }
 
+  /** How this process reaches a file or socket of the host. The path must not contain an absolute link. */
+  pathOf(path: string): string {
+    return `/proc/${this.#pid}/root${path}`;
+  }
+
   /** Put before a command, it runs as the host's root. */
   get prefix(): readonly [string, ...string[]] {
     return [

@@ -1,0 +1,146 @@
+/** Compares the observations of two runs, and decides which differences the deploy announced. */
+import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
+import { type App, mountsOf } from './app.ts';
+import { TARGETS } from './files.ts';
+import {
+  ENTRIES,
+  type Observation,
+  OTHER_ADDRESS,
+  OWN_FILES,
+  type Phase,
+  PHASES,
+} from './observation.ts';
+
+export type Difference = Omit<Observation, 'value'> & {
+  readonly compose: string;
+  readonly skein: string;
+};
+
+export type Announcement = {
+  readonly phase: Phase;
+  readonly code: string;
+  /** Undefined for a note about the whole stack. */
+  readonly services: readonly string[] | undefined;
+};
+
+const NOTHING = 'nothing';
+
+const isNotAfter = (a: Phase, b: Phase): boolean => PHASES.indexOf(a) <= PHASES.indexOf(b);
+
+function titleOf({ phase, service, kind, subject, source }: Omit<Observation, 'value'>): string {
+  const from = source === undefined ? '' : `(of ${source.service}, ${source.phase})`;
+  return [`after the ${phase}, ${service}:`, kind, subject, from].filter(Boolean).join(' ');
+}
+
+export const differenceLine = (difference: Difference): string =>
+  `${titleOf(difference)}: Compose "${difference.compose}", Skein "${difference.skein}"`;
+
+/** Of all replicas, in no particular order. */
+function valueOf(observations: readonly Observation[] = []): string {
+  const counted = [...Map.groupBy(observations, ({ value }) => value)].map(([value, { length }]) =>
+    length === 1 ? value : `${value} (${length} times)`,
+  );
+  return counted.toSorted().join(', ') || NOTHING;
+}
+
+const isCount = ({ kind }: Difference): boolean => kind === 'runs' || kind === 'running';
+
+/** Whether it only follows from another difference, which is judged itself. */
+function isConsequence(difference: Difference, all: readonly Difference[]): boolean {
+  const { phase, service, kind, subject, source } = difference;
+  return all.some((cause) => {
+    if (cause === difference || !isNotAfter(cause.phase, phase)) return false;
+    if (cause.kind === 'deploy') return true;
+    if (cause.kind === 'running') {
+      const isSameEvent = cause.phase === phase && kind === 'runs';
+      if (cause.service === service && !isSameEvent) return true;
+      return cause.service === source?.service && isNotAfter(cause.phase, source.phase);
+    }
+    const isShortLived = kind === 'data' && (subject === OWN_FILES || subject === TARGETS.tmpfs);
+    const isOlder = source !== undefined && !isNotAfter(cause.phase, source.phase);
+    return cause.kind === 'runs' && cause.service === service && isShortLived && isOlder;
+  });
+}
+
+export function differences(
+  compose: readonly Observation[],
+  skein: readonly Observation[],
+): readonly Difference[] {
+  const [expected, actual] = [Map.groupBy(compose, titleOf), Map.groupBy(skein, titleOf)];
+  const subjects = new Map([...compose, ...skein].map((each) => [titleOf(each), each]));
+  const all = [...subjects]
+    .map(([title, observation]) => ({
+      ...observation,
+      compose: valueOf(expected.get(title)),
+      skein: valueOf(actual.get(title)),
+    }))
+    .filter((each) => each.compose !== each.skein);
+  return all.filter((each) => !isConsequence(each, all));
+}
+
+/** The notes in a deploy's output whose text is in the table of differences. */
+export function announcements(
+  output: string,
+  stack: string,
+  phase: Phase,
+): readonly Announcement[] {
+  return [...output.matchAll(/^Note: unlike Compose(?: \((.*?)\))?: (.*)$/gm)].flatMap(
+    ([, names, texts = '']) => {
+      const services = names?.split(', ').map((name) => name.replace(`${stack}_`, ''));
+      return Object.entries(DIFFERENCES)
+        .filter(([, { text }]) => texts.includes(text))
+        .map(([code]) => ({ phase, code, services }));
+    },
+  );
+}
+
+const isMore = ({ compose, skein }: Difference): boolean => Number(skein) > Number(compose);
+
+/** A deploy sends the edited file by replacing the service's containers. */
+function isRestartForEdit(difference: Difference, app: App, kind: 'file' | 'directory'): boolean {
+  const service = app.services.find(({ name }) => name === difference.service);
+  return (
+    difference.phase === 'second deploy' &&
+    difference.kind === 'runs' &&
+    app.edit.kind === kind &&
+    service !== undefined &&
+    mountsOf(app, service).some((mount) => mount.kind === kind) &&
+    difference.compose === '0' &&
+    difference.skein === String(service.replicas)
+  );
+}
+
+/** What each code of `DIFFERENCES` excuses for the services that its note names. Other codes excuse nothing. */
+export const EXCUSES: Readonly<Record<string, (difference: Difference, app: App) => boolean>> = {
+  'restarts-on-failure': (each, { crash }) =>
+    each.phase === 'crash' &&
+    each.service === crash.service &&
+    crash.exitCode !== 0 &&
+    isCount(each) &&
+    isMore(each),
+  'not-run-again': (each) => each.phase === 'second deploy' && isCount(each) && each.skein === '0',
+  'new-container': (each, { crash }) =>
+    each.service === crash.service &&
+    each.kind === 'data' &&
+    each.subject === OWN_FILES &&
+    each.source?.phase === 'first deploy' &&
+    each.phase !== 'first deploy',
+  'client-address': (each) =>
+    each.kind === 'address' && each.subject === ENTRIES.remote && each.skein === OTHER_ADDRESS,
+  'file-writes': (each) => each.kind === 'data' && each.subject === TARGETS.file,
+  'files-copied': (each, app) =>
+    isRestartForEdit(each, app, 'file') || isRestartForEdit(each, app, 'directory'),
+};
+
+/** The code that announced the difference in time, if any did. */
+export const excuseOf = (
+  difference: Difference,
+  announced: readonly Announcement[],
+  app: App,
+): string | undefined =>
+  announced.find(
+    ({ phase, code, services }) =>
+      (services?.includes(difference.service) ?? true) &&
+      isNotAfter(phase, difference.phase) &&
+      EXCUSES[code]?.(difference, app),
+  )?.code;
