@@ -7,6 +7,7 @@ import type { RolloutEvent, RolloutTarget } from '../../shared/client/rollout.ts
 import { slotName } from '../../shared/client/task-order.ts';
 import { printedLines } from '../../shared/kit/message-lines.ts';
 import { labelledRoutes } from '../../shared/model/http-routes.ts';
+import { taskCause } from '../../shared/model/task-cause.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { BriefTerminal } from './brief-terminal.ts';
 import { hintLine, lastLinesText } from './present/diagnoses.ts';
@@ -33,6 +34,8 @@ export class BriefRollout {
   readonly #waiting = new Map<string, Judgement>();
   readonly #firstTasks = new Map<string, Task>();
   readonly #logs = new Map<string, Log>();
+  /** The services whose failing health check has been printed. */
+  readonly #failingChecks = new Set<string>();
 
   constructor(terminal: BriefTerminal) {
     this.#terminal = terminal;
@@ -44,7 +47,10 @@ export class BriefRollout {
       const { task, output, isRunning = false } = event;
       this.#logs.set(name, { task: task.name, output, isRunning });
     }
-    if (event.type === 'progress') this.#noteStart(event.service, event.progress);
+    if (event.type === 'progress') {
+      this.#noteStart(event.service, event.progress);
+      this.#noteCheck(name, event.progress);
+    }
     if (event.type === 'progress' && event.progress.outcome === 'waiting')
       this.#waiting.set(name, event.progress);
     else if (event.type !== 'task-failed') this.#waiting.delete(name);
@@ -85,6 +91,16 @@ export class BriefRollout {
     if (started.size > STARTS_MAX && !isSite) return;
     const more = started.size === STARTS_MAX ? ' (later starts are not listed)' : '';
     this.#terminal.err(printedLines([`${slotName(startedTask)}: starting${more}`]));
+  }
+
+  /** The start timeout may keep the deploy waiting for minutes. */
+  #noteCheck(name: string, { transitions }: Judgement): void {
+    const found = transitions.find(({ error }) => taskCause({ err: error }) === 'health-wait');
+    const printed = this.#failingChecks;
+    if (found === undefined || this.#terminal.isQuiet || this.#terminal.hasFailed) return;
+    if (printed.has(name) || printed.size >= ERRORS_MAX) return;
+    printed.add(name);
+    this.#terminal.err(printedLines([`${found.task}: ${found.error}`]));
   }
 
   #statusText(): string {

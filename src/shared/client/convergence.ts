@@ -19,7 +19,7 @@ import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { dataAfterRollback, diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, serviceObject, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
-import { awaitsService, taskCause, wasInterrupted } from '../model/task-cause.ts';
+import { awaitsService, hasStartedLate, taskCause, wasInterrupted } from '../model/task-cause.ts';
 import { isServing, isUp, taskCondition } from '../model/task-condition.ts';
 import { isAbandoned } from '../model/job-runs.ts';
 import { isStopped } from '../model/stopped.ts';
@@ -247,7 +247,7 @@ export class Convergence {
     const fine = new Set(current.filter(isFine).map(slotsOf(service)));
     // Another attempt would take just as long.
     const late = new Set(
-      current.filter(({ status }) => taskCause(status) === 'start-timeout').map(({ id }) => id),
+      current.filter(({ status }) => hasStartedLate(status)).map(({ id }) => id),
     );
     return [...this.#failures].some(
       ([slot, ids]) =>

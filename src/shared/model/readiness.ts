@@ -1,4 +1,6 @@
-/** What a task of a service with routes must do before it counts as running, unless it has a health check. */
+/** What a task must do before it counts as running, and how long that may take. */
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import { hasComposeDefaults } from './compose-defaults.ts';
 import { parseTimerMs } from './quantities.ts';
 import { routedPorts } from './routed-ports.ts';
 
@@ -12,12 +14,23 @@ const START_TIMEOUT_MS = 300_000;
 export const startTimeoutMsOf = (labels: Labels): number =>
   parseTimerMs(labels[START_TIMEOUT_LABEL] ?? '') ?? START_TIMEOUT_MS;
 
+/** Whether the spec sets a check. An image may have one too, which only its node knows. */
+export function hasHealthCheck({ task: { runtime } }: ServiceSpec): boolean {
+  const [test] = (runtime?.case === 'container' && runtime.value.healthcheck?.test) || [];
+  return test !== undefined && test !== 'NONE';
+}
+
+/** How long a task's health check may keep failing before its first success, whatever its retries. */
+export const checkTimeoutMsOf = (labels: Labels): number =>
+  hasComposeDefaults({ labels }) ? startTimeoutMsOf(labels) : 0;
+
 /** The ports that must accept connections. */
 export const awaitedPorts = (labels: Labels): readonly number[] =>
   startTimeoutMsOf(labels) === 0 ? [] : routedPorts(labels);
 
 /** A task keeps the labels that it was created with, so it would still wait for a port that has been corrected. */
 export function isWaitOutdated(ofTask: Labels, ofService: Labels): boolean {
+  if (checkTimeoutMsOf(ofTask) !== checkTimeoutMsOf(ofService)) return true;
   const ports = awaitedPorts(ofTask);
   if (ports.length === 0) return false;
   const wanted = awaitedPorts(ofService);

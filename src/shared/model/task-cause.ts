@@ -19,6 +19,7 @@ export const CAUSE_WORDS = {
   directory: 'waiting for directory ',
   compose: 'waiting for Docker Compose: ',
   port: 'waiting for port ',
+  health: 'waiting for the health check to pass',
   startTimeout: 'start timeout: ',
   resources: 'insufficient resources',
   hostPort: 'port already in use',
@@ -50,6 +51,8 @@ const CAUSES_BY_TEXT = [
   ['directory-wait', new RegExp(`^${W.directory}`)],
   ['compose-wait', new RegExp(`^${W.compose}`)],
   ['port-wait', new RegExp(`^${W.port}`)],
+  ['health-wait', new RegExp(`^${W.health}`)],
+  ['health-timeout', new RegExp(`^${W.startTimeout}${W.unhealthyContainer}`)],
   ['start-timeout', new RegExp(`^${W.startTimeout}`)],
   ['out-of-memory', new RegExp(`${W.outOfMemory}$`)],
   /** A Docker Engine puts the exit code first if the container has exited. */
@@ -88,3 +91,7 @@ export const awaitsService = (err: string, name: string): boolean =>
 /** The first service that a task waits for. */
 export const firstAwaited = ({ err }: { readonly err: string }): string | undefined =>
   new RegExp(`^${W.dependency}(\\S+) to `).exec(err)?.[1];
+
+/** Whether a task has failed because its start timeout passed. */
+export const hasStartedLate = ({ err }: { readonly err: string }): boolean =>
+  err.startsWith(W.startTimeout);

@@ -8,7 +8,10 @@ const ATTEMPTS_MAX = 5;
 
 /** A task that exits or fails its health check while it is starting was started by its node. */
 const couldNotStart = (row: TaskRow): boolean =>
-  neverRan(row) && endedByItself(row) && taskCause(row) !== 'unhealthy' && !hasExitError(row);
+  neverRan(row) &&
+  endedByItself(row) &&
+  !['unhealthy', 'health-timeout'].includes(taskCause(row) ?? '') &&
+  !hasExitError(row);
 
 /** The nodes of the consecutive failed starts before this task, the latest first. */
 export function nodesThatFailed(view: View, taskId: string): readonly string[] {

@@ -169,7 +169,7 @@ function graceOf({ head, rows, nodeOf }: Attempts): number {
   if (cause === 'dependency-failed') return GRACE_MS.blocked;
   // A deploy creates a missing service in a moment, so a blocked dependency gets the time of an error.
   if (cause === 'dependency-pending') return GRACE_MS.slow;
-  if (cause === 'port-wait' && rows.some(serves)) return GRACE_MS.slow;
+  if ((cause === 'port-wait' || cause === 'health-wait') && rows.some(serves)) return GRACE_MS.slow;
   const isStopping = (row: TaskRow): boolean =>
     !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isDown(nodeOf(row));
   const awaitsVolume =
@@ -180,7 +180,7 @@ function graceOf({ head, rows, nodeOf }: Attempts): number {
 function codeOfFailure(row: TaskRow): ProblemCode {
   const cause = taskCause(row);
   if (row.state === TaskState.REJECTED) return cause === 'image-unavailable' ? 'image' : 'rejected';
-  if (cause === 'start-timeout') return 'unhealthy';
+  if (cause === 'start-timeout' || cause === 'health-timeout') return 'unhealthy';
   return cause === 'out-of-memory' || cause === 'unhealthy' ? cause : 'crashing';
 }
 

@@ -11,6 +11,8 @@ export type HealthTimes = {
   readonly startPeriodMs: number;
   readonly startIntervalMs: number;
   readonly retries: number;
+  /** A task that was never healthy is not unhealthy before it is this old. */
+  readonly startTimeoutMs?: number;
 };
 
 /** Replaces each 0 with Docker's default. */
@@ -55,7 +57,9 @@ export class Health {
   readonly known: Promise<void>;
   /** Resolves when the task is unhealthy. */
   readonly lost: Promise<void>;
-  /** Why the check failed that made the task unhealthy. */
+  /** Resolves when `retries` checks in a row have failed, even if the start timeout still protects the task. */
+  readonly failing: Promise<void>;
+  /** Why the last check failed. */
   failure: string | undefined;
   readonly #times: HealthTimes;
   readonly #probe: Probe;
@@ -63,8 +67,11 @@ export class Health {
   readonly #startedMs: number;
   readonly #known = Promise.withResolvers<void>();
   readonly #lost = Promise.withResolvers<void>();
+  readonly #failing = Promise.withResolvers<void>();
   #wasHealthy: boolean;
   #failures: number;
+  /** By the start timeout, as of the last check. */
+  #isProtected = false;
   #cancel: (() => void) | undefined;
   #isStopped = false;
 
@@ -77,12 +84,17 @@ export class Health {
     this.#failures = past.failures;
     this.known = this.#known.promise;
     this.lost = this.#lost.promise;
+    this.failing = this.#failing.promise;
     this.#advance(past.idleMs);
   }
 
   get status(): 'starting' | 'healthy' | 'unhealthy' {
-    if (this.#failures >= this.#times.retries) return 'unhealthy';
+    if (this.isFailing && !this.#isProtected) return 'unhealthy';
     return this.#wasHealthy ? 'healthy' : 'starting';
+  }
+
+  get isFailing(): boolean {
+    return this.#failures >= this.#times.retries;
   }
 
   stop(): void {
@@ -95,6 +107,10 @@ export class Health {
   }
 
   #advance(idleMs: number): void {
+    const { startTimeoutMs = 0 } = this.#times;
+    const ageMs = Math.max(0, this.#clock.now() - this.#startedMs);
+    this.#isProtected = !this.#wasHealthy && ageMs < startTimeoutMs;
+    if (this.isFailing) this.#failing.resolve();
     if (this.status !== 'starting') this.#known.resolve();
     if (this.status === 'unhealthy') return this.#lost.resolve();
     const { intervalMs, startIntervalMs } = this.#times;
@@ -110,7 +126,7 @@ export class Health {
       this.#wasHealthy = true;
       this.#failures = 0;
     } else if (counts) this.#failures += 1;
-    if (this.status === 'unhealthy') this.failure = failure;
+    this.failure = failure;
     this.#advance(0);
   }
 }

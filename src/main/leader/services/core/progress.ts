@@ -1,4 +1,6 @@
 /** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
+import { hasHealthCheck } from '../../../../shared/model/readiness.ts';
+import { taskCause } from '../../../../shared/model/task-cause.ts';
 import { isServing } from '../../../../shared/model/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -23,10 +25,8 @@ export const runsToEnd = ({ spec }: Service, { isJob }: Pick<Rules, 'isJob'>): b
   isJob || (spec.task.restart?.condition ?? ANY) !== ANY;
 
 /** The first state that counts as started. A task with a health check is STARTING until healthy. */
-function startedFrom({ spec: { task } }: Service): TaskState {
-  const [test] = (task.runtime?.case === 'container' && task.runtime.value.healthcheck?.test) || [];
-  return test === undefined || test === 'NONE' ? TaskState.RUNNING : TaskState.STARTING;
-}
+const startedFrom = ({ spec }: Service): TaskState =>
+  hasHealthCheck(spec) ? TaskState.STARTING : TaskState.RUNNING;
 
 export class Progress {
   /** Whether a task serves. */
@@ -62,7 +62,8 @@ export class Progress {
     this.isBusy = true;
     // Without the node: a task that is kept on an unreachable node still gets traffic.
     if (isServing(row, undefined)) this.runs = true;
-    if (row.state >= this.#startedFrom) this.hasStarted = true;
+    // The image's own check shows only when it keeps failing.
+    if (row.state >= this.#startedFrom || taskCause(row) === 'health-wait') this.hasStarted = true;
   }
 
   /** A global job does not wait for a node that is drained, down or removed. A failure with limited retries still counts. */

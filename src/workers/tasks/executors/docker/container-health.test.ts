@@ -17,6 +17,7 @@ type Case = {
   readonly streak?: number;
   readonly retries?: number;
   readonly intervalS?: number;
+  readonly startTimeoutS?: number;
 };
 
 /** A container with a start period of 300 s. `run` gives a check's exit code, or the engine's refusal. */
@@ -53,7 +54,7 @@ async function open(t: TestContext, found: Case, run = (): number | 'paused' => 
     const inspected = { Id: 'c1', Config: { Healthcheck }, State } as Parameters<
       typeof health.judge
     >[0];
-    return health.judge(inspected).Health?.Status;
+    return health.judge(inspected, (found.startTimeoutS ?? 0) * 1000).Health?.Status;
   };
   if (seen !== undefined) judge(seen);
   return { health, judge, Log, clock: events.clockOf('db') };
@@ -110,4 +111,45 @@ test('[DOC105] paused time does not use up the start period', async (t) => {
   nowMs += 60_000;
   clock.resume();
   assert.equal(judge(), 'starting');
+});
+
+test('[DOC120] only a container that was never healthy gets the start timeout', async (t) => {
+  const failedS = [21, 11, 1];
+  const cases: readonly (readonly [string, Case, string])[] = [
+    ['within it', { seen: 'starting', startTimeoutS: 2000 }, 'starting'],
+    ['within it, after a restart of the worker', { startTimeoutS: 2000 }, 'starting'],
+    ['after it', { seen: 'starting', startTimeoutS: 900 }, 'unhealthy'],
+    ['after a success', { seen: 'healthy', startTimeoutS: 2000 }, 'unhealthy'],
+  ];
+  for (const [name, found, status] of cases) {
+    const { health, judge } = await open(t, { ...found, failedS });
+    assert.deepEqual([judge(), health.isFailing], [status, true], name);
+    health.stop();
+  }
+});
+
+test('[DOC120] a slow start ends with a success, or when its timeout has passed', async (t) => {
+  const found = { seen: 'starting', failedS: [0], retries: 1, intervalS: 0.01 };
+  for (const [code, status] of [
+    [0, 'healthy'],
+    [1, 'unhealthy'],
+  ] as const) {
+    const startTimeoutS = code === 0 ? 2000 : 1000.3;
+    const { health, judge } = await open(t, { ...found, startTimeoutS }, () => code);
+    while (judge() === 'starting') await health.changed();
+    assert.equal(judge(), status);
+    health.stop();
+  }
+});
+
+test("[DOC5] a check's output becomes one short line of plain text", async (t) => {
+  const { health } = await open(t, {});
+  const shown = (Output: string): string | undefined => {
+    const Health = { Log: [{ ExitCode: 7, Output }] };
+    // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the other fields are not read
+    return health.lastOutput({ Health } as Parameters<typeof health.lastOutput>[0]);
+  };
+  assert.equal(shown('\u001B[31mno\u001B[0m\r\n  table\u0007\n'), '"no table"');
+  assert.equal(shown(`${'x'.repeat(4000)}end`), `"...${'x'.repeat(297)}end"`);
+  assert.equal(shown('\n'), '"exit code 7"');
 });

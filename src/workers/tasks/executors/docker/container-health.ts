@@ -1,15 +1,17 @@
 /**
- * A container's health, whatever its pauses (DOC105).
+ * A container's health, whatever its pauses (DOC105) and however slow its start (DOC120).
  *
  * A pause makes Docker call the container unhealthy until its next successful check, ends the start period, and
  * restarts the interval, so frequent pauses stop the checks altogether. While Docker says `unhealthy`, this class
  * therefore continues the checks from where Docker left them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { stripVTControlCharacters } from 'node:util';
 import type Docker from 'dockerode';
 import { EngineError } from '../../../../shared/host/docker/calls.ts';
 import { failureOfCommand } from '../../../../shared/host/docker/exec.ts';
 import { abortable } from '../../../../shared/kit/abortable.ts';
+import { singleLine } from '../../../../shared/kit/message-lines.ts';
 import { checkOf, Health, type HealthPast, type HealthTimes, withDefaults } from '../health.ts';
 import type { Inspected } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
@@ -17,6 +19,8 @@ import type { RunClock } from './run-clock.ts';
 
 /** Before a check is tried again that the engine could not start. */
 const RETRY_MS = 1000;
+/** Of a check's output in a task's error. */
+const OUTPUT_CHARS_MAX = 300;
 
 type Parts = Pick<DockerParts, 'docker' | 'events' | 'log'>;
 type State = Inspected['State'];
@@ -79,8 +83,27 @@ export class ContainerHealth {
     this.#name = containerName;
   }
 
-  /** Takes each inspection, and returns its state with the true health status. */
-  judge(found: Inspected): State {
+  /** Whether the check has used up its retries, so that only the start timeout keeps the container `starting`. */
+  get isFailing(): boolean {
+    return this.#own?.health.isFailing === true;
+  }
+
+  /** What the last failed check printed, as one quoted line; undefined if no check is known to have failed. */
+  lastOutput({ Health: report }: State): string | undefined {
+    const last = report?.Log?.findLast(({ ExitCode }) => ExitCode !== 0);
+    const ofDocker = last && (last.Output.trim() || `exit code ${last.ExitCode}`);
+    const output = this.#own?.health.failure ?? ofDocker;
+    if (output === undefined) return undefined;
+    const line = [...singleLine(stripVTControlCharacters(output)).replaceAll(/ +/g, ' ').trim()];
+    return `"${line.length > OUTPUT_CHARS_MAX ? '...' : ''}${line.slice(-OUTPUT_CHARS_MAX).join('')}"`;
+  }
+
+  /**
+   * Takes each inspection, and returns its state with the true health status.
+   *
+   * @param startTimeoutMs the age up to which a container that was never healthy stays `starting`
+   */
+  judge(found: Inspected, startTimeoutMs = 0): State {
     const { State: state } = found;
     const { Health: report } = state;
     if (!state.Running || report?.Status !== 'unhealthy') {
@@ -94,7 +117,7 @@ export class ContainerHealth {
     if (this.#own === undefined || (passedAt !== undefined && passedAt !== this.#own.passedAt)) {
       this.#end();
       const stopped = new AbortController();
-      const health = this.#takeOver(found, report, stopped.signal);
+      const health = this.#takeOver(found, report, startTimeoutMs, stopped.signal);
       if (health === undefined) return state;
       this.#own = { health, stopped, passedAt };
     }
@@ -119,14 +142,19 @@ export class ContainerHealth {
     this.#own?.stopped.abort();
   }
 
-  #takeOver({ Id, Config, State }: Inspected, report: Report, stopped: AbortSignal) {
+  #takeOver(
+    { Id, Config, State }: Inspected,
+    report: Report,
+    startTimeoutMs: number,
+    stopped: AbortSignal,
+  ) {
     const { Healthcheck: config } = Config;
     const shell: unknown = Reflect.get(Config, 'Shell');
     const command = checkOf(config?.Test, Array.isArray(shell) ? shell.map(String) : undefined);
     if (config === undefined || command === undefined) return undefined;
     const { docker, events, log } = this.#parts;
     const clock = events.clockOf(this.#name);
-    const times = timesOf(config);
+    const times = { ...timesOf(config), startTimeoutMs };
     const life = { startedAtMs: Date.parse(State.StartedAt), pausedMs: clock.pausedMs };
     const checked = { container: docker.getContainer(Id), command, clock, stopped };
     const health = new Health(times, (timeoutMs) => probe(checked, timeoutMs), {
@@ -134,6 +162,7 @@ export class ContainerHealth {
       past: pastOf(report, this.#seen, times, life),
     });
     void health.known.then(() => this.#onChange?.());
+    void health.failing.then(() => this.#onChange?.());
     void health.lost.then(() => {
       // Docker's record of the container lacks the output of these checks.
       if (health.failure !== undefined)

@@ -5,7 +5,7 @@ import { isSocketMount } from '../../../../shared/model/docker-socket.ts';
 import { reportedContainerId } from '../../../../shared/model/named-places.ts';
 import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
 import { expandTemplate, type PayloadSources } from '../../../../shared/model/templates.ts';
-import { durationMs } from '../../../../shared/model/time.ts';
+import { durationMs, durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
@@ -47,9 +47,10 @@ import { type Inspected, NamedContainer } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
 import { volumesOf } from './volumes.ts';
 import { Readiness } from './readiness.ts';
-import { awaitedPorts } from '../../../../shared/model/readiness.ts';
+import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
 
+const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
 const PAUSED = `${CAUSE_WORDS.paused}; run "docker unpause" on its node`;
 
 export class DockerController implements Controller {
@@ -73,6 +74,7 @@ export class DockerController implements Controller {
   #readiness: Readiness | undefined;
   #wasSeenRunning = false;
   #hasReportedMounts = false;
+  #hasReportedCheck = false;
   /** From the engine's last `die` event that ended a wait, or 0. */
   #reportedExitCode = 0;
   /** The container's ID, from its creation until its start. */
@@ -149,6 +151,8 @@ export class DockerController implements Controller {
       if (old !== undefined) await removeContainer(this.#parts.docker, old);
       await this.#prepare(cancellation);
     }
+    // The task is still RUNNING, and an error would end the wait for its health.
+    this.#hasReportedCheck = true;
     await this.#start(cancellation);
   }
 
@@ -165,11 +169,22 @@ export class DockerController implements Controller {
       this.#containerId = createdId;
       await this.#launch(undefined, cancellation);
     }
+    const startTimeoutMs = checkTimeoutMsOf(this.#task.serviceAnnotations.labels);
     const { State: state } = await this.#until(
-      ({ Running, Health }) => !Running || Health?.Status !== 'starting',
+      ({ Running, Health }) =>
+        !Running ||
+        Health?.Status !== 'starting' ||
+        (this.#health.isFailing && !this.#hasReportedCheck),
       cancellation,
+      { startTimeoutMs },
     );
-    await this.#failIfUnhealthy(state, cancellation);
+    const limit = `${durationText(durationOf(startTimeoutMs))} (x-skein.start_timeout)`;
+    if (state.Running && state.Health?.Status === 'starting') {
+      this.#hasReportedCheck = true;
+      throw new TemporaryError(`${CAUSE_WORDS.health} within ${limit}${this.#checkOutput(state)}`);
+    }
+    const late = `${CAUSE_WORDS.startTimeout}${UNHEALTHY} after ${limit}`;
+    await this.#failIfUnhealthy(state, cancellation, startTimeoutMs > 0 ? late : UNHEALTHY);
     if (state.Running || (state.Health?.Status ?? 'none') === 'none') return;
     throw state.ExitCode === 0 ? new CompletedEarly() : exitError(state);
   }
@@ -380,12 +395,12 @@ export class DockerController implements Controller {
   async #until(
     holds: (state: Inspected['State']) => boolean,
     cancellation: Cancellation,
-    { orPaused = false } = {},
+    { orPaused = false, startTimeoutMs = 0 } = {},
   ): Promise<Inspected> {
     for (;;) {
       const watched = this.#running.take() ?? (await this.#observe(cancellation));
       const { value: found, watch } = watched;
-      const state = this.#health.judge(found);
+      const state = this.#health.judge(found, startTimeoutMs);
       if ((orPaused && state.Paused) || holds(state)) {
         if (state.Running) this.#running.set(watched);
         else watch.stop();
@@ -457,10 +472,20 @@ export class DockerController implements Controller {
     return confirmingEnd(operation, { docker: this.#parts.docker, taskId: this.#task.id, stop });
   }
 
-  async #failIfUnhealthy(state: Inspected['State'], cancellation: Cancellation): Promise<void> {
+  async #failIfUnhealthy(
+    state: Inspected['State'],
+    cancellation: Cancellation,
+    text = UNHEALTHY,
+  ): Promise<void> {
     if (!state.Running || state.Health?.Status !== 'unhealthy') return;
+    const output = this.#checkOutput(state);
     await this.#stop(cancellation);
-    throw new FatalError(`${CAUSE_WORDS.unhealthyContainer} container`);
+    throw new FatalError(text + output);
+  }
+
+  #checkOutput(state: Inspected['State']): string {
+    const output = this.#health.lastOutput(state);
+    return output === undefined ? '' : `; last check: ${output}`;
   }
 
   #stop(cancellation?: Cancellation): Promise<void> {
