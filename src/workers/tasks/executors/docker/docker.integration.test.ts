@@ -431,7 +431,10 @@ describe('docker', { skip: skip ?? false }, () => {
   test('[DOC5] an unhealthy task is shut down and fails', async () => {
     await using never = make(taskOf(probe('false')));
     await never.prepare(go());
-    await assert.rejects(never.start(go()), /^FatalError: dockerexec: unhealthy container$/);
+    await assert.rejects(
+      never.start(go()),
+      /^FatalError: dockerexec: unhealthy container; last check: ".*code 1"$/,
+    );
     assert.equal((await inspect(never)).State.Running, false);
     await using later = make(taskOf(probe('test ! -e /tmp/sick')));
     await run(later);
