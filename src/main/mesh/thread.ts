@@ -45,9 +45,10 @@ export type MeshThreadOptions = MeshThreadData & {
 const networksOf = ({ places }: NamedTask): readonly string[] =>
   places.map(({ networkId }) => networkId);
 
-const neighbour = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
+const neighbour = ({ id, healthy, starting, places }: NeighbourTask): NamedTask => ({
   taskId: id,
   isHealthy: healthy,
+  ...(starting && { isStarting: true }),
   places,
 });
 

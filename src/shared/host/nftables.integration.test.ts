@@ -30,6 +30,9 @@ const SCRIPT = `
   await write('inet skein_restart_a', restartTable([{ protocol: 'tcp', address: '0.0.0.0', port: 80 }], false));
   // More than a pipe holds, and text that a shell would expand.
   await write('ip skein_vip_a', tableContent('lo', rules(20)) + '\\n# $(echo; echo bad)'.repeat(5000));
+  const starting = (address) => ({ ...rules(20), starting: new Map([[address, ['10.3.0.1']]]) });
+  await write('ip skein_vip_a', tableContent('lo', starting('10.1.0.1')));
+  await runNft(['-f', '-'], tableChanges('ip skein_vip_a', starting('10.1.0.1'), starting('10.1.0.2')));
   await runNft(['-f', '-'], tableChanges('ip skein_vip_a', rules(20), rules(21)));
   await clampMss({ id: 'a', ipam: { configs: [{ subnet: '10.0.0.0/24' }] } }, 1400);
   console.log(await runNft(['list', 'ruleset']));

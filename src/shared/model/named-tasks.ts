@@ -10,7 +10,7 @@ export type NamedAttachment = {
   readonly serviceId: string;
   readonly networkName: string;
   readonly isInternal: boolean;
-  /** The names of this task alone: container name (always first), hostname and short container ID. */
+  /** The names of this task alone: container name (always first), hostname, short container ID and Compose's container name. */
   readonly taskNames: readonly string[];
   /** Whether the task may resolve outside names through the host's resolver. */
   readonly usesHostDns: boolean;
@@ -22,6 +22,8 @@ export type NamedTask = {
   readonly places: readonly NamedAttachment[];
   /** Whether its names lead to it; it may ask for those of others before. */
   readonly isHealthy: boolean;
+  /** It has Compose's defaults and is starting, so its service's names may lead to it already (NAM12). */
+  readonly isStarting?: boolean;
 };
 
 /** The bridge that stands for a network on this machine's engine. */

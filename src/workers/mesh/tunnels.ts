@@ -106,9 +106,10 @@ export class Tunnels {
   }
 }
 
-const named = ({ id, healthy, places }: NeighbourTask): NamedTask => ({
+const named = ({ id, healthy, starting, places }: NeighbourTask): NamedTask => ({
   taskId: id,
   isHealthy: healthy,
+  ...(starting && { isStarting: true }),
   places,
 });
 

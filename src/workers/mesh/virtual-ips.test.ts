@@ -479,3 +479,23 @@ test('[NFT5] virtual IPs are served once nft works, without a restart', async (t
   for (let turn = 0; turn < 20; turn += 1) await nextTurn();
   assert.deepEqual([virtualIps.virtualIpOf('net', 'web'), kernel.web], ['10.0.0.2', [10]]);
 });
+
+const starting = (number: number): NeighbourTask => ({ ...task(number, false), starting: true });
+
+test('[VIP15] a virtual IP leads to starting tasks only while none is healthy', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  virtualIps.setTasks([own(starting(10))]);
+  await receive(fromLeader([starting(10)], [task(20), starting(21)]));
+  assert.deepEqual(kernel.web, [20]);
+  await receive(fromLeader([starting(10)], [task(20, false), starting(21)]));
+  assert.deepEqual(kernel.web, [10, 21]);
+  assert.match(
+    kernel.batches.at(-1) ?? '',
+    /waiting .*\{ 10\.0\.0\.2 \} tcp flags & rst == rst drop/,
+  );
+  virtualIps.drain(['t10']);
+  await virtualIps.applied();
+  assert.deepEqual(kernel.web, [21]);
+  await receive(fromLeader([], [task(21)]));
+  assert.match(kernel.batches.at(-1) ?? '', /flush chain \S+ \S+ waiting\n$/);
+});

@@ -24,7 +24,8 @@ const SWEEP_PERIOD_MS = 60_000;
 const PROBE = tableContent('lo', {
   source: '192.0.2.1',
   attachments: ['192.0.2.1'],
-  backends: new Map([['192.0.2.2', ['192.0.2.3']]]),
+  backends: new Map([['192.0.2.2', []]]),
+  starting: new Map([['192.0.2.2', ['192.0.2.3']]]),
 });
 
 type Network = {

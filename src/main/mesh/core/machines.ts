@@ -17,6 +17,7 @@ import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { HostAttachments } from './attachments.ts';
 import { HostKeys } from './host-keys.ts';
+import { servesWhileStarting } from './starting.ts';
 
 /** A node whose containers are reached from other machines. */
 type Endpoint = {
@@ -221,10 +222,14 @@ export class MachineIndex {
     const abandoned =
       desiredState > TaskState.RUNNING &&
       (endpoint.isUnresponsive || this.#hasFailedOver(row, view));
+    const starting = !lastResort && !this.#withdrawn.has(id) && servesWhileStarting(row);
     const isCurrent = (network: string): boolean => {
       const sent = this.#site(network, endpoint).tasks.get(id);
       return (
-        sent?.healthy === healthy && sent.lastResort === lastResort && sent.abandoned === abandoned
+        sent?.healthy === healthy &&
+        sent.lastResort === lastResort &&
+        sent.abandoned === abandoned &&
+        sent.starting === starting
       );
     };
     if (known.length > 0 && known.every(isCurrent)) return;
@@ -232,7 +237,7 @@ export class MachineIndex {
     const task = row.toTask();
     if (known.length === 0) this.#keys.add(endpoint, id, encryptedNetworks(task));
     for (const place of placesBetween(task, endpoint)) {
-      const reported = { id, healthy, lastResort, abandoned, places: [place] };
+      const reported = { id, healthy, lastResort, abandoned, starting, places: [place] };
       this.#change(place.networkId, endpoint, (tasks) => tasks.set(id, reported));
     }
   }

@@ -10,6 +10,7 @@ import { type NeighbourTask, Neighbours } from '../../../shared/wire/gen/routes.
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
+import { servesWhileStarting } from './starting.ts';
 
 export class NeighbourIndex {
   readonly #hosts = new Map<string, Set<string>>();
@@ -76,6 +77,7 @@ function reported(row: TaskRow, view: View): NeighbourTask {
     healthy: getsTraffic(row, view),
     lastResort: false,
     abandoned: false,
+    starting: servesWhileStarting(row),
     places: namedAttachments(task, reportedIdentity(task, view.nodes.get(row.nodeId))),
   };
 }

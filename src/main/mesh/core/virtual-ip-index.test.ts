@@ -133,3 +133,27 @@ test("other hosts receive a host's attachment as a task, while it has tasks on t
   await store.update((tx) => tx.tasks.remove('t2'));
   assert.deepEqual(receive(), []);
 });
+
+test("[VIP15] only a task with Compose's defaults is reported as starting, and only in that state", async () => {
+  const { store, table, receive } = await setUp();
+  const labels = { 'com.skein.defaults': 'compose' };
+  const at = (state: TaskState, id: string): Task =>
+    Task.create({
+      ...taskOf(id, 'a', id === 'old' ? '10.0.0.12' : '10.0.0.13'),
+      serviceAnnotations: { labels: id === 'old' ? {} : labels },
+      status: { state },
+    });
+  const ids = ['old', 'new'];
+  await store.update((tx) => ids.forEach((id) => tx.tasks.create(at(TaskState.READY, id))));
+  for (const state of [TaskState.READY, TaskState.STARTING, TaskState.RUNNING]) {
+    await store.update((tx) => {
+      for (const id of ids) {
+        const stored = tx.tasks.get(id)?.toTask() ?? assert.fail(id);
+        tx.tasks.update({ ...stored, status: at(state, id).status });
+      }
+    });
+    receive();
+    const starting = table.local('net').flatMap((task) => (task.starting ? task.id : []));
+    assert.deepEqual(starting, state === TaskState.STARTING ? ['new'] : []);
+  }
+});

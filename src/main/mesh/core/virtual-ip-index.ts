@@ -19,6 +19,7 @@ import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { HostAttachments } from './attachments.ts';
 import type { Known, TaskTest } from './machines.ts';
+import { servesWhileStarting } from './starting.ts';
 import { VirtualIpEditions } from './virtual-ips.ts';
 
 /** The tasks of one host on one network. */
@@ -112,21 +113,23 @@ export class VirtualIpIndex {
     const isThere = !isRemoved && state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
     const healthy = isThere && getsTraffic(row, view);
     const abandoned = isThere && desiredState > TaskState.RUNNING && this.#hasFailedOver(row, view);
+    const starting = isThere && servesWhileStarting(row);
     const sites = this.#sites.getOrInsertComputed(host, () => new Map());
     let isKnown = false;
     for (const [networkId, site] of sites) {
       const old = site.tasks.get(id);
       isKnown ||= old !== undefined;
-      if (old === undefined || (isThere && old.healthy === healthy && old.abandoned === abandoned))
-        continue;
+      const isSame =
+        old?.healthy === healthy && old.abandoned === abandoned && old.starting === starting;
+      if (old === undefined || (isThere && isSame)) continue;
       site.edition = this.#nextEdition();
-      if (isThere) site.tasks.set(id, { ...old, healthy, abandoned });
+      if (isThere) site.tasks.set(id, { ...old, healthy, abandoned, starting });
       else site.tasks.delete(id);
       if (site.tasks.size === 0) sites.delete(networkId);
     }
     for (const place of isThere && !isKnown ? placesOf(row) : []) {
       const site = sites.getOrInsert(place.networkId, { tasks: new Map(), edition: 0 });
-      site.tasks.set(id, { id, healthy, lastResort: false, abandoned, places: [place] });
+      site.tasks.set(id, { id, healthy, lastResort: false, abandoned, starting, places: [place] });
       site.edition = this.#nextEdition();
     }
     if (sites.size === 0) this.#sites.delete(host);

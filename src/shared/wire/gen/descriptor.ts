@@ -2997,6 +2997,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['places', 'places', 3, 'skein.v1.NeighbourPlace', 'repeated'],
     ['last_resort', 'lastResort', 4, 'bool', 'optional'],
     ['abandoned', 'abandoned', 65, 'bool', 'optional'],
+    ['starting', 'starting', 110, 'bool', 'optional'],
   ],
   'skein.v1.NeighbourPlace': [
     ['network_id', 'networkId', 1, 'string', 'optional'],

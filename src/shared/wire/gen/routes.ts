@@ -1530,9 +1530,10 @@ export type NeighbourTask = {
   readonly places: readonly NeighbourPlace[];
   readonly lastResort: boolean;
   readonly abandoned: boolean;
+  readonly starting: boolean;
 };
 
-const KNOWN_NeighbourTask: ReadonlySet<number> = new Set([1, 2, 3, 4, 65]);
+const KNOWN_NeighbourTask: ReadonlySet<number> = new Set([1, 2, 3, 4, 65, 110]);
 export const NeighbourTask: Codec<NeighbourTask> = {
   name: 'skein.v1.NeighbourTask',
   create(init: Init<NeighbourTask> = {}): NeighbourTask {
@@ -1542,12 +1543,17 @@ export const NeighbourTask: Codec<NeighbourTask> = {
       places: (init.places ?? []).map((v) => NeighbourPlace.create(v)),
       lastResort: init.lastResort ?? false,
       abandoned: init.abandoned ?? false,
+      starting: init.starting ?? false,
     };
   },
   encode: (message) => encodeWith(NeighbourTask.write, message),
   decode: (bytes) => decodeWith('skein.v1.NeighbourTask', NeighbourTask.read, bytes),
   write(w: Writer, m: NeighbourTask): void {
     let mark = 0;
+    if (m.starting !== false) {
+      w.bool(m.starting);
+      w.varint(880);
+    }
     if (m.abandoned !== false) {
       w.bool(m.abandoned);
       w.varint(520);
@@ -1578,6 +1584,7 @@ export const NeighbourTask: Codec<NeighbourTask> = {
     const _places: NeighbourPlace[] = [];
     let _lastResort: boolean = false;
     let _abandoned: boolean = false;
+    let _starting: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1597,6 +1604,9 @@ export const NeighbourTask: Codec<NeighbourTask> = {
         case 520:
           _abandoned = r.bool();
           break;
+        case 880:
+          _starting = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_NeighbourTask);
       }
@@ -1607,6 +1617,7 @@ export const NeighbourTask: Codec<NeighbourTask> = {
       places: _places,
       lastResort: _lastResort,
       abandoned: _abandoned,
+      starting: _starting,
     };
   },
 };

@@ -165,3 +165,33 @@ test('[NAM10] a table from a snapshot gives the same answers', () => {
   for (const name of ['web', 'tasks.web', 'db.back', 'host-1', 'hidden'])
     assert.deepEqual(copy.find(client, name, 0), find(name), name);
 });
+
+const starting = (number: number, service = 'web'): NamedTask => ({
+  ...task(number, service, { isHealthy: false }),
+  isStarting: true,
+});
+
+test('[NAM12] a name leads to starting tasks only while it has no healthy one', () => {
+  const { table, client, find } = setUp();
+  table.update(starting(1));
+  table.updateOthers([starting(2)], 0);
+  assert.deepEqual(find('web'), ['10.0.1.1', '10.0.1.2']);
+  table.drain('t1');
+  assert.deepEqual(NameTable.from(table.snapshot()).find(client, 'tasks.alias', 0), ['10.0.1.2']);
+  table.updateOthers([starting(2), task(3, 'web')], 0);
+  assert.deepEqual(find('web'), ['10.0.1.3']);
+});
+
+test('[NAM12] a starting task finds itself, and other clients keep the virtual IP', () => {
+  const { table, find } = setUp();
+  table.update(starting(1));
+  table.updateOthers([task(2, 'web'), task(3, 'db', { alias: 'sql' })], 0);
+  const own = (name: string) => table.find({ networkId: 'back-id', from: '10.0.1.1' }, name, 0);
+  assert.deepEqual(own('web'), ['10.0.1.1', '10.0.1.2'], 'without a virtual IP');
+  table.setVirtualIps((_, serviceId) => `vip of ${serviceId}`);
+  for (const name of ['web', 'alias', 'web.back']) assert.deepEqual(own(name), ['10.0.1.1'], name);
+  assert.deepEqual(own('tasks.web'), ['10.0.1.1', '10.0.1.2']);
+  assert.deepEqual([own('db'), find('web')], [['vip of db-id'], ['vip of web-id']]);
+  table.update(task(1, 'web'));
+  assert.deepEqual(own('web'), ['vip of web-id']);
+});

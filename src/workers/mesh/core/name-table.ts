@@ -28,6 +28,9 @@ type Endpoint = { readonly place: NamedAttachment; task: NamedTask };
 
 type ClientNetwork = Pick<NamedAttachment, 'networkId' | 'networkName' | 'isInternal'>;
 
+/** `asker` is the ID of the client's task. */
+type Lookup = { readonly nowMs: number; readonly asker: string | undefined };
+
 /** What one network knows of a name. */
 type Match = { readonly serviceIds: readonly string[]; readonly addresses: readonly string[] };
 
@@ -88,7 +91,11 @@ export class NameTable {
     const virtualIps: Record<string, string | undefined> = {};
     for (const endpoint of [...this.#others.values(), ...[...this.#own.values()].flat()]) {
       const { networkId, serviceId } = endpoint.place;
-      tasks.set(endpoint.task, { ...endpoint.task, isHealthy: this.#isHealthy(endpoint) });
+      tasks.set(endpoint.task, {
+        ...endpoint.task,
+        isHealthy: this.#isHealthy(endpoint),
+        isStarting: this.#isStarting(endpoint),
+      });
       virtualIps[`${networkId}/${serviceId}`] ??= this.#virtualIps(networkId, serviceId);
     }
     return { tasks: [...tasks.values()], virtualIps };
@@ -141,15 +148,16 @@ export class NameTable {
     return this.#endpointOf(client)?.place.usesHostDns === true;
   }
 
-  /** The addresses of a name: empty while it has no healthy task, undefined for an unknown name. */
+  /** The addresses of a name: empty while it has no usable task, undefined for an unknown name. */
   find(client: DnsClient, name: string, nowMs: number): readonly string[] | undefined {
     const networks = this.#networksOf(client);
     const lower = name.toLowerCase();
-    const plain = networks.flatMap(({ networkId }) => this.#match(networkId, lower, nowMs) ?? []);
+    const lookup = { nowMs, asker: this.#endpointOf(client)?.task.taskId };
+    const plain = networks.flatMap(({ networkId }) => this.#match(networkId, lower, lookup) ?? []);
     const qualified = networks.flatMap(({ networkId, networkName }) => {
       const suffix = `.${networkName.toLowerCase()}`;
       if (!lower.endsWith(suffix)) return [];
-      return this.#match(networkId, lower.slice(0, -suffix.length), nowMs) ?? [];
+      return this.#match(networkId, lower.slice(0, -suffix.length), lookup) ?? [];
     });
     const matches = plain.length > 0 ? plain : qualified;
     const [first] = matches;
@@ -172,11 +180,11 @@ export class NameTable {
     return undefined;
   }
 
-  #match(networkId: string, name: string, nowMs: number): Match | undefined {
-    const service = this.#service(networkId, name, nowMs, this.#virtualIps);
+  #match(networkId: string, name: string, lookup: Lookup): Match | undefined {
+    const service = this.#service(networkId, name, lookup, this.#virtualIps);
     if (service !== undefined) return service;
     if (name.startsWith(TASKS_PREFIX)) {
-      const tasks = this.#service(networkId, name.slice(TASKS_PREFIX.length), nowMs);
+      const tasks = this.#service(networkId, name.slice(TASKS_PREFIX.length), lookup);
       if (tasks !== undefined) return tasks;
     }
     const endpoints = this.#byTask.get(networkId, name);
@@ -192,7 +200,7 @@ export class NameTable {
   #service(
     networkId: string,
     name: string,
-    nowMs: number,
+    { nowMs, asker }: Lookup,
     virtualIps?: VirtualIps,
   ): Match | undefined {
     const endpoints = this.#byService.get(networkId, name);
@@ -203,19 +211,32 @@ export class NameTable {
       services.set(remembered.serviceId, []);
     }
     const healthy = endpoints.filter((endpoint) => this.#isHealthy(endpoint));
-    // Of several services with one alias, those without a healthy task are left out.
+    const starting = endpoints.filter((endpoint) => this.#isStarting(endpoint));
+    const own = starting.filter(({ task }) => task.taskId === asker);
+    // Its health check must test the task itself, and a virtual IP could lead to another.
+    if (own.some(({ place }) => virtualIps?.(networkId, place.serviceId) !== undefined))
+      return {
+        serviceIds: [...services.keys()],
+        addresses: own.flatMap(({ place }) => place.addresses),
+      };
+    const usable = healthy.length > 0 ? [...own, ...healthy] : starting;
+    // Of several services with one alias, those without a usable task are left out.
     const answering =
-      healthy.length > 0 ? Map.groupBy(healthy, ({ place }) => place.serviceId) : services;
+      usable.length > 0 ? Map.groupBy(usable, ({ place }) => place.serviceId) : services;
     const addresses = [...answering].flatMap(([serviceId, tasks]) => {
       const virtualIp = virtualIps?.(networkId, serviceId);
       if (virtualIp !== undefined) return [virtualIp];
-      return healthy.length > 0 ? tasks.flatMap(({ place }) => place.addresses) : [];
+      return usable.length > 0 ? tasks.flatMap(({ place }) => place.addresses) : [];
     });
     return { serviceIds: [...services.keys()], addresses };
   }
 
   #isHealthy({ task }: Endpoint): boolean {
     return task.isHealthy && !this.#draining.has(task.taskId);
+  }
+
+  #isStarting({ task }: Endpoint): boolean {
+    return task.isStarting === true && !this.#draining.has(task.taskId);
   }
 
   /** An address is briefly listed twice when it is reused; the newer entry is the current one. */

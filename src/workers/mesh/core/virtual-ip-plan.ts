@@ -10,6 +10,8 @@ export type Member = {
   readonly names: readonly string[];
   readonly address: string;
   readonly isHealthy: boolean;
+  /** It is used while its service has no healthy task (VIP15). */
+  readonly isStarting?: boolean;
   /** Its node or Docker Engine is down, or its tunnel is silent: it is used only if the service has no other healthy task. */
   readonly isLastResort?: boolean;
   /** The leader no longer waits for it to stop. */
@@ -54,7 +56,9 @@ export type VirtualIpPlan = {
   readonly attachments: readonly string[];
   /** By virtual IP: the addresses of its healthy tasks. */
   readonly backends: ReadonlyMap<string, readonly string[]>;
-  /** The healthy tasks of this host, by ID. */
+  /** By virtual IP, for those without backends: the addresses of its starting tasks, if it has any. */
+  readonly starting: ReadonlyMap<string, readonly string[]>;
+  /** The healthy and the starting tasks of this host, by ID. */
   readonly localTasks: ReadonlySet<string>;
   /** Addresses of tasks and of other hosts. */
   readonly taken: ReadonlySet<string>;
@@ -67,7 +71,14 @@ export type VirtualIpPlan = {
 /** Addresses are written into nft and ip commands, so nothing else may pass. */
 export const isIpv4 = (text: string): boolean => /^(?:\d{1,3}\.){3}\d{1,3}$/.test(text);
 
-function memberOf({ id, healthy, lastResort, abandoned, places: [place] }: NeighbourTask): Member {
+function memberOf({
+  id,
+  healthy,
+  lastResort,
+  abandoned,
+  starting,
+  places: [place],
+}: NeighbourTask): Member {
   const address = place?.addresses.find(isIpv4) ?? '';
   const { serviceId = '', names = [] } = place ?? {};
   return {
@@ -76,6 +87,7 @@ function memberOf({ id, healthy, lastResort, abandoned, places: [place] }: Neigh
     names,
     address,
     isHealthy: healthy,
+    isStarting: starting,
     isLastResort: lastResort,
     isAbandoned: abandoned,
   };
@@ -98,7 +110,7 @@ function localMembers({ local, neighbours, own, stopped }: PlanInput): readonly 
   for (const one of all) members.set(one.taskId, { ...members.get(one.taskId), ...one });
   return [...members.values()].map((member) =>
     stopped.has(member.taskId) || member.isAbandoned === true
-      ? { ...member, isHealthy: false }
+      ? { ...member, isHealthy: false, isStarting: false }
       : member,
   );
 }
@@ -121,7 +133,7 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
     for (const member of host.members) {
       if (canReply)
         members.push(host.isSilent ? { ...member, isLastResort: true, isSilent: true } : member);
-      else members.push({ ...member, isHealthy: false });
+      else members.push({ ...member, isHealthy: false, isStarting: false });
     }
   }
   const answering = new Set<string>();
@@ -131,13 +143,21 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   }
   // An outdated table can list a virtual IP that now belongs to a task.
   const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
-  const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
+  const localTasks = new Set(
+    local.filter((one) => one.isHealthy || one.isStarting).map(({ taskId }) => taskId),
+  );
   const virtualIpOf = virtualIpFinder(services);
   const backends = backendsOf(services, members, virtualIpOf);
   // Connections that wait for a last resort move when it is replaced.
   for (const addresses of backends.values()) for (const one of addresses) answering.add(one);
   const tasks = tasksOf(members, virtualIpOf);
-  return { source, attachments, localTasks, taken, answering, tasks, backends };
+  const starting = new Map<string, string[]>();
+  for (const member of members.filter((one) => one.isStarting && !one.isLastResort)) {
+    const virtualIp = virtualIpOf(member) ?? '';
+    if (member.address !== '' && backends.get(virtualIp)?.length === 0)
+      starting.getOrInsert(virtualIp, []).push(member.address);
+  }
+  return { source, attachments, localTasks, taken, answering, tasks, backends, starting };
 }
 
 type VirtualIpOf = (member: Member) => string | undefined;

@@ -1,8 +1,9 @@
-/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1 and VIP4). Pure. */
+/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4 and VIP15). Pure. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { VirtualIpPlan } from './virtual-ip-plan.ts';
 
-export type Rules = Pick<VirtualIpPlan, 'source' | 'attachments' | 'backends'>;
+export type Rules = Pick<VirtualIpPlan, 'source' | 'attachments' | 'backends'> &
+  Partial<Pick<VirtualIpPlan, 'starting'>>;
 
 const chainOf = (virtualIp: string): string => `vip_${virtualIp.replaceAll('.', '_')}`;
 
@@ -13,6 +14,23 @@ function balancing(backends: readonly string[]): string {
   return `dnat to numgen inc mod ${backends.length} map { ${turns.join(', ')} }`;
 }
 
+/** By virtual IP: where its connections go. */
+const targetsOf = ({ backends, starting = new Map() }: Rules): Rules['backends'] =>
+  starting.size === 0 ? backends : new Map([...backends, ...starting]);
+
+const WAITING_HOOK = 'type filter hook postrouting priority 0;';
+
+/** Hides that a starting task refuses a connection or has no network yet, so the client's kernel tries again. */
+function waitingRules({ starting = new Map() }: Rules): readonly string[] {
+  if (starting.size === 0) return [];
+  const reply = `ct direction reply ct original ip daddr { ${[...starting.keys()].join(', ')} }`;
+  return [
+    'ct status assured accept',
+    `${reply} tcp flags & rst == rst drop`,
+    `${reply} icmp type destination-unreachable drop`,
+  ];
+}
+
 const elements = (items: readonly string[]): string =>
   items.length === 0 ? '' : `elements = { ${items.join(', ')} };`;
 
@@ -20,7 +38,10 @@ const elements = (items: readonly string[]): string =>
  * The NAT chains run before Docker's. Source NAT brings replies back through this host, which has to undo the
  * destination NAT. The input chain keeps the host's own ports from being reached at these addresses.
  */
-export function tableContent(device: string, { source, attachments, backends }: Rules): string {
+export function tableContent(device: string, rules: Rules): string {
+  const { source, attachments } = rules;
+  const backends = targetsOf(rules);
+  const waiting = waitingRules(rules);
   const virtualIps = [...backends.keys()];
   const verdicts = virtualIps.map((address) => `${address} : goto ${chainOf(address)}`);
   return [
@@ -33,6 +54,7 @@ export function tableContent(device: string, { source, attachments, backends }: 
     `  iifname "${device}" meta l4proto != icmp ip daddr vmap @services; }`,
     'chain postrouting { type nat hook postrouting priority 90;',
     `  ct status dnat ct original ip daddr @addresses snat to ${source}; }`,
+    ...(waiting.length === 0 ? [] : [`chain waiting { ${WAITING_HOOK} ${waiting.join('; ')}; }`]),
     'chain input { type filter hook input priority -10;',
     `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,
     // Replies to the host's own connections, such as those of `skein doctor`.
@@ -53,8 +75,17 @@ export function tableChanges(table: string, before: Rules, after: Rules): string
       `add element ${table} services { ${address} : goto ${chainOf(address)} }`,
       `add element ${table} addresses { ${address} }`,
     );
-  for (const [address, tasks] of after.backends) {
-    const old = before.backends.get(address);
+  const waiting = waitingRules(after);
+  if (!deepEqual(waitingRules(before), waiting)) {
+    lines.push(
+      `add chain ${table} waiting { ${WAITING_HOOK} }`,
+      `flush chain ${table} waiting`,
+      ...waiting.map((rule) => `add rule ${table} waiting ${rule}`),
+    );
+  }
+  const oldTargets = targetsOf(before);
+  for (const [address, tasks] of targetsOf(after)) {
+    const old = oldTargets.get(address);
     if (deepEqual(old, tasks)) continue;
     const chain = `${table} ${chainOf(address)}`;
     lines.push(
@@ -81,8 +112,9 @@ export function tableChanges(table: string, before: Rules, after: Rules): string
 
 /** Whether a task or a virtual IP has been taken out. */
 export function hasLostBackend(before: Rules, after: Rules): boolean {
-  return [...before.backends].some(([address, tasks]) => {
-    const now = after.backends.get(address) ?? [];
+  const targets = targetsOf(after);
+  return [...targetsOf(before)].some(([address, tasks]) => {
+    const now = targets.get(address) ?? [];
     return !deepEqual(tasks, now) && !new Set(tasks).isSubsetOf(new Set(now));
   });
 }

@@ -5,6 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { type ContainerIdentity, namedAttachments } from '../../../../shared/model/named-places.ts';
 import { ipv6OnlyProblem } from '../../../../shared/model/checks/network-checks.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
@@ -55,6 +56,8 @@ export type NetworkParts = {
 
 const isForMesh = ({ Labels }: Inspected): boolean => Labels?.[NAMES_LABEL] === 'mesh';
 
+type Phase = 'preparing' | 'starting' | 'healthy';
+
 export class EngineNetworks {
   readonly host: HostNetworks;
   readonly known: KnownNetworks;
@@ -95,9 +98,9 @@ export class EngineNetworks {
    * Ensures that the task's bridges exist and serve DNS. Returns the DNS settings for its container, which stay
    * valid even if a bridge is removed and recreated meanwhile.
    */
-  async ensure(task: Task, cancellation: Cancellation): Promise<Doors> {
+  async ensure(task: Task, cancellation: Cancellation, phase: Phase = 'starting'): Promise<Doors> {
     const doors = new Map<string, DnsBridge>();
-    this.#announce(task, { hostname: '', containerId: '' }, false);
+    this.#announce(task, { hostname: '', containerId: '' }, phase);
     for (const attachment of networkSettings(task).bridges) {
       const name = bridgeName(attachment);
       const making = this.#making.get(name) ?? this.#make(attachment, cancellation);
@@ -120,10 +123,11 @@ export class EngineNetworks {
         ? await this.known.inspect(name, cancellation)
         : undefined;
       const door = found && this.#served.has(found) ? this.#doors.get(name) : undefined;
-      if (door === undefined || this.#removing.has(name)) return this.ensure(task, cancellation);
+      if (door === undefined || this.#removing.has(name))
+        return this.ensure(task, cancellation, 'preparing');
       doors.set(name, door);
     }
-    this.#announce(task, { hostname: '', containerId: '' }, false);
+    this.#announce(task, { hostname: '', containerId: '' }, 'preparing');
     return doors;
   }
 
@@ -138,7 +142,7 @@ export class EngineNetworks {
     cancellation: Cancellation,
     isAdopted = true,
   ): Promise<void> {
-    this.#announce(task, identity, true);
+    this.#announce(task, identity, 'healthy');
     for (const attachment of networkSettings(task).bridges) {
       const name = bridgeName(attachment);
       if (this.#doors.has(name)) continue;
@@ -193,9 +197,16 @@ export class EngineNetworks {
     stopWatchingRoutes();
   }
 
-  #announce(task: Task, identity: ContainerIdentity, isHealthy: boolean): void {
+  #announce(task: Task, identity: ContainerIdentity, phase: Phase): void {
     const places = namedAttachments(task, identity);
-    if (places.length > 0) this.#parts.names.announce({ taskId: task.id, places, isHealthy });
+    if (places.length === 0) return;
+    const isStarting = phase === 'starting' && hasComposeDefaults(task.serviceAnnotations);
+    this.#parts.names.announce({
+      taskId: task.id,
+      places,
+      isHealthy: phase === 'healthy',
+      ...(isStarting && { isStarting }),
+    });
   }
 
   /** @param id removes only this bridge, not a newer one with the same name */
