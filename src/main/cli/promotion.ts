@@ -1,4 +1,5 @@
 /** `--images-from`: gives a stack the images that a release of another stack has run. */
+import { scopedName, serviceKey } from '../../shared/model/stack-names.ts';
 import { Flags } from '@oclif/core';
 import { withBuildLabel } from '../../shared/client/build-origin.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
@@ -39,16 +40,16 @@ export async function promotedRelease(cluster: Cluster, source: string): Promise
   );
 }
 
-type Files = Pick<DesiredCluster, 'owner' | 'services' | 'builds' | 'builtImages'>;
+type Files = Pick<DesiredCluster, 'services' | 'builds' | 'builtImages'>;
 
 /** Built services get the release's image. So do services with the same tag as there, which may have moved since. */
 export function withImagesOf<T extends Files>(files: T, release: Release): T {
-  const { owner, builds = [], builtImages = [] } = files;
+  const { builds = [], builtImages = [] } = files;
   const built = new Set([...builds.map(({ image }) => image), ...builtImages].map(canonicalImage));
   const released = new Map(release.services.map((service) => [service.name, service]));
   const promoted = (spec: ServiceSpec): ServiceSpec => {
-    const key = spec.annotations.name.slice(owner.value.length + 1);
-    const source = released.get(`${release.stack}_${key}`);
+    const key = serviceKey(spec.annotations, spec.task.networks);
+    const source = released.get(scopedName(release.stack, key));
     const written = canonicalImage(containerOf(spec).image);
     if (source === undefined && built.has(written)) {
       throw new CommandError(

@@ -107,6 +107,17 @@ type ShortName = { readonly word: Word; readonly name: string; readonly inCluste
 
 const nameIn = ({ form, text }: Word): string | undefined => FORMS[form].pattern.exec(text)?.[0];
 
+/** The patterns end a service's name at a dot, as in the task `web.1`, but a name in the files may contain dots. */
+function dottedName(word: Word, names: Iterable<string>): string | undefined {
+  const start = nameIn(word);
+  if (FORMS[word.form].kind !== SERVICE || start === undefined) return undefined;
+  const text = `${word.text.split(':', 1)[0]}.`;
+  return [...names]
+    .filter((name) => name.startsWith(`${start}.`) && text.startsWith(`${name}.`))
+    .toSorted()
+    .at(-1);
+}
+
 export const isExplicit = (flags: ProjectFlags): boolean =>
   (flags['compose-file'] ?? flags['env-file']) !== undefined;
 
@@ -147,8 +158,9 @@ export class ShortNames {
   private constructor(words: readonly Word[], project: ProjectSummary | undefined) {
     this.#context = project?.context;
     this.#short = words.flatMap((word) => {
-      const name = nameIn(word) ?? '';
-      const inCluster = project?.names[FORMS[word.form].kind.section].get(name);
+      const names = project?.names[FORMS[word.form].kind.section];
+      const name = dottedName(word, names?.keys() ?? []) ?? nameIn(word) ?? '';
+      const inCluster = names?.get(name);
       return inCluster === undefined ? [] : { word, name, inCluster };
     });
   }
@@ -199,9 +211,10 @@ export class ShortNames {
       const { kind, pattern, namesFile }: Form = FORMS[word.form];
       const full = (await kind.current?.(cluster, inCluster)) ?? inCluster;
       const isFile = namesFile === true && word.text === name;
+      const found = name === nameIn(word) ? pattern : name;
       texts.set(
         word,
-        isFile ? `source=${full},target=${name}` : word.text.replace(pattern, () => full),
+        isFile ? `source=${full},target=${name}` : word.text.replace(found, () => full),
       );
     }
     return texts;

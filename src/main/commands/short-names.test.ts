@@ -123,3 +123,10 @@ test('the stack is the default of the commands that list, but not of its removal
   assert.match(await out('stack:services'), /blog_db[^]*blog_web/);
   await assert.rejects(run('stack:rm'), { exitCode: 2 });
 });
+
+test('[MNG22] a name with dots is a short name too', async (t) => {
+  const { deploy, out } = await enter(t);
+  await deploy('{ name: blog, services: { web: { image: a }, web.v2: { image: b } } }', '--detach');
+  assert.match(await out('service:inspect', ['web.v2']), /"blog_web-v2-[\da-f]{8}"/);
+  assert.match(await out('service:inspect', ['web']), /"blog_web"/);
+});

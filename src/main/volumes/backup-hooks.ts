@@ -1,4 +1,5 @@
 /** In which service's container the commands of a volume's backups run (BAK16). */
+import { scopedName } from '../../shared/model/stack-names.ts';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { hasHooks, hookCandidates, severalWritersText } from '../../shared/model/backup-hooks.ts';
 import { failedPrecondition } from '../../shared/rpc/refusals.ts';
@@ -27,7 +28,9 @@ const nameOf = ({ service }: ServiceMount): string => service.spec.annotations.n
 /** A Compose file names a service without its stack. */
 function named(mounts: readonly ServiceMount[], key: string): readonly string[] {
   if (mounts.some((each) => nameOf(each) === key)) return [key];
-  const inStacks = mounts.filter((each) => nameOf(each) === `${stackOf(each.service)}_${key}`);
+  const inStacks = mounts.filter(
+    (each) => nameOf(each) === scopedName(stackOf(each.service) ?? '', key),
+  );
   return [...new Set(inStacks.map(nameOf))];
 }
 

@@ -2,7 +2,9 @@
 import type { Gate, NamedAttachment } from './named-tasks.ts';
 import { TemplateError } from '../template/error.ts';
 import type { NetworkAttachment, Node, Task } from '../wire/gen/objects.ts';
+import { hasComposeDefaults } from './compose-defaults.ts';
 import { taskName } from './names.ts';
+import { serviceKey, STACK_LABEL } from './stack-names.ts';
 import { expandTemplate, templateContext } from './templates.ts';
 
 /** `tasks.NAME` always resolves to task addresses, never to a virtual IP. */
@@ -13,6 +15,9 @@ export const TASKS_PREFIX = 'tasks.';
  * option, for which Docker Engine forwards no name without a dot.
  */
 export const SEARCH_DOMAIN = 'skein.internal';
+
+/** A container label: Compose's `domainname`. */
+export const DOMAIN_NAME_LABEL = 'com.skein.domainname';
 
 const MAX_NAME_LENGTH = 253;
 const SHORT_ID_LENGTH = 12;
@@ -62,14 +67,21 @@ export function reportedIdentity(task: Task, node: Node | undefined): ContainerI
   }
 }
 
+/** What Compose would call the task's container: `shop-db-1`. A task without a slot counts as the first. */
+function composeName({ serviceAnnotations, spec, slot }: Task): string {
+  const stack = serviceAnnotations.labels[STACK_LABEL];
+  if (stack === undefined || !hasComposeDefaults(serviceAnnotations)) return '';
+  return `${stack}-${serviceKey(serviceAnnotations, spec.networks)}-${Math.max(slot, 1)}`;
+}
+
 export function namedAttachments(task: Task, identity: ContainerIdentity): NamedAttachment[] {
   const usable = task.networks.filter(({ network }) => network?.spec.ingress === false);
   // The engine's own networks cannot be combined with others.
   if (usable.some(isPredefined)) return [];
   const { hostname, containerId } = identity;
-  const otherNames = [hostname, containerId.slice(0, SHORT_ID_LENGTH)].filter(
-    (name) => name !== '' && name.length <= MAX_NAME_LENGTH,
-  );
+  const otherNames = [
+    ...new Set([hostname, containerId.slice(0, SHORT_ID_LENGTH), composeName(task)]),
+  ].filter((name) => name !== '' && name.length <= MAX_NAME_LENGTH);
   const { runtime } = task.spec;
   const ownServers = runtime?.case === 'container' ? runtime.value.dnsConfig?.nameservers : [];
   const usesHostDns = (ownServers ?? []).length === 0 && !usable.every(isInternal);

@@ -106,10 +106,19 @@ export type DesiredCluster = {
   /** Host paths that a Compose file binds in short form. Compose creates them if they are missing. */
   readonly shortBindSources?: readonly string[];
   readonly unsetValues?: readonly UnsetValue[];
+  /** By the service's name. */
+  readonly composeOnly?: Readonly<Record<string, ComposeOnly>>;
   /** `x-skein.context` of a Compose file. */
   readonly context?: string;
   /** What may have been meant otherwise, to be shown. */
   readonly notes: readonly Problem[];
+};
+
+/** What a Compose file says of a service, and only Compose's defaults apply. */
+export type ComposeOnly = {
+  /** The linked services, by their names in the cluster. */
+  readonly links: readonly string[];
+  readonly domainName: string | undefined;
 };
 
 /**

@@ -22,6 +22,7 @@ import { namesText } from '../present/plan.ts';
 import { Builder } from './builder.ts';
 import { DockerError, type DockerOptions, type LocalImage } from './docker-cli.ts';
 import type { BuildFlags } from './flags.ts';
+import { serviceKey } from '../../../shared/model/stack-names.ts';
 import { withLocalImage } from './local-images.ts';
 import { Origins } from './origins.ts';
 import {
@@ -51,8 +52,7 @@ function sharedBuilds({ services, builds }: Desired): readonly Build[] {
     const image = canonicalImage(containerOf(spec).image);
     const build = builds.find((each) => canonicalImage(each.image) === image);
     if (build === undefined) return [];
-    const stackPrefix = build.service.slice(0, -build.key.length);
-    return [{ ...build, service, key: service.slice(stackPrefix.length) }];
+    return [{ ...build, service, key: serviceKey(spec.annotations, spec.task.networks) }];
   });
 }
 

@@ -35,6 +35,7 @@ const ALLOWED = {
     'com.skein.update-defaults',
   ],
   container: [
+    'com.skein.domainname',
     'com.skein.host.ipc=none',
     'com.skein.host.ipc=private',
     'com.skein.host.network=none',

@@ -1,4 +1,5 @@
 /** Refuses a change that would write beside a container of Docker Compose, or start without its data (FOR4). */
+import { scopedName } from '../../../shared/model/stack-names.ts';
 import {
   type Facts,
   type Finding,
@@ -115,7 +116,7 @@ function* emptyVolumes({
     return wasAnonymous && before === undefined && !isMounted;
   };
   for (const container of containers) {
-    const name = `${stack}_${container.service}`;
+    const name = scopedName(stack ?? '', container.service);
     const mayBeRenamed = before === undefined && !names.has(name);
     if (
       !isOfSameProject(container, after.spec.annotations) ||

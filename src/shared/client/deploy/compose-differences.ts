@@ -1,7 +1,10 @@
 /** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
+import { isEngineNode } from '../../model/engines.ts';
+import { hasHealthCheck } from '../../model/readiness.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 import type { ComposeDifference } from './steps.ts';
@@ -17,6 +20,22 @@ export const DIFFERENCES = {
   'swarm-defaults': {
     text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
     applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
+  },
+  'unhealthy-replaced': {
+    text: 'a task that keeps failing its health check is replaced; for a slow start, raise x-skein.start_timeout (5m)',
+    applies: hasHealthCheck,
+  },
+  'waits-for-health': {
+    text: 'published ports answer only once the health check has passed; use mode: host to reach a starting task',
+    applies: (spec) =>
+      hasHealthCheck(spec) &&
+      (spec.endpoint?.ports ?? []).some(
+        ({ publishMode }) => publishMode === PortConfigPublishMode.INGRESS,
+      ),
+  },
+  'engine-checks': {
+    text: "on a Docker Engine node, a task has no start_timeout, and its service's name leads to it only once it is healthy",
+    applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(isEngineNode),
   },
 } as const satisfies Readonly<Record<string, Difference>>;
 

@@ -2,6 +2,7 @@
 import { mountsOf } from '../../model/docker-socket.ts';
 import { needsOf } from '../../model/depends-on.ts';
 import { specReferences } from '../../model/spec-references.ts';
+import { scopedName, serviceKey } from '../../model/stack-names.ts';
 import { ofStack } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Cluster } from '../cluster.ts';
@@ -24,9 +25,11 @@ export async function limitedTo<T extends DesiredStack>(
   const stack = files.owner.value;
   const written = new Map(files.services.map((spec) => [spec.annotations.name, spec]));
   const named = names.map((name) => {
-    const full = [`${stack}_${name}`, name].find((each) => written.has(each));
+    const full = [scopedName(stack, name), name].find((each) => written.has(each));
     if (full !== undefined) return full;
-    const known = [...written.keys()].map((each) => each.slice(stack.length + 1)).toSorted();
+    const known = files.services
+      .map(({ annotations, task }) => serviceKey(annotations, task.networks))
+      .toSorted();
     throw new ClientError(
       'not-found',
       `cannot deploy service ${name}: the files do not have it, or its profile is not active; their services are ${known.join(', ')}`,

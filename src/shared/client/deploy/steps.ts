@@ -18,6 +18,7 @@ export type DesiredStack = Pick<
   | 'configs'
   | 'services'
   | 'builtImages'
+  | 'composeOnly'
   | 'unsetValues'
 > & {
   /** The built services that run a commit which the deploying checkout lacks. */

@@ -2,12 +2,15 @@
 import { LABELS_BYTES_MAX } from '../limits.ts';
 import { invalid, type Path, type Problems } from './problem.ts';
 
-const LABEL_LENGTH_MAX = 63;
+export const LABEL_LENGTH_MAX = 63;
 /** Letters, digits, `-` and `_`, with a letter or digit at both ends. */
 const LABEL = /^[a-zA-Z0-9](?:[-_a-zA-Z0-9]*[a-zA-Z0-9])?$/;
 
 const KEY_LENGTH_MAX = 64;
 const KEY = /^[a-zA-Z0-9](?:[-_.a-zA-Z0-9]*[a-zA-Z0-9])?$/;
+
+export const isLabelName = (name: string): boolean =>
+  name.length <= LABEL_LENGTH_MAX && LABEL.test(name);
 
 /** A name that becomes part of a host name: of a service or a network. */
 export function* labelNameProblems(path: Path, name: string): Problems {

@@ -1,4 +1,5 @@
 /** Reads the `build` key of Compose services. */
+import { scopedName } from '../../model/stack-names.ts';
 import { resolve } from 'node:path';
 import { imageComponent, withTag } from '../../spec/image-names.ts';
 import { SyntaxProblem } from '../../spec/syntax/problem.ts';
@@ -103,7 +104,7 @@ export function takeBuilds(
     const platform = PLATFORM.exec(textOf(service, 'platform') ?? '')?.[0];
     builds.push({
       key,
-      service: `${reading.stack}_${key}`,
+      service: scopedName(reading.stack, key),
       repository: `${imageComponent(reading.stack)}/${imageComponent(key)}`,
       image: withTag(local),
       hasImageKey: image !== undefined,

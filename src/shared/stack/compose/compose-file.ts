@@ -1,4 +1,5 @@
 /** Compose files: what one or several of them, the later over the earlier, wish of a cluster. */
+import { scopedName, STACK_LABEL } from '../../model/stack-names.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Build, BuildScope } from '../build.ts';
 import { type DesiredCluster, servicesProblems, desiredIn } from '../cluster-file.ts';
@@ -8,11 +9,12 @@ import type { Lookup } from '../source/env-file.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { typographyIn } from '../source/typography.ts';
 import { buildParts, takeBuilds } from './builds.ts';
+import { composeOnlyIn } from './compose-only.ts';
 import { withDirectKeys } from './direct-keys.ts';
 import { asDockerWrites } from './docker-form.ts';
 import { Files } from './files.ts';
 import { lowered } from './lowering.ts';
-import { nameInCluster, STACK_LABEL } from './objects.ts';
+import { nameInCluster, networkName } from './objects.ts';
 import { activeProfiles, profilesOf, withProfiles } from './profiles.ts';
 import { Project, type ProjectOptions, type Source } from './project.ts';
 import { PROJECT_NAME, projectName } from './project-name.ts';
@@ -105,7 +107,7 @@ export function readBuilds(
   if (problems.length > 0) throw new ConfigError([...problems, ...notes]);
   const services = [...entriesOf(entriesOf(loaded.tree).get('services')?.value)];
   const images = new Map(
-    services.map(([key, { value }]) => [`${loaded.stack}_${key}`, textOf(value, 'image')]),
+    services.map(([key, { value }]) => [scopedName(loaded.stack, key), textOf(value, 'image')]),
   );
   return { builds, notes, images };
 }
@@ -139,8 +141,14 @@ export function stackOf({
   const context = contextIn(tree, diagnostics);
   const { rest, builds } = takeBuilds(tree, { stack, scope, outside, diagnostics });
   const cluster = lowered(rest, stack, diagnostics, outside.budget);
+  const byName = new Map(
+    Array.from(entriesOf(treeAt(tree, ['services'])), ([key, { value }]) => [
+      scopedName(stack, key),
+      value,
+    ]),
+  );
   const extend = (spec: ServiceSpec): ServiceSpec => {
-    const service = treeAt(tree, ['services', spec.annotations.name.slice(stack.length + 1)]);
+    const service = byName.get(spec.annotations.name);
     if (service === undefined) return spec;
     const written = withDirectKeys(spec, service, problems);
     return withStackNames(written, service, { tree, stack, diagnostics });
@@ -155,6 +163,7 @@ export function stackOf({
   const owner = { label: STACK_LABEL, value: stack };
   const builtImages = builtImagesIn(tree);
   const shortBindSources = shortBindsIn(tree).map((source) => outside.pathOf(source));
+  const composeOnly = composeOnlyIn(byName, stack);
   const unsetValues = unsetValuesIn({ stack, tree, written: active }, outside.unset);
   return {
     ...desired,
@@ -165,6 +174,7 @@ export function stackOf({
     builtImages,
     shortBindSources,
     ...(builds.length > 0 && { builds }),
+    ...(Object.keys(composeOnly).length > 0 && { composeOnly }),
     ...(unsetValues.length > 0 && { unsetValues }),
     ...(context !== undefined && { context }),
   };
@@ -196,14 +206,20 @@ export function readSummary(sources: Sources, around: FileContext): ProjectSumma
     ...diagnostics.problems,
   ];
   if (problems.length > 0) throw new ConfigError(problems);
-  const namesOf = (section: string): readonly (readonly [string, string])[] =>
+  const namesOf = (
+    section: string,
+    nameOf = nameInCluster,
+  ): readonly (readonly [string, string])[] =>
     Array.from(entriesOf(entriesOf(tree).get(section)?.value), ([key, { value }]) => [
       key,
-      nameInCluster(section === 'services' ? undefined : value, key, stack),
+      nameOf(value, key, stack),
     ]);
   const names = {
-    services: new Map(namesOf('services')),
-    networks: new Map([['default', `${stack}_default`], ...namesOf('networks')]),
+    services: new Map(namesOf('services', (_, key) => scopedName(stack, key))),
+    networks: new Map([
+      ['default', scopedName(stack, 'default')],
+      ...namesOf('networks', networkName),
+    ]),
     volumes: new Map(namesOf('volumes')),
     secrets: new Map(namesOf('secrets')),
     configs: new Map(namesOf('configs')),

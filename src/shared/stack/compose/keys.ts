@@ -89,7 +89,6 @@ const LOST: Readonly<Record<string, string>> = {
   cpu_rt_runtime: USE_RESOURCES,
   cpu_shares: USE_RESOURCES,
   device_cgroup_rules: 'list the devices under devices',
-  domainname: 'use the fully qualified name as hostname',
   external_links: "join the other service's network",
   mac_address: 'each task gets its own address',
   models: 'run the model as a service',
@@ -121,7 +120,10 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   }),
   command: same('command', SHELL_WORDS),
   entrypoint: same('entrypoint', SHELL_WORDS),
-  hostname: same('hostname', { note: 'May contain [templates](secrets.md#templates)' }),
+  hostname: same('hostname', {
+    note: 'May contain [templates](secrets.md#templates). See [the default](networks.md#names)',
+  }),
+  domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
   healthcheck: same(
     'healthcheck',
     differs(
@@ -142,7 +144,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ...Object.fromEntries(HOST_ACCESS.map((key) => [key, rule({ note: ON_WORKERS })])),
   pid: rule(differs(`\`host\` only; ${NO_JOIN}. ${ON_WORKERS}`)),
   ipc: rule(differs(`\`host\`, \`private\`, \`shareable\` or \`none\`; ${NO_JOIN}. ${ON_WORKERS}`)),
-  links: rule(differs('Adds the alias, but does not imply `depends_on`')),
+  links: rule({ note: "Adds the alias and, with Compose's defaults, implies `depends_on`" }),
   pull_policy: rule(
     differs(
       '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](images.md#local-images)',

@@ -1,5 +1,6 @@
 /** What stands at the top of a Compose file beside its services: networks, volumes, secrets and configs. */
 import { parseSubnet } from '../../model/addresses.ts';
+import { scopedName, STACK_LABEL, storedName } from '../../model/stack-names.ts';
 import type { Entry, SourcePosition, Tree } from '../source/tree.ts';
 import { pairsOf } from './long-form.ts';
 import type { Diagnostics } from './diagnostics.ts';
@@ -16,8 +17,7 @@ import {
   wordOf,
 } from './trees.ts';
 
-/** As Docker labels what belongs to a stack. */
-export const STACK_LABEL = 'com.docker.stack.namespace';
+export { STACK_LABEL };
 
 type Kind = 'networks' | 'volumes' | 'secrets' | 'configs';
 
@@ -32,10 +32,20 @@ const KEPT: Readonly<Record<Kind, readonly string[]>> = {
   configs: ['file', 'content', 'environment', 'template_driver'],
 };
 
-export function nameInCluster(declared: Tree | undefined, key: string, stack: string): string {
+/** Undefined if the name is made from the stack's. */
+function fixedName(declared: Tree | undefined, key: string): string | undefined {
   const external = entriesOf(declared).get('external')?.value;
   const name = textOf(declared, 'name') ?? textOf(external, 'name');
-  return name ?? (isExternal(declared) ? key : `${stack}_${key}`);
+  return name ?? (isExternal(declared) ? key : undefined);
+}
+
+/** Of a volume, secret or config. */
+export const nameInCluster = (declared: Tree | undefined, key: string, stack: string): string =>
+  fixedName(declared, key) ?? `${stack}_${key}`;
+
+export function networkName(declared: Tree | undefined, key: string, stack: string): string {
+  const fixed = fixedName(declared, key);
+  return fixed === undefined ? scopedName(stack, key) : storedName(fixed);
 }
 
 export class Objects {
@@ -69,12 +79,13 @@ export class Objects {
     );
   }
 
-  scoped = (name: string): string => `${this.#stack}_${name}`;
+  scoped = (name: string): string => scopedName(this.#stack, name);
 
   /** What the cluster calls the thing that the file calls so. */
   #realName(kind: Kind, key: string): string {
     const declared = entriesOf(entriesOf(this.#file).get(kind)?.value).get(key)?.value;
-    return this.#undeclared[kind].has(key) ? key : nameInCluster(declared, key, this.#stack);
+    if (this.#undeclared[kind].has(key)) return key;
+    return (kind === 'networks' ? networkName : nameInCluster)(declared, key, this.#stack);
   }
 
   /** A name that a service uses; what is not declared is told, and stays. */

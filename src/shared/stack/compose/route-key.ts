@@ -10,6 +10,7 @@ import { entriesOf, itemsOf, wordOf } from './trees.ts';
 import { withRouteNames } from '../../model/route-access.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Diagnostics } from './diagnostics.ts';
+import { scopedName } from '../../model/stack-names.ts';
 import { nameInCluster } from './objects.ts';
 
 const routeKeys = keys(
@@ -108,7 +109,11 @@ export function withStackNames(
   };
   const serviceName = (name: string): string => {
     const own = entriesOf(treeAt(tree, ['services'])).keys();
-    return own.some((key) => key.toLowerCase() === name) ? `${stack}_${name}` : name;
+    const key = own.find((each) => each.toLowerCase() === name);
+    if (key === undefined) return name;
+    return `${stack}_${scopedName(stack, key)
+      .slice(stack.length + 1)
+      .toLowerCase()}`;
   };
   return withRouteNames(spec, secretName, serviceName);
 }

@@ -1,4 +1,5 @@
 /** Finds the values of a Compose project that lack a part because a variable is not set (CHG8). */
+import { scopedName } from '../../model/stack-names.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
 import type { UnsetPlaces, UnsetValue } from '../unset.ts';
 import { nameInCluster } from './objects.ts';
@@ -16,7 +17,7 @@ export function unsetValuesIn({ stack, tree, written }: Project, unset: UnsetPla
     ...new Set(itemsOf(value).flatMap(({ place }) => unset.at(place))),
   ];
   function* ofService(name: string, service: Tree): Iterable<UnsetValue> {
-    const object = `${stack}_${name}`;
+    const object = scopedName(stack, name);
     const original = treeAt(written, ['services', name]);
     const own = entriesOf(treeAt(original ?? service, ['environment']));
     for (const [key, { value }] of entriesOf(treeAt(service, ['environment']))) {

@@ -84,7 +84,7 @@ export function readUpload(input: DeployInput): ReadUpload {
     const errors = services.flatMap(relativeBinds).slice(0, PROBLEMS_MAX);
     const warnings = withOwnNames(problemLines(stack.notes));
     if (errors.length > 0) return { errors, warnings };
-    const { unsetValues = [] } = stack;
+    const { unsetValues = [], composeOnly } = stack;
     const desired = {
       owner,
       networks,
@@ -94,6 +94,7 @@ export function readUpload(input: DeployInput): ReadUpload {
       configs,
       services,
       unsetValues,
+      ...(composeOnly && { composeOnly }),
     };
     return { desired, errors, warnings };
   } catch (error) {

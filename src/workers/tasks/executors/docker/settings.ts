@@ -3,6 +3,7 @@
  * DOC1, DOC2, DOC4, DOC7).
  */
 import type Docker from 'dockerode';
+import { DOMAIN_NAME_LABEL } from '../../../../shared/model/named-places.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { addressesOf, portOptionsOf } from '../../../../shared/model/port-options.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
@@ -56,6 +57,7 @@ export function containerSettings(
     ...(spec.command.length > 0 && { Entrypoint: [...spec.command] }),
     ...(spec.args.length > 0 && { Cmd: [...spec.args] }),
     Hostname: spec.hostname,
+    ...(DOMAIN_NAME_LABEL in spec.labels && { Domainname: spec.labels[DOMAIN_NAME_LABEL] }),
     Env: [...spec.env, ...resourceEnv(task)],
     WorkingDir: spec.dir,
     User: spec.user,
