@@ -41,6 +41,7 @@ import type { Commit, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { assignmentsMessage } from './assignment-message.ts';
 import { type Delta, isNothing, NodeAssignments } from './core/assignments.ts';
+import { withDoubtedExit } from './core/engine-exits.ts';
 import { type Asking, DrivenSecrets } from './driven-secrets.ts';
 import { WakeFlag } from '../kit/wake-flag.ts';
 import { REAL_TURNS, type Turns } from '../kit/turns.ts';
@@ -106,6 +107,8 @@ export class Dispatcher {
   readonly #pace: Pace;
   readonly #traffic: Traffic;
   readonly #statuses: StatusWriter;
+  /** When each node's session began, by node ID. */
+  readonly #registeredMs = new Map<string, number>();
   /** Present while this manager leads. */
   #nodes: Nodes | undefined;
   #unwatch: () => void = () => undefined;
@@ -152,6 +155,7 @@ export class Dispatcher {
     if (nodes === undefined) return;
     this.#nodes = undefined;
     this.#unwatch();
+    this.#registeredMs.clear();
     this.#streams.endAll(mustDisconnect());
     nodes.flush();
     if (leading) {
@@ -180,7 +184,9 @@ export class Dispatcher {
   /** Also ends the streams of nodes that were removed or are down. */
   #commit(commit: Commit, nodes: Nodes): void {
     for (const nodeId of this.#streams.commit(commit)) {
-      if (!nodes.isHere(nodeId)) this.#streams.end(nodeId, notRegistered);
+      if (nodes.isHere(nodeId)) continue;
+      this.#streams.end(nodeId, notRegistered);
+      this.#registeredMs.delete(nodeId);
     }
   }
 
@@ -212,6 +218,7 @@ export class Dispatcher {
     });
     this.#streams.end(nodeId, sessionInvalid, sessionId);
     await registered;
+    this.#registeredMs.set(nodeId, env.nowMs());
     return sessionId;
   }
 
@@ -276,6 +283,8 @@ export class Dispatcher {
     this.#check(caller, request.sessionId);
     const { nodeId } = caller;
     const reports: Report[] = [];
+    const nowMs = this.#options.env.nowMs();
+    const times = { registeredMs: this.#registeredMs.get(nodeId) ?? nowMs, nowMs };
     this.#options.store.view((view) => {
       for (const { taskId, status } of request.updates) {
         const row = view.tasks.get(taskId);
@@ -283,7 +292,8 @@ export class Dispatcher {
           throw new RpcError(Code.PERMISSION_DENIED, 'cannot update a task not assigned this node');
         }
         if (row === undefined || status === undefined) continue;
-        reports.push({ taskId, nodeId, status, place: row.place });
+        const stored = withDoubtedExit(view, row, status, times);
+        reports.push({ taskId, nodeId, status: stored, place: row.place });
       }
     });
     this.#statuses.report(reports);

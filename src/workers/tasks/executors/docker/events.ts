@@ -3,6 +3,7 @@
  * breaks, all waiters are woken to inspect their containers, and the next watch reopens it.
  */
 import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { call } from '../../../../shared/host/docker/calls.ts';
 import { RunClock } from './run-clock.ts';
@@ -19,6 +20,8 @@ export type Watch = {
   readonly exitCode: () => number | undefined;
   readonly stop: () => void;
 };
+
+type ContainerEnd = { readonly isKnown: boolean; readonly signals: readonly number[] };
 
 /** Gets the event's action, or undefined when the stream has broken. */
 type Waiter = (action: string | undefined, exitCode: string | undefined) => void;
@@ -74,6 +77,23 @@ export class EngineEvents {
   /** The last signal that the engine has sent to a container since its start. */
   signalOf(containerName: string): number | undefined {
     return this.#signals.get(containerName);
+  }
+
+  /** What the engine remembers of a container's end. It keeps its last 256 events, and none across its restart. */
+  async endOf(containerId: string, startedAt: string): Promise<ContainerEnd> {
+    const options = {
+      since: Date.parse(startedAt) / 1000,
+      until: Date.now() / 1000,
+      filters: JSON.stringify({ container: [containerId], event: ['kill', 'die'] }),
+    };
+    const lines = await call(async () => text(await this.#docker.getEvents(options)));
+    const events = lines.split('\n').map(eventOf);
+    return {
+      isKnown: events.some(({ Action }) => Action === 'die'),
+      signals: events.flatMap(({ Action, Actor }) =>
+        Action === 'kill' ? Number(Actor?.Attributes?.signal) : [],
+      ),
+    };
   }
 
   /** The clock knows the pauses that began while the stream was open. */

@@ -1,11 +1,13 @@
-/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80). */
+/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80), or was stopped (MNG11). */
 import { constants } from 'node:os';
 import type Docker from 'dockerode';
 import { callOptional } from '../../../../shared/host/docker/calls.ts';
 import { FatalError, InterruptedError } from '../../../../shared/host/tasks/errors.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { taskName } from '../../../../shared/model/names.ts';
 import { whyRunsOnce } from '../../../../shared/model/run-once.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
+import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
 import type { EngineEvents } from './events.ts';
 
 /** The engine's zero timestamp. */
@@ -21,6 +23,18 @@ function stopSignalOf(config: object): number {
   return known?.[1] ?? Number(text);
 }
 
+const { SIGINT, SIGQUIT, SIGTERM } = constants.signals;
+
+const STOPPED = 'the container was stopped from outside, for example with "docker stop"';
+const UNSEEN =
+  'the container exited with code 0 while its node was not running, and may have been stopped';
+
+/** Exit code 0 ends such a task for ever, although it may be a server's. */
+const mayFinish = ({ jobIteration, spec, serviceAnnotations }: Task): boolean =>
+  jobIteration === undefined &&
+  spec.restart?.condition === RestartPolicyRestartCondition.ON_FAILURE &&
+  hasComposeDefaults(serviceAnnotations);
+
 type Parts = {
   readonly docker: Docker;
   readonly ping: () => Promise<unknown>;
@@ -32,6 +46,7 @@ export class Interruption {
   readonly #parts: Parts;
   readonly #name: string;
   readonly #runsOnce: boolean;
+  readonly #mayFinish: boolean;
   /** The container is from before a reboot, and has not run since. */
   #wasRebooted: boolean;
   /** The number of broken event streams when the container was last known to be intact. */
@@ -41,6 +56,7 @@ export class Interruption {
     this.#parts = parts;
     this.#name = taskName(task);
     this.#runsOnce = whyRunsOnce(task) !== undefined;
+    this.#mayFinish = mayFinish(task);
     this.#wasRebooted = parts.rebootedTaskIds?.has(task.id) ?? false;
   }
 
@@ -50,8 +66,8 @@ export class Interruption {
     this.#breaks = this.#parts.events.breaks;
   }
 
-  /** Takes each inspection of a started container. @throws InterruptedError */
-  async check({ State, Config }: Docker.ContainerInspectInfo): Promise<void> {
+  /** Takes each inspection of a started container. @throws InterruptedError, FatalError */
+  async check({ Id, State, Config }: Docker.ContainerInspectInfo): Promise<void> {
     const { Running, OOMKilled, ExitCode, StartedAt } = State;
     if (Running) return this.reset();
     if (OOMKilled) return;
@@ -63,6 +79,12 @@ export class Interruption {
     if (this.#runsOnce && wasStopped) await this.#parts.ping();
     if (await this.#hasEngineRestarted(StartedAt))
       throw new InterruptedError('engineRestart', ExitCode);
+    if (!this.#mayFinish || ExitCode !== 0) return;
+    const stopping = [stopSignalOf(Config), SIGINT, SIGQUIT, SIGTERM];
+    const { isKnown, signals } = await this.#parts.events.endOf(Id, StartedAt);
+    if (wasStopped || signals.some((signal) => stopping.includes(signal)))
+      throw new FatalError(STOPPED);
+    if (!isKnown && this.#breaks === undefined) throw new FatalError(UNSEEN);
   }
 
   /** A power cut can lose or damage a container whose files were not synced yet. */

@@ -5,10 +5,12 @@ import { Readable } from 'node:stream';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
+import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { RUN_LABEL } from '../../../../shared/model/runs.ts';
 import { AccessStart } from '../../../../shared/wire/gen/access.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
+import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
 import { closeGate } from '../../../../shared/host/docker/pause-gate.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
@@ -50,6 +52,7 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
     isStopping: false,
     engineStartedAt: '2019-01-01T00:00:00Z',
     events: undefined as ServerResponse | undefined,
+    pastEvents: [] as object[],
   };
   const calls: string[] = [];
   const emit = (Action: string, exitCode?: string, signal?: string): void =>
@@ -96,6 +99,8 @@ async function open(t: TestContext, { task = TASK, wasRebooted = false } = {}) {
   const engine = await MockEngine.start(({ url = '' }, response) => {
     if (state.isStopping && url.endsWith('/_ping')) return void response.destroy();
     const [, , kind = '', second, third] = url.replace(/\?.*/, '').split('/');
+    if (kind === 'events' && url.includes('until='))
+      return void response.end(state.pastEvents.map((each) => JSON.stringify(each)).join('\n'));
     if (kind === 'events') {
       state.events = response;
       return response.flushHeaders();
@@ -279,6 +284,37 @@ test('[DOC80] a stopped job is not complete while its engine responds only on ol
   emit('kill', undefined, '15');
   emit('die');
   await assert.rejects(controller.wait(go()), TemporaryError);
+});
+
+test('[MNG11] without "restart", exit code 0 is final only if the program has ended by itself', async (t) => {
+  const task = Task.create({
+    ...TASK,
+    spec: { ...TASK.spec, restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } },
+    serviceAnnotations: { labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS } },
+  });
+  const [die, reload, stop] = [['die'], ['kill', '1'], ['kill', '15']].map(([Action, signal]) => ({
+    Action,
+    Actor: { Attributes: { signal } },
+  }));
+  for (const [isWatched, events, error] of [
+    [true, [], undefined],
+    [true, [reload, die], undefined],
+    [true, [stop, die], /stopped from outside/],
+    [false, [die], undefined],
+    [false, [stop, die], /stopped from outside/],
+    [false, [], /may have been stopped/],
+  ] as const) {
+    const { state, emit, controller } = await open(t, { task });
+    if (isWatched) {
+      await controller.prepare(go());
+      await controller.start(go());
+    }
+    state.container = exited(0);
+    state.pastEvents = events.flatMap((each) => each ?? []);
+    emit('die');
+    const waited = controller.wait(go());
+    await (error === undefined ? waited : assert.rejects(waited, error));
+  }
 });
 
 test("[DOC81] a long pause is the task's error until the container runs again", async (t) => {
