@@ -333,3 +333,36 @@ test('[VND15] the cost of copies is shown, and a pause of seconds in every minut
   await cluster.type(finding.commands?.[0]);
   assert.doesNotMatch((await cluster.codes()).join(), /long-pause|capture-cost/);
 });
+
+test("[MNG18] a stack's service is named if Swarm's defaults harm it", async () => {
+  await using cluster = await openCluster();
+  const ofStack = '--label com.docker.stack.namespace=shop';
+  const services = {
+    seed: ofStack,
+    stopped: ofStack,
+    chosen: `${ofStack} --label com.skein.defaults=swarm`,
+    periodic: `${ofStack} --restart-delay 1h`,
+    plain: '',
+  };
+  for (const [name, flags] of Object.entries(services)) {
+    await cluster.service(name, flags, 'a', 'b');
+    await cluster.store.update((tx) => {
+      const service = tx.services.byName(name) ?? assert.fail();
+      const { id: serviceId, spec } = service;
+      // A Compose file without "restart" stores no policy.
+      const task = name === 'periodic' ? spec.task : { ...spec.task, restart: undefined };
+      tx.services.update({ ...service, spec: { ...spec, task } });
+      const ended = { desiredState: TaskState.SHUTDOWN, status: { state: TaskState.COMPLETE } };
+      for (const run of name === 'stopped' ? ['x'] : ['x', 'y'])
+        tx.tasks.create(Task.create({ ...ended, id: name + run, serviceId, slot: 1 }));
+    });
+  }
+  const queue = `skein service create ${ofStack} --mount source={{.Service.Name}},target=/data`;
+  await cluster.type(`${queue} --name queue rabbitmq:4`);
+  await cluster.type(`${queue} --name named --hostname queue rabbitmq:4`);
+  const found = (await cluster.findings()).filter(({ code }) => code === 'swarm-defaults');
+  assert.deepEqual(
+    found.map(({ name, compose }) => `${name} ${compose}`),
+    ['queue', 'seed'].map((name) => `${name} deploy: { labels: { com.skein.defaults: compose } }`),
+  );
+});

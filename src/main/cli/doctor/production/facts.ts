@@ -14,6 +14,7 @@ import {
   TaskState,
 } from '../../../../shared/wire/gen/types.ts';
 import { machineOf } from '../../../volumes/machines.ts';
+import { readRepeating } from './swarm-defaults.ts';
 
 export async function readFacts(cluster: Cluster) {
   // An older leader would not say where a target is, and so make it look safe.
@@ -50,6 +51,7 @@ export async function readFacts(cluster: Cluster) {
     cluster.dns.ListHosts({}),
     serviceConditions(cluster),
   ]);
+  const repeating = await readRepeating(control, services);
   const hosts = new Hosts(nodes);
   const nodesById = new Map(nodes.map((node) => [node.id, node]));
   const running = tasks.filter(
@@ -65,6 +67,8 @@ export async function readFacts(cluster: Cluster) {
     runningOf: ({ id }: Service): readonly Task[] => byService.get(id) ?? [],
     /** Undefined under an older manager. */
     conditionOf: ({ id }: Service) => conditions?.get(id),
+    /** The IDs of services that Swarm's defaults have restarted after exit code 0. */
+    repeating,
     volumes,
     serviceData: data.services,
     targets,

@@ -21,6 +21,7 @@ import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
 import { gatherCommands, shareCommand } from '../../../../shared/client/consequences/fixes.ts';
 import { scheduleOf } from '../../../../shared/model/schedule.ts';
+import { ofSwarmDefaults } from './swarm-defaults.ts';
 
 type Placed = Verdict & Pick<Finding, 'hosts'>;
 
@@ -271,5 +272,6 @@ export const ofServices = (facts: Facts): Iterable<Finding> =>
       ...ofOtherData(facts, service, data),
       ...ofOldDefault(facts, service, data),
       ...ofRetries(service),
+      ...[...ofSwarmDefaults(service, facts.repeating)].map((each) => ({ ...each, hosts: [] })),
     ].map((each): Finding => ({ ...each, kind: 'service', name, stack: stackOf(service) ?? '' }));
   });
