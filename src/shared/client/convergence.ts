@@ -5,6 +5,7 @@
  * is meant to run, and that has been stable for a while. Completed one-off tasks count as running; a job has
  * converged when it is complete.
  */
+import { hasDefaultRestart, NOT_RESTARTED } from '../model/default-restart.ts';
 import { needsOf } from '../model/depends-on.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
 import { isServer } from '../model/servers.ts';
@@ -222,7 +223,9 @@ export class Convergence {
     }
     const last = lastOfSlot(seen, current, count);
     if (last === undefined) return undefined;
-    const why = last.status.state === TaskState.COMPLETE ? 'exited' : 'was removed from its node';
+    const hasExited = last.status.state === TaskState.COMPLETE;
+    if (hasExited && hasDefaultRestart(seen.service.spec)) return stopped(last, NOT_RESTARTED);
+    const why = hasExited ? 'exited' : 'was removed from its node';
     return (
       lossOf(seen, last) ??
       diagnosisOf(seen, [last]) ??
@@ -325,7 +328,7 @@ function counted(seen: Observation, current: readonly Task[], awaitsCompletion: 
   }
   const live = current.filter(isLive);
   const running = awaitsCompletion ? 0 : live.filter((task) => serves(task, seen)).length;
-  const done = completedSlots(seen.service, current).size;
+  const done = completedSlots(seen.service, withoutSuperseded(seen, current)).size;
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
   const isKept = (task: Task): boolean =>
     mode?.case === 'global' && seen.pausedNodes.has(task.nodeId);
@@ -342,6 +345,19 @@ function counted(seen: Observation, current: readonly Task[], awaitsCompletion: 
     complete: ready === wanted && live.length === running && older.every(isKept),
     isFinal,
   };
+}
+
+/** A service that returns to an earlier spec still has that spec's completed tasks, but runs again. */
+function withoutSuperseded(seen: Observation, current: readonly Task[]): readonly Task[] {
+  if (!current.some(({ status }) => status.state === TaskState.COMPLETE)) return current;
+  const slotOf = slotsOf(seen.service);
+  const kept = seen.tasks.filter(({ desiredState }) => desiredState < TaskState.REMOVE);
+  const slots = Map.groupBy(kept, slotOf);
+  const isNewest = (task: Task): boolean =>
+    (slots.get(slotOf(task)) ?? []).every(
+      (other) => millisOf(other.meta.createdAt) <= millisOf(task.meta.createdAt),
+    );
+  return current.filter((task) => isLive(task) || isNewest(task));
 }
 
 const serves = (task: Task, { downNodes }: Observation): boolean =>

@@ -19,10 +19,13 @@ export type Candidate = { readonly service: Service; readonly judgement: Judgeme
 const isToServe = ({ service, judgement }: Candidate): boolean =>
   judgement.outcome === 'converged' && judgement.ready > 0 && !isJob(service.spec);
 
+const FAILURES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
+
 function failureOf(service: Service, condition: Condition): Diagnosis | undefined {
   const { state, ready, endpoints, causes } = condition;
-  // Its tasks have completed.
-  if (ready === 0 && isOneOff(service)) return undefined;
+  // Its tasks have completed, unless one that ran has failed since.
+  if (ready === 0 && isOneOff(service) && !causes.some(({ code }) => FAILURES.has(code)))
+    return undefined;
   // The nodes' own settings turn routes off, which no release can change. The CLI warns about that.
   if (ready > 0 && causes.some(({ cause }) => cause === 'listeners-off')) return undefined;
   // The user has turned off the wait for the routes' ports.
@@ -44,15 +47,18 @@ function failureOf(service: Service, condition: Condition): Diagnosis | undefine
   };
 }
 
-/** A published port may be optional, tasks need not reach each other, and a route may fail only in part, so these alone are no failure. */
-const WARNED = ['port-closed', 'network-split', 'route-errors'] as const;
+/**
+ * A published port may be optional, tasks need not reach each other, a route may fail only in part, and a long task
+ * may have done its work, so these alone are no failure.
+ */
+const WARNED = ['port-closed', 'network-split', 'route-errors', 'stopped'] as const;
 
 function warningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
   const [warning] = WARNED.flatMap((code) =>
     causes
       .filter((cause) => cause.code === code)
       .map(({ reason: message, command }) => ({
-        code,
+        code: code === 'stopped' ? ('task-stopped' as const) : code,
         object: serviceObject(service),
         message,
         command,

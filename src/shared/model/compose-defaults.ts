@@ -3,6 +3,7 @@
 /** `compose` or `swarm`. A service without the label has Swarm's. */
 export const DEFAULTS_LABEL = 'com.skein.defaults';
 export const COMPOSE_DEFAULTS = 'compose';
+export const DEFAULTS_VALUES: readonly string[] = [COMPOSE_DEFAULTS, 'swarm'];
 
 /** @param annotations of a service spec, or a task's `serviceAnnotations` */
 export const hasComposeDefaults = (annotations: {

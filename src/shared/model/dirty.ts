@@ -5,7 +5,8 @@
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { Endpoint, Node, Service, Task } from '../wire/gen/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
-import { TaskState } from '../wire/gen/types.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../wire/gen/types.ts';
+import { hasComposeDefaults } from './compose-defaults.ts';
 import { constraintTest } from './constraints.ts';
 import { replicasShare, sharesData } from './data-sharing.ts';
 import { specDataUses } from './data.ts';
@@ -36,6 +37,9 @@ export type DirtyTest = (
 export function dirtyTest(service: Pick<Service, 'spec' | 'specVersion'>): DirtyTest {
   const { spec, specVersion } = service;
   const fits = fitTest(spec.task);
+  const { ANY } = RestartPolicyRestartCondition;
+  const mayFinish =
+    hasComposeDefaults(spec.annotations) && (spec.task.restart?.condition ?? ANY) !== ANY;
   const compared = new Map<TaskSpec, Comparison>();
   return (task, node) => {
     if (specVersion !== undefined && specVersion.index === task.specVersion) return false;
@@ -46,8 +50,10 @@ export function dirtyTest(service: Pick<Service, 'spec' | 'specVersion'>): Dirty
     const known = compared.get(actual);
     const same = known ?? compare(spec.task, actual);
     if (known === undefined) compared.set(actual, same);
-    if (!same.placement && (!fits(node) || changesSharing(spec, actual))) return true;
-    const isSame = hasItsImage(task) ? same.pulled : same.rest;
+    // A task that has done its work needs neither its node nor its image any more (MNG13).
+    const isDone = mayFinish && task.state === TaskState.COMPLETE;
+    if (!isDone && !same.placement && (!fits(node) || changesSharing(spec, actual))) return true;
+    const isSame = isDone || hasItsImage(task) ? same.pulled : same.rest;
     return !isSame || endpointDiffers(service, task.endpoint());
   };
 }

@@ -29,6 +29,11 @@ import { type Part, rowsOf } from '../rows.ts';
 import { isAwaited, type Waits } from './waits.ts';
 import { type Puller, SlotPulls } from './slot-pulls.ts';
 import { rulesOfSlot } from './default-order.ts';
+import { hasDefaultRestart } from '../../../shared/model/default-restart.ts';
+import { isServer } from '../../../shared/model/servers.ts';
+
+/** Two attempts within this time are no server's. */
+const RETRY_MS = 60_000;
 
 /** Slots planned before yielding. */
 const SLOTS_AT_ONCE = 200;
@@ -225,6 +230,7 @@ export class Slots {
     const prefersOld = startsFirst && routedPorts(service.spec.annotations.labels).length > 0;
     const { isOver } = plan;
     const sinceMs = millisOf(service.updateStatus.startedAt);
+    const isDefault = rows.some(hasFinished) && hasDefaultRestart(service.spec);
     const tried = ledger.tryOf(slot, rows, {
       sinceMs,
       ledSinceMs,
@@ -232,7 +238,8 @@ export class Slots {
       isFresh,
       isOver,
       prefersOld,
-      isOneShot: found.isOneShot,
+      isOneShot: found.isOneShot || (isDefault && wasRetrying(rows, isFresh, sinceMs)),
+      mustServe: isDefault && isServer(service.spec),
     });
     if (tried !== undefined) ledger.note(slot, tried, monitorMs);
     const [newest] = rows;
@@ -247,6 +254,16 @@ export class Slots {
 /** Whether a task is running or about to, and not waiting for a restart or a dependency. */
 const isUnderWay = (row: TaskRow): boolean =>
   wasPlaced(row) && isWanted(row) && row.desiredState !== TaskState.READY && !hasEnded(row);
+
+/** Whether the old task of an update was only the latest retry of one that kept failing (MNG14). */
+function wasRetrying(
+  rows: readonly TaskRow[],
+  isFresh: Found['isFresh'],
+  sinceMs: number,
+): boolean {
+  const before = rows.filter((row) => !isFresh(row))[1];
+  return before !== undefined && endedByItself(before) && sinceMs - before.createdAtMs < RETRY_MS;
+}
 
 /** The result of planning a slot. */
 type Found = {

@@ -4,8 +4,10 @@ import { diagnoseEmptyGlobal, placementCause } from '../../../shared/client/diag
 import { diagnoseTask, isUnplaced, unplaced } from '../../../shared/client/diagnose-task.ts';
 import { dataAfterRollback, diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
 import { nodeName, nodeNames, skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { hasDefaultRestart, NOT_RESTARTED } from '../../../shared/model/default-restart.ts';
 import type { ProblemCode } from '../../../shared/model/problems.ts';
 import { rollbackCauseOf } from '../../../shared/model/rollback-cause.ts';
+import { isServer } from '../../../shared/model/servers.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
@@ -119,6 +121,13 @@ function wordsOf(subject: Subject, { code, taskId, failure }: Finding): Words {
     return { cause: 'task-failed', command: logs, ...other, reason: `${reason}${end}` };
   }
   const isInterrupted = row !== undefined && wasInterrupted(row);
+  if (code === 'stopped' && hasDefaultRestart(service.spec)) {
+    const other = isServer(service.spec)
+      ? ''
+      : ', or "restart: on-failure" if it has done its work';
+    const command = skeinCommand('service', 'restart', service.spec.annotations.name);
+    return { cause: 'task-stopped', reason: `the task ${NOT_RESTARTED}${other}`, command };
+  }
   if (words !== undefined && !isInterrupted) return words;
   if (code === 'stopped') {
     const reason = `${isInterrupted ? row.err : 'the task has ended'}, and its restart policy allows no other`;

@@ -1,4 +1,5 @@
 /** What is known about one service: the slots that have a problem or may get one, and the problems in words. */
+import { hasDefaultRestart } from '../../../shared/model/default-restart.ts';
 import { isUndone } from '../../../shared/model/job-runs.ts';
 import { isServer } from '../../../shared/model/servers.ts';
 import { scheduleOf } from '../../../shared/model/schedule.ts';
@@ -45,6 +46,7 @@ export class ServiceRecord {
   judge(slot: SlotKey, view: View, nowMs: number): void {
     const verdict = judgeSlot({
       isServer: isServer(this.#service.spec),
+      hasDefaultRestart: hasDefaultRestart(this.#service.spec),
       rows: this.#rowsOf(slot, view),
       rules: this.#rules,
       nodeOf: ({ nodeId }) => view.nodes.get(nodeId),

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
+import { RESTART_DEFAULT_LABEL } from '../../../shared/model/default-restart.ts';
 import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { withCause } from '../../../shared/model/rollback-cause.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
@@ -479,4 +480,22 @@ test('a routed server that exits with 0, and is not restarted, is a problem', as
   await fleet.report(TaskState.COMPLETE, '');
   await fleet.pass(5000);
   assert.deepEqual(fleet.seen, ['', 'stopped web']);
+});
+
+test('[MNG15] without "restart", exit code 0 is a problem only for what looks like a server', async () => {
+  const explicit = { ...replicas(1), task: { restart: { condition: ON_FAILURE } } };
+  const plain = { ...explicit, annotations: { labels: { [RESTART_DEFAULT_LABEL]: 'true' } } };
+  const endpoint = { ports: [{ targetPort: 80, publishedPort: 80 }] };
+  for (const [spec, ms, isProblem] of [
+    [plain, 100, false],
+    [plain, 1_700_000, false],
+    [plain, 1_900_000, true],
+    [explicit, 1_900_000, false],
+    [{ ...plain, endpoint }, 100, true],
+  ] as const) {
+    const fleet = new Watched();
+    await fleet.deploy(`done ${ms}`, spec, ms + 20_000);
+    assert.equal(briefOf(fleet.problems), isProblem ? 'stopped web' : '', `after ${ms} ms`);
+    if (isProblem) assert.match(fleet.only.reason, /code 0, which is final.*"restart: always"/);
+  }
 });

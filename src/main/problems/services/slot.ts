@@ -38,6 +38,9 @@ const LOOP = {
   holdMaxMs: 600_000,
 } as const;
 
+/** A task without `restart` that exits with 0 after this long was probably a server (MNG15). */
+const SERVER_MS = 1_800_000;
+
 export type Finding = {
   readonly code: ProblemCode;
   readonly sinceMs: number;
@@ -71,6 +74,8 @@ export type SlotState = {
   readonly nodeOf: (row: TaskRow) => Node | undefined;
   /** The service has a route or a published port, so its tasks are not meant to finish. */
   readonly isServer: boolean;
+  /** Its Compose file has no `restart`, so it may be a server all the same. */
+  readonly hasDefaultRestart: boolean;
   readonly previous: Finding | undefined;
   readonly nowMs: number;
 };
@@ -242,7 +247,10 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
 }
 
 /** A task that did not fail, and that its restart policy does not replace although the service wants one. */
-function stoppedOf({ head, attempts, rules, isServer }: Attempts): Finding | undefined {
+function stoppedOf(slot: Attempts): Finding | undefined {
+  const { head, attempts, rules } = slot;
+  const isServer =
+    slot.isServer || (slot.hasDefaultRestart && ranMs(head, attempts[1]) >= SERVER_MS);
   const isDone = rules.isJob ? head.state === TaskState.COMPLETE : hasFinished(head) && !isServer;
   if (isDone || restartOf(attempts, rules).again) return undefined;
   return {

@@ -62,6 +62,7 @@ export type Finding = Consequence & {
     | 'unprotected'
     | 'started'
     | 'job-rollback'
+    | 'rerun'
     | 'emptied'
     | 'tag-moved'
     | 'older-build';

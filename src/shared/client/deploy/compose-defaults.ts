@@ -9,12 +9,18 @@ import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
+import { withDefaultRestart } from './default-restart.ts';
 import type { Draft } from './draft.ts';
 
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
 
-const DEFAULTS: readonly Default[] = [withStableHostname, withDomainName, withLinkedNeeds];
+const DEFAULTS: readonly Default[] = [
+  withDefaultRestart,
+  withStableHostname,
+  withDomainName,
+  withLinkedNeeds,
+];
 
 /** For a service of a Compose file. @param stored its spec in the cluster */
 export function getsComposeDefaults(

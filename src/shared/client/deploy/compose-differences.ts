@@ -5,6 +5,7 @@ import { hasHealthCheck } from '../../model/readiness.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
+import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 import type { ComposeDifference } from './steps.ts';
@@ -13,10 +14,13 @@ export type Difference = {
   /** What happens, and how to avoid it. It is the same for every service. */
   readonly text: string;
   readonly applies: (spec: ServiceSpec, draft: Draft) => boolean;
+  /** It is true of most stacks, so it shares one line with others of its kind, and a stack gets it only once. */
+  readonly isGeneral?: true;
 };
 
 /** By code. */
 export const DIFFERENCES = {
+  ...RESTART_DIFFERENCES,
   'swarm-defaults': {
     text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
     applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
@@ -46,16 +50,24 @@ export function composeDifferences(
 ): readonly ComposeDifference[] {
   if (draft.desired.owner.label !== DOCKER_LABEL) return [];
   const changing = transitions.filter(({ role }) => role === 'created' || role === 'updated');
-  return Object.entries<Difference>(DIFFERENCES).flatMap(([code, { text, applies }]) => {
+  return Object.entries<Difference>(DIFFERENCES).flatMap(([code, difference]) => {
+    const { text, applies, isGeneral } = difference;
+    if (isGeneral && draft.owned(draft.current.services).some(({ spec }) => applies(spec, draft)))
+      return [];
     const services = changing
       .filter(
         ({ before, after }) =>
           applies(after.spec, draft) && (before === undefined || !applies(before.spec, draft)),
       )
       .map(({ after }) => nameOf(after));
-    return services.length === 0 ? [] : { code, services, text };
+    return services.length === 0 ? [] : { code, services, text, ...(isGeneral && { isGeneral }) };
   });
 }
 
-export const differenceText = ({ services, text }: ComposeDifference): string =>
-  `unlike Compose (${services.join(', ')}): ${text}`;
+export function differenceLines(differences: readonly ComposeDifference[]): readonly string[] {
+  const general = differences.flatMap(({ isGeneral, text }) => (isGeneral ? text : []));
+  const others = differences.flatMap(({ isGeneral, services, text }) =>
+    isGeneral ? [] : `unlike Compose (${services.join(', ')}): ${text}`,
+  );
+  return general.length === 0 ? others : [`unlike Compose: ${general.join('; ')}`, ...others];
+}

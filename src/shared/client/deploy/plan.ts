@@ -10,6 +10,7 @@ import { planNetworks } from './networks.ts';
 import { newVolumeWarnings } from './new-volumes.ts';
 import { planConfigs, planSecrets } from './payloads.ts';
 import { planPruning } from './pruning.ts';
+import { readReruns } from './reruns.ts';
 import { planServices } from './services.ts';
 import { type ClusterState, readState } from './state.ts';
 import type { DesiredStack, Plan } from './steps.ts';
@@ -100,7 +101,10 @@ export async function planDeploy(
   options?: PlanOptions,
 ): Promise<Plan> {
   const drafted = draftOf(desired, await readState(cluster, desired), options);
-  const { change } = drafted.draft;
+  const { change, current } = drafted.draft;
   const isEmpty = change.specs.length + change.actions.length === 0;
-  return finished(drafted, isEmpty ? [] : await checkChange(cluster, change));
+  const checked = isEmpty ? [] : await checkChange(cluster, change);
+  const restored = options?.isRollback === true ? change.specs : [];
+  const reruns = await readReruns(cluster.control, current.services, restored);
+  return finished(drafted, [...checked, ...reruns]);
 }

@@ -41,9 +41,9 @@ export type ClusterState = KnownVolumes & {
   readonly services: readonly Service[];
   /** One-off commands, which are not among `services`. */
   readonly runs?: readonly Service[];
-  /** Empty if every desired service has a command, and none writes data. */
+  /** Empty if every desired service exists and has a command, and none writes data. */
   readonly nodes: readonly Node[];
-  /** Empty if no desired service uses a feature that an older manager may lack. */
+  /** Empty if no desired service is new or uses a feature that an older manager may lack. */
   readonly managers: readonly ManagerFeatures[];
   /** One live task for each outdated spec version of the stack's services. */
   readonly oldTasks: readonly Task[];
@@ -77,7 +77,11 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const surplus = networks.filter(({ spec }) => !wanted.has(spec.annotations.name));
   const mayRemove = ofStack(stack, [...secrets, ...configs, ...surplus]).length > 0;
   const hasData = desired.services.some(({ task }) => writesSharableData(task));
-  const usesFeatures = hasData || desired.services.some((spec) => serviceNeeds(spec).length > 0);
+  const stored = new Set(services.map(({ spec }) => spec.annotations.name));
+  // Managers decide about the defaults of a new service, and nodes about its differences from Compose.
+  const isGrowing = desired.services.some(({ annotations }) => !stored.has(annotations.name));
+  const usesFeatures =
+    hasData || isGrowing || desired.services.some((spec) => serviceNeeds(spec).length > 0);
   const routes = desired.services.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
   return {
     networks,
@@ -86,7 +90,9 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runs: services.filter(({ spec }) => isRun(spec.annotations)),
     nodes:
-      desired.services.every(hasCommand) && !hasData ? [] : (await control.ListNodes({})).nodes,
+      desired.services.every(hasCommand) && !hasData && !isGrowing
+        ? []
+        : (await control.ListNodes({})).nodes,
     managers: usesFeatures ? await managerFeatures(cluster) : [],
     oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],
     releases: mayRemove ? await listReleases(cluster, stack) : [],

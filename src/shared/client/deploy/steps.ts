@@ -139,6 +139,8 @@ export type ComposeDifference = {
   readonly code: string;
   readonly services: readonly string[];
   readonly text: string;
+  /** It is printed without its services. */
+  readonly isGeneral?: true;
 };
 
 export type Plan = {

@@ -5,7 +5,7 @@ import { virtualIpWarning } from '../diagnose-virtual-ips.ts';
 import { isGone } from '../outage.ts';
 import { portTexts, unservedPorts } from '../published-ports.ts';
 import { openPorts, socketNotes } from './cautions.ts';
-import { differenceText } from './compose-differences.ts';
+import { differenceLines } from './compose-differences.ts';
 import { decodeSpec, type DesiredStack, type Plan } from './steps.ts';
 import { NetworkSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import { routeWarnings, staleAccessWarnings } from './route-warnings.ts';
@@ -34,7 +34,7 @@ export const deployWarnings = (
    */
   beforeApply: async (plan: Plan): Promise<readonly Warning[]> => [
     ...new Set(plan.warnings).difference(new Set(dangerTexts(plan))),
-    ...(plan.differences ?? []).map((each) => ({ note: differenceText(each) })),
+    ...differenceLines(plan.differences ?? []).map((note) => ({ note })),
     ...(await openPorts(cluster, services)),
     ...(await routeWarnings(cluster, services)),
     ...socketNotes(services).map((note) => ({ note })),

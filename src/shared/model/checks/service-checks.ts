@@ -12,7 +12,8 @@ import { invalid, notNegative, type Path, type Problems } from './problem.ts';
 import { socketProblems } from './socket-checks.ts';
 import { taskProblems } from './task-checks.ts';
 import { changesRouting, routeProblems } from './route-checks.ts';
-import { BIND_LABEL, BIND_MODES, bindModeOf } from '../node-data.ts';
+import { DEFAULTS_LABEL, DEFAULTS_VALUES } from '../compose-defaults.ts';
+import { BIND_LABEL, BIND_MODES } from '../node-data.ts';
 import { DRAIN_LABEL } from '../port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
 import { START_TIMEOUT_LABEL } from '../readiness.ts';
@@ -22,6 +23,11 @@ const COUNT_LIMIT = 1n << 63n;
 const PORT_MAX = 65_535;
 
 type Stored = Pick<Service, 'spec' | 'previousSpec'>;
+
+const LABEL_VALUES = new Map<string, readonly string[]>([
+  [BIND_LABEL, BIND_MODES],
+  [DEFAULTS_LABEL, DEFAULTS_VALUES],
+]);
 
 /**
  * All validation errors of the spec, in SwarmKit's order.
@@ -38,13 +44,11 @@ export function* serviceProblems(spec: ServiceSpec, stored?: Stored): Problems {
   yield* endpointProblems(['endpoint'], spec.endpoint);
   yield* hostAccessProblems(spec);
   yield* socketProblems(spec);
-  const bindMode = labels[BIND_LABEL];
-  if (
-    bindModeOf(spec) === undefined &&
-    bindMode !== stored?.spec.annotations.labels[BIND_LABEL] &&
-    bindMode !== undefined
-  ) {
-    const text = `label ${BIND_LABEL}: ${JSON.stringify(bindMode)} is not valid; use ${BIND_MODES.join(' or ')}`;
+  for (const [label, values] of LABEL_VALUES) {
+    const value = labels[label];
+    if (value === undefined || values.includes(value)) continue;
+    if (value === stored?.spec.annotations.labels[label]) continue;
+    const text = `label ${label}: ${JSON.stringify(value)} is not valid; use ${values.join(' or ')}`;
     yield invalid(['annotations', 'labels'], text);
   }
   if (changesRouting(spec, stored?.spec)) yield* routeProblems(spec);

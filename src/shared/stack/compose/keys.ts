@@ -185,7 +185,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   profiles: rule(see('several files', 'stacks.md#use-several-files')),
   restart: rule(
     differs(
-      'The default is `always`, and `unless-stopped` means the same. See [restart policy](health-checks.md#restart-policy). A restart makes a new container, which keeps only its volumes',
+      'The default is `on-failure`, and `unless-stopped` means `always`. See [restart policy](health-checks.md#restart-policy). A restart makes a new container, which keeps only its volumes',
     ),
   ),
   scale: same('replicas', { note: 'Same as `deploy.replicas`' }),

@@ -13,6 +13,7 @@ import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } f
 import { octal } from './file-mode.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
 import { portsOf } from './ports.ts';
+import { restartOf } from './restart.ts';
 import { longLabels, Objects, PREDEFINED } from './objects.ts';
 import type { Diagnostics } from './diagnostics.ts';
 import {
@@ -209,7 +210,8 @@ class Lowering {
     const needs = at('depends_on');
     if (needs !== undefined) put('depends_on', this.#needs(needs.value));
     const restart = at('restart');
-    if (restart !== undefined && !parts.has('restart')) put('restart', restartOf(restart.value));
+    const policy = restart && restartOf(restart.value, this.#diagnostics);
+    if (policy !== undefined && !parts.has('restart')) put('restart', policy);
     this.#privileges(service, parts);
     this.#warnOfExtensions(service);
     placementRules(deploy, parts);
@@ -403,15 +405,6 @@ const isBlank = (value: Tree): boolean =>
   ['', 'false'].includes(wordOf(value) ?? 'something') ||
   (value.kind === 'list' && value.items.length === 0) ||
   (value.kind === 'entries' && value.entries.size === 0);
-
-/** Compose's words for what happens when a container ends. */
-function restartOf(value: Tree): Tree {
-  const [, word = '', attempts] = /^([a-z-]+)(?::(\d+))?$/.exec(wordOf(value) ?? '') ?? [];
-  const condition = { always: 'any', 'unless-stopped': 'any', no: 'none' }[word] ?? word;
-  if (condition === '') return value;
-  const limit = attempts === undefined ? {} : { max_attempts: attempts };
-  return textsAt(value.place, { condition, ...limit });
-}
 
 function placementRules(deploy: Tree | undefined, parts: Map<string, Entry>): void {
   const preferences = entriesOf(entriesOf(deploy).get('placement')?.value).get('preferences');

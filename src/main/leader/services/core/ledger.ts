@@ -144,7 +144,7 @@ export class Ledger {
   tryOf(
     slot: SlotKey,
     rows: readonly TaskRow[],
-    { sinceMs, ledSinceMs, monitorMs, isFresh, isOver, prefersOld, isOneShot }: TryRules,
+    { sinceMs, ledSinceMs, monitorMs, isFresh, isOver, prefersOld, isOneShot, mustServe }: TryRules,
   ): Try | undefined {
     const tries = rows.filter((row) => row.createdAtMs >= sinceMs && isFresh(row));
     const tried = tries.findLast(endedByItself) ?? tries[0];
@@ -159,7 +159,7 @@ export class Ledger {
     const atMostMs = neverRan(tried) ? 0 : endMs - tried.createdAtMs;
     const ranMs = received?.taskId === tried.id ? received.ranMs : atMostMs;
     // Completing is a failure if the old task was running: a server has exited.
-    const isMeant = hasFinished(tried) && (isOneShot || this.idle.has(slot));
+    const isMeant = hasFinished(tried) && !mustServe && (isOneShot || this.idle.has(slot));
     const hasOld = rows.some((row) => isWanted(row) && !isFresh(row));
     // It was evicted and will not be restarted, and the old task keeps running.
     const isLost = isOver && !hasEnded && hasOld;
@@ -182,6 +182,8 @@ export type TryRules = {
   readonly isOver: boolean;
   /** A task that ends before the old one was told to stop has failed, however long it ran (SVC70). */
   readonly prefersOld: boolean;
-  /** A task has completed, and another service waits for that. */
+  /** A task has completed, and another service waits for that or the slot's old tasks kept ending. */
   readonly isOneShot: boolean;
+  /** A route or a port shows that no task is meant to finish. */
+  readonly mustServe: boolean;
 };

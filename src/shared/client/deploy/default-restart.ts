@@ -1,0 +1,51 @@
+/** Without `restart`, exit code 0 is final (MNG10), and what still differs from Compose (MNG16). */
+import { isJob } from '../../model/checks/service-checks.ts';
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
+import { hasDefaultRestart, RESTART_DEFAULT_LABEL } from '../../model/default-restart.ts';
+import { isEngineNode } from '../../model/engines.ts';
+import { withServiceLabel } from '../../model/job-runs.ts';
+import { scheduleOf } from '../../model/schedule.ts';
+import { isServer } from '../../model/servers.ts';
+import { containerOf, withRestart } from '../../spec/edit.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { RestartPolicyRestartCondition } from '../../wire/gen/types.ts';
+import type { Draft } from './draft.ts';
+
+const { ANY, NONE, ON_FAILURE } = RestartPolicyRestartCondition;
+
+/** Not `none`, as in Compose: a server must also come back when its host fails. A job already ends with code 0. */
+export function withDefaultRestart(spec: ServiceSpec): ServiceSpec {
+  if (spec.task.restart !== undefined || isJob(spec)) return spec;
+  const restarting = withRestart(spec, { condition: ON_FAILURE });
+  return withServiceLabel(restarting, RESTART_DEFAULT_LABEL, 'true');
+}
+
+/** Undefined for a service with Swarm's defaults, and for a scheduled job. */
+const conditionOf = (spec: ServiceSpec): RestartPolicyRestartCondition | undefined =>
+  hasComposeDefaults(spec.annotations) && scheduleOf(spec) === undefined
+    ? (spec.task.restart?.condition ?? ANY)
+    : undefined;
+
+export const RESTART_DIFFERENCES = {
+  'restarts-on-failure': {
+    text: 'a service without "restart" is restarted if it fails',
+    applies: hasDefaultRestart,
+    isGeneral: true,
+  },
+  'new-container': {
+    text: 'a restarted container keeps only its volumes',
+    applies: (spec: ServiceSpec) =>
+      (conditionOf(spec) ?? NONE) !== NONE && !containerOf(spec).readOnly,
+    isGeneral: true,
+  },
+  'not-run-again': {
+    text: 'a deploy reruns an exited service only if it has changed',
+    applies: (spec: ServiceSpec) => (conditionOf(spec) ?? ANY) !== ANY,
+    isGeneral: true,
+  },
+  'engine-reruns': {
+    text: 'on a Docker Engine node, exit code 0 is final only in the first minute; set restart: "no" if the service runs once',
+    applies: (spec: ServiceSpec, { current }: Draft) =>
+      hasDefaultRestart(spec) && !isServer(spec) && current.nodes.some(isEngineNode),
+  },
+} as const;
