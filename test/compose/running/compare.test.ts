@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
-import { type App, generatedApp, SHARED_NETWORK } from './app.ts';
+import { type App, generatedApp, type Service, SHARED_NETWORK } from './app.ts';
 import {
   announcements,
   type Difference,
@@ -94,7 +94,20 @@ test('a note announces its codes, for its services or for the whole stack', () =
   }
 });
 
-const APP: App = { ...generatedApp(1), crash: { service: 'web', exitCode: 1 } };
+const WEB: Service = {
+  name: 'web',
+  port: 8000,
+  replicas: 1,
+  dependsOn: {},
+  environment: {},
+  mounts: [{ kind: 'file', isReadOnly: true }],
+};
+const APP: App = {
+  ...generatedApp(1),
+  services: [WEB],
+  crash: { service: 'web', exitCode: 1 },
+  edit: { kind: 'nothing' },
+};
 
 const excuse = (code: string, fields: Partial<Difference>, app = APP): string | undefined =>
   excuseOf(
@@ -118,7 +131,15 @@ test('a note excuses only its own kind of difference', () => {
   const code = 'restarts-on-failure';
   assert.equal(excuse(code, { compose: '1', skein: '0' }), undefined);
   assert.equal(excuse(code, {}, { ...APP, crash: { service: 'web', exitCode: 0 } }), undefined);
+  assert.equal(excuse(code, {}, { ...APP, services: [{ ...WEB, restart: 'no' }] }), undefined);
   assert.equal(excuse('swarm-defaults', {}), undefined);
+
+  const edited: App = { ...APP, edit: { kind: 'file' } };
+  const skipped = { phase: 'second deploy', compose: '1', skein: '0' } as const;
+  assert.equal(excuse('not-run-again', skipped), 'not-run-again');
+  assert.equal(excuse('not-run-again', skipped, edited), undefined);
+  assert.equal(excuse('files-copied', { phase: 'second deploy' }, edited), 'files-copied');
+  assert.equal(excuse('files-copied', { phase: 'second deploy' }), undefined);
 
   const address = { kind: 'address', subject: ENTRIES.remote, skein: OTHER_ADDRESS } as const;
   assert.equal(excuse('client-address', address), 'client-address');

@@ -1,6 +1,6 @@
 /** Compares the observations of two runs, and decides which differences the deploy announced. */
 import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
-import { type App, mountsOf } from './app.ts';
+import { type App, isServer, mountsOf, type Service } from './app.ts';
 import { TARGETS } from './files.ts';
 import {
   ENTRIES,
@@ -94,31 +94,31 @@ export function announcements(
   );
 }
 
-const isMore = ({ compose, skein }: Difference): boolean => Number(skein) > Number(compose);
-
-/** A deploy sends the edited file by replacing the service's containers. */
-function isRestartForEdit(difference: Difference, app: App, kind: 'file' | 'directory'): boolean {
-  const service = app.services.find(({ name }) => name === difference.service);
-  return (
-    difference.phase === 'second deploy' &&
-    difference.kind === 'runs' &&
-    app.edit.kind === kind &&
-    service !== undefined &&
-    mountsOf(app, service).some((mount) => mount.kind === kind) &&
-    difference.compose === '0' &&
-    difference.skein === String(service.replicas)
-  );
+/** Whether the edit before the second deploy concerns the service. */
+function isEdited(app: App, service: Service): boolean {
+  const { edit } = app;
+  return edit.kind === 'variable'
+    ? edit.service === service.name
+    : mountsOf(app, service).some(({ kind }) => kind === edit.kind);
 }
 
+type Excuse = (difference: Difference, app: App, service: Service) => boolean;
+
 /** What each code of `DIFFERENCES` excuses for the services that its note names. Other codes excuse nothing. */
-export const EXCUSES: Readonly<Record<string, (difference: Difference, app: App) => boolean>> = {
-  'restarts-on-failure': (each, { crash }) =>
+export const EXCUSES: Readonly<Record<string, Excuse>> = {
+  'restarts-on-failure': (each, { crash }, { name, restart }) =>
     each.phase === 'crash' &&
-    each.service === crash.service &&
+    name === crash.service &&
+    restart === undefined &&
     crash.exitCode !== 0 &&
     isCount(each) &&
-    isMore(each),
-  'not-run-again': (each) => each.phase === 'second deploy' && isCount(each) && each.skein === '0',
+    each.compose === '0',
+  'not-run-again': (each, app, service) =>
+    each.phase === 'second deploy' &&
+    (!isServer(service) || service.name === app.crash.service) &&
+    !isEdited(app, service) &&
+    isCount(each) &&
+    each.skein === '0',
   'new-container': (each, { crash }) =>
     each.service === crash.service &&
     each.kind === 'data' &&
@@ -128,19 +128,27 @@ export const EXCUSES: Readonly<Record<string, (difference: Difference, app: App)
   'client-address': (each) =>
     each.kind === 'address' && each.subject === ENTRIES.remote && each.skein === OTHER_ADDRESS,
   'file-writes': (each) => each.kind === 'data' && each.subject === TARGETS.file,
-  'files-copied': (each, app) =>
-    isRestartForEdit(each, app, 'file') || isRestartForEdit(each, app, 'directory'),
+  'files-copied': (each, app, service) =>
+    each.phase === 'second deploy' &&
+    app.edit.kind !== 'variable' &&
+    isEdited(app, service) &&
+    each.kind === 'runs' &&
+    each.compose === '0' &&
+    each.skein === String(service.replicas),
 };
 
 /** The code that announced the difference in time, if any did. */
-export const excuseOf = (
+export function excuseOf(
   difference: Difference,
   announced: readonly Announcement[],
   app: App,
-): string | undefined =>
-  announced.find(
+): string | undefined {
+  const service = app.services.find(({ name }) => name === difference.service);
+  if (service === undefined) return undefined;
+  return announced.find(
     ({ phase, code, services }) =>
-      (services?.includes(difference.service) ?? true) &&
+      (services?.includes(service.name) ?? true) &&
       isNotAfter(phase, difference.phase) &&
-      EXCUSES[code]?.(difference, app),
+      EXCUSES[code]?.(difference, app, service),
   )?.code;
+}
