@@ -127,6 +127,6 @@ test('the stack is the default of the commands that list, but not of its removal
 test('[MNG22] a name with dots is a short name too', async (t) => {
   const { deploy, out } = await enter(t);
   await deploy('{ name: blog, services: { web: { image: a }, web.v2: { image: b } } }', '--detach');
-  assert.match(await out('service:inspect', ['web.v2']), /"blog_web-v2-[\da-f]{8}"/);
-  assert.match(await out('service:inspect', ['web']), /"blog_web"/);
+  assert.match(await out('service:inspect', ['web.v2']), /name: blog_web-v2-[\da-f]{8}$/m);
+  assert.match(await out('service:inspect', ['web']), /name: blog_web$/m);
 });
