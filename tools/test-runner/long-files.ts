@@ -39,6 +39,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/published-nodes.test.ts',
   'test/e2e/regressions.test.ts',
   'test/e2e/remote.test.ts',
+  'test/e2e/sent-directories.test.ts',
   'test/e2e/stacks.test.ts',
   'test/e2e/team-access.test.ts',
   'test/e2e/tutorial.test.ts',

@@ -104,7 +104,11 @@ test(
     await threads.start();
     const { engine, hostname } = await threads.describe();
     assert.equal(hostname, 'host1');
-    assert.deepEqual(engine?.labels, { zone: 'a', 'com.skein.host-access': 'true' });
+    assert.deepEqual(engine?.labels, {
+      zone: 'a',
+      'com.skein.host-access': 'true',
+      'com.skein.sent-archives': 'true',
+    });
     const count = 200;
     const ids = tasksOf(count, TaskState.RUNNING).map((task) => task.id);
     assert.equal(new Set(ids.map((id) => threadOf(id, 2))).size, 2, 'both threads have tasks');

@@ -41,6 +41,18 @@ import { ThreadVolumes } from '../volumes/worker/thread-volumes.ts';
 import { endingAmong } from './ending-tasks.ts';
 import { TaskLogs } from './task-logs.ts';
 
+/** All secrets are sent at once, and the sent files of one stack can take 16 MiB. */
+const OVERRUN_BYTES = 2 ** 31;
+/** Keeps a message of full secrets well below the lane's limit. */
+const SECRETS_BATCH = 32;
+
+function* secretMessages(put: readonly Secret[], drop: readonly string[]): Iterable<ToTasks> {
+  for (let at = 0; at === 0 || at < put.length; at += SECRETS_BATCH) {
+    const batch = put.slice(at, at + SECRETS_BATCH).map((secret) => Secret.encode(secret));
+    yield { t: 'secrets', put: batch, drop: at + SECRETS_BATCH < put.length ? [] : drop };
+  }
+}
+
 /** A task of this node: `bytes` is a `docker.swarmkit.v1.Task` that carries its newest status. */
 export type StoredTask = { readonly id: string; readonly bytes: Uint8Array };
 
@@ -143,6 +155,7 @@ export class TaskThreads implements AsyncDisposable {
       entry: workerEntry('tasks'),
       threads,
       log: options.log,
+      limits: { overrunBytes: OVERRUN_BYTES },
       data,
       onStart: (lane, place) => void this.#feed(lane, place),
       onMessages: (messages, _lane, place) => this.#take(messages, place),
@@ -200,8 +213,7 @@ export class TaskThreads implements AsyncDisposable {
 
   /** Sends changed secrets, which must be stored already, before the tasks that need them. */
   changeSecrets(put: readonly Secret[], drop: readonly string[]): void {
-    const bytes = put.map((secret) => Secret.encode(secret));
-    this.#sendAll({ t: 'secrets', put: bytes, drop });
+    for (const message of secretMessages(put, drop)) this.#sendAll(message);
   }
 
   changeConfigs(put: readonly Config[], drop: readonly string[]): void {
@@ -272,7 +284,7 @@ export class TaskThreads implements AsyncDisposable {
     const waiting = place.generation === 1 ? (this.#waiting[index] ?? []) : [];
     this.#waiting[index] = waiting;
     lane.send({ t: 'forgetDependencies' });
-    lane.send({ t: 'secrets', put: [...source.secrets()].map((s) => Secret.encode(s)), drop: [] });
+    for (const message of secretMessages([...source.secrets()], [])) lane.send(message);
     lane.send({ t: 'configs', put: [...source.configs()].map((c) => Config.encode(c)), drop: [] });
     if (this.#hasDependencies) lane.send({ t: 'dependenciesComplete' });
     if (this.fences.list.length > 0) lane.send({ t: 'fences', list: this.fences.list });

@@ -18,6 +18,7 @@ import { brokenPaths } from './paths.ts';
 import { Ports } from './ports.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
+import { replacedFiles } from './replaced-files.ts';
 import { RouteCertificates } from './route-certificates.ts';
 import { RouteErrors } from './route-errors.ts';
 import { ServiceProblems } from './services/source.ts';
@@ -50,6 +51,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   unusablePrograms(context),
   new VolumeProblems(context),
   leftAnonymousVolumes(context),
+  replacedFiles(context),
   splitData(context),
   foreignWriterProblems(context),
   new Ports(context),

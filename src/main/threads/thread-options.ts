@@ -50,7 +50,7 @@ export type ThreadPoolOptions<Out, In> = {
   readonly resourceLimits?: ResourceLimits;
   /** Ring capacities in bytes, powers of two. */
   readonly rings?: { readonly toThreadBytes?: number; readonly toMainBytes?: number };
-  readonly limits?: Pick<LaneOptions, 'messageBytesMax' | 'waitingBytesMax'>;
+  readonly limits?: Pick<LaneOptions, 'messageBytesMax' | 'waitingBytesMax' | 'overrunBytes'>;
   /** Passed to each thread at its start, as a structured clone. */
   readonly data?: unknown;
   /** Called at every start and restart of a thread. It must send the state that the thread needs. */

@@ -1,6 +1,7 @@
 /** Notes about the present state of services' data (VAPI14). `consequences/` has those about a change. */
 import { specDataUses } from '../model/data.ts';
 import { BIND_LABEL } from '../model/node-data.ts';
+import { keptFilesText, STATE_DIRECTORY } from '../model/sent-archives.ts';
 import { Code, unless } from '../rpc/errors.ts';
 import type { ServiceData } from '../wire/gen/mounts.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
@@ -93,9 +94,16 @@ function* leftBehind({ specs, volumes, data }: State): Iterable<string> {
   }
 }
 
+const keptName = (path: string): string => path.slice(path.indexOf(STATE_DIRECTORY));
+
 /** The risks that show only once a task has started. */
 function* risks({ specs, volumes, data }: State): Iterable<Warning> {
   yield* volumes.flatMap((volume) => looseHint(volume) ?? []);
+  // The services on one volume report the same files.
+  const kept = Map.groupBy(data, ({ keptFiles }) => keptFiles.map(keptName).join());
+  for (const [first] of kept.values())
+    if (first !== undefined && first.keptFiles.length > 0)
+      yield `service ${first.service}: ${keptFilesText(first.keptFiles)}`;
   for (const { service, stays, isChosen, directories, anonymousVolumes } of data) {
     const spec = specs.get(service);
     if (spec === undefined) continue;

@@ -12,6 +12,7 @@ import {
 } from '../model/constraints.ts';
 import { hasFullDisk } from '../model/disk-space.ts';
 import { engineOutageOf } from '../model/engine-outage.ts';
+import { ARCHIVES_CONSTRAINT } from '../model/sent-archives.ts';
 import { HOST_ACCESS_CONSTRAINT } from '../model/host-access.ts';
 import { hasPlugin, pluginsNeededBy } from '../model/plugins.ts';
 import { isStopped } from '../model/stopped.ts';
@@ -53,6 +54,12 @@ export function placementCause(task: Task, nodes: readonly Node[]): PlacementCau
   return cause ?? schedulerCause(task, workers.length === 0 ? matching : []);
 }
 
+/** The constraints that Skein adds, in words. */
+const ADDED = new Map([
+  [HOST_ACCESS_CONSTRAINT, 'host access (a current Skein worker with Docker)'],
+  [ARCHIVES_CONSTRAINT, 'sent directories (a current Skein worker with Docker, as root)'],
+]);
+
 const isWantedOrDone = ({ desiredState, status }: Task): boolean =>
   desiredState <= TaskState.RUNNING || status.state === TaskState.COMPLETE;
 
@@ -63,8 +70,8 @@ export function diagnoseEmptyGlobal(
 ): Diagnosis | undefined {
   if (service.spec.mode?.case !== 'global' || isStopped(service.spec)) return undefined;
   if (tasks.some(isWantedOrDone)) return undefined;
-  const needs = (service.spec.task.placement?.constraints ?? []).map((each) =>
-    each === HOST_ACCESS_CONSTRAINT ? 'host access (a current Skein worker with Docker)' : each,
+  const needs = (service.spec.task.placement?.constraints ?? []).map(
+    (each) => ADDED.get(each) ?? each,
   );
   const which = needs.length === 0 ? 'can run it' : `satisfies ${needs.join(' and ')}`;
   return {

@@ -49,6 +49,8 @@ export type LaneOptions = {
   readonly messageBytesMax?: number;
   /** From this many encoded bytes waiting for the ring on, the lane is `full`. */
   readonly waitingBytesMax?: number;
+  /** How much may wait before `send` throws. For a producer that has large state to send at once. */
+  readonly overrunBytes?: number;
 };
 
 /** Counters of one end since it was opened. */
@@ -77,6 +79,7 @@ export class Lane<Out, In> implements Sender<Out> {
   readonly #peer: EndControl;
   readonly #blocking: boolean;
   readonly #waitingBytesMax: number;
+  readonly #overrunBytes: number;
   readonly #outbox: Outbox;
   readonly #ring: RingReader;
   readonly #frames: FrameReader;
@@ -95,6 +98,7 @@ export class Lane<Out, In> implements Sender<Out> {
     this.#peer = new EndControl(other, memory);
     this.#blocking = options.blocking ?? false;
     this.#waitingBytesMax = waitingBytesMax;
+    this.#overrunBytes = options.overrunBytes ?? OVERRUN_FACTOR * waitingBytesMax;
     this.#outbox = new Outbox({
       place: ringTowards(other, memory),
       messageBytesMax,
@@ -139,7 +143,7 @@ export class Lane<Out, In> implements Sender<Out> {
    */
   send(message: Out): boolean {
     if (this.#ending || this.#dropped) return false;
-    if (this.#outbox.waitingBytes > OVERRUN_FACTOR * this.#waitingBytesMax) {
+    if (this.#outbox.waitingBytes > this.#overrunBytes) {
       throw new LaneError(
         'OVERRUN',
         `a producer ignored a full lane: ${this.#outbox.waitingBytes} bytes are waiting`,

@@ -52,6 +52,7 @@ export const PROBLEM_CODES = [
   'volume-unreadable',
   'data-left-behind',
   'data-lost',
+  'files-replaced',
   'foreign-writer',
   'data-split',
   'node-down',

@@ -23,6 +23,9 @@ export type BindSource = {
   readonly uses: readonly BindUse[];
 };
 
+export const placeOf = ({ service, target }: BindUse): string => `${target} in ${service}`;
+export const isWriter = ({ mount }: BindUse): boolean => !mount.readonly;
+
 export const normalTarget = (target: string): string => posix.resolve('/', target);
 
 export const isWithin = (path: string, directory: string): boolean =>

@@ -1,27 +1,41 @@
-/** Decides what becomes of a stack's relative bind mounts, whose sources the nodes do not have (REM4 to REM8). */
+/** Decides what becomes of a stack's relative bind mounts, whose sources the nodes do not have (REM4 to REM8, REM12 to REM14). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
-import { namedVolumes } from '../../../shared/client/deploy/volume-owners.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
-import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
+import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/sent-archives.ts';
+import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
-import { STACK_LABEL } from '../../../shared/stack/compose/objects.ts';
-import { ofStack, secretPrefixOf } from '../../../shared/stack/labels.ts';
 import type { RelativeBinds } from '../../../shared/stack/outside.ts';
-import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { Mount, MountType } from '../../../shared/wire/gen/types.ts';
-import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
 import {
   type BindSource,
   bindSources,
-  type BindUse,
   isWithin,
-  normalTarget,
+  isWriter,
+  placeOf,
   volumeKeyOf,
 } from './bind-sources.ts';
-import { kindOf, LocalFiles, type SourceKind, Unsendable } from './local-files.ts';
+import { directoryVolume } from './directory-volumes.ts';
+import {
+  archiveReplacement,
+  LocalArchives,
+  LocalData,
+  type SentArchive,
+  sendText,
+} from './local-archives.ts';
+import {
+  kindOf,
+  type LocalEntry,
+  LocalFiles,
+  type SourceKind,
+  TooLarge,
+  Unsendable,
+} from './local-files.ts';
+import { withNestedMounts } from './nested-sources.ts';
 import { isCovered, isPrivate, payloadsOf, type Replacement, replacementOf } from './sent-files.ts';
+import { StoredBinds } from './stored-binds.ts';
 
 export type PlannedBinds<T> = {
   /** With volumes and secrets in the place of the bind mounts. */
@@ -41,31 +55,19 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   written: T,
   isRemote: boolean,
 ): Promise<PlannedBinds<T>> {
-  const sources = bindSources(written.services, written.relativeBinds);
-  if (sources.length === 0) return { stack: written, warnings: [], describe: (changes) => changes };
-  const stack = written.owner.value;
-  const [{ services }, { volumes, owners }] = await Promise.all([
-    cluster.control.ListServices({}),
-    namedVolumes(
-      cluster,
-      sources.map((source) => volumeOf(stack, source)),
-    ),
-  ]);
-  const binds = new Binds(
-    stack,
-    ofStack(stack, services).map(({ spec }) => spec),
-    // Only the nodes know the volumes of a removed service that had several replicas.
-    [
-      ...Object.keys(owners),
-      ...volumes.flatMap(({ name, record }) => (record === undefined ? [] : name)),
-    ],
-  );
-  for (const source of sources) binds.decide(source, isRemote);
+  const named = bindSources(written.services, written.relativeBinds);
+  if (named.length === 0) return { stack: written, warnings: [], describe: (changes) => changes };
+  const stored = await StoredBinds.read(cluster, written.owner.value, named);
+  const isReplaced = (source: BindSource): boolean => isRemote || stored.hasVolume(source);
+  const { services, relativeBinds } = withNestedMounts(written, named.filter(isReplaced), stored);
+  const sources = bindSources(services, relativeBinds);
+  const binds = new Binds(stored);
+  for (const source of sources.filter(isReplaced)) binds.decide(source, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
   return {
     stack: {
       ...written,
-      services: written.services.map((spec) => binds.replaceIn(spec)),
+      services: services.map((spec) => binds.replaceIn(spec)),
       // A mode in the files wins.
       volumes: [
         ...written.volumes,
@@ -84,9 +86,20 @@ const FILE_NAME =
 
 const SQLITE = Buffer.from('SQLite format 3\0');
 
-const volumeOf = (stack: string, { name }: BindSource): string => `${stack}_${volumeKeyOf(name)}`;
-const placeOf = ({ service, target }: BindUse): string => `${target} in ${service}`;
-const isWriter = ({ mount }: BindUse): boolean => !mount.readonly;
+/** Compose would create a directory, but a read-only source with an extension was meant to be a file. */
+const EXTENSION = /\.(?!d$)[a-z]+$/i;
+
+const WAYS_FOR_FILES =
+  '  Mount only the files that the service needs, copy them into the image with "build", or use a named volume';
+
+function waysForData({ name, uses }: BindSource): readonly string[] {
+  const target = uses.find(isWriter)?.target ?? '';
+  return [
+    `  To start without that data, move it out of ${name}. For files that the service only reads, write "${name}:${target}:ro"`,
+    `  To take it along, use a named volume: write "${volumeKeyOf(name).replace(/^dir-+/, 'data-')}:${target}" and declare it under "volumes". ` +
+      'It starts empty; load a dump with "skein exec", or copy the files into it with "skein cp"',
+  ];
+}
 
 type Decision = { readonly change: Change; readonly secrets: readonly string[] };
 
@@ -98,67 +111,57 @@ class Binds {
   /** New volumes whose replicas must stay on one node, to share them as they would share the directory. */
   readonly shared: DesiredStack['volumes'][number][] = [];
   readonly #stack: string;
-  /** The stack's services in the cluster, by name. */
-  readonly #stored: ReadonlyMap<string, ContainerSpec>;
-  readonly #existingVolumes: ReadonlySet<string>;
+  readonly #stored: StoredBinds;
+  readonly #archives: LocalArchives;
   readonly #files = new LocalFiles();
   readonly #replacements = new Map<Mount, Replacement>();
   readonly #decisions: Decision[] = [];
   readonly #asVolume = new Set<BindSource>();
 
-  constructor(stack: string, stored: readonly ServiceSpec[], recorded: readonly string[]) {
-    this.#stack = stack;
-    this.#stored = new Map(stored.map((spec) => [spec.annotations.name, containerOf(spec)]));
-    const mounted = stored.flatMap((spec) => containerOf(spec).mounts.map(({ source }) => source));
-    this.#existingVolumes = new Set([...recorded, ...mounted]);
+  constructor(stored: StoredBinds) {
+    this.#stack = stored.stack;
+    this.#stored = stored;
+    this.#archives = new LocalArchives(stored.stack);
   }
 
   decide(source: BindSource, isRemote: boolean): void {
-    const exists = this.#existingVolumes.has(volumeOf(this.#stack, source));
-    if (!isRemote && !exists) return;
     try {
       const kind = kindOf(source.path, source.name);
-      if (kind === 'file') {
-        if (isRemote && this.#keepsData(source)) this.#send(source);
-      } else if (exists) this.#useVolume(source, kind, 'it exists from an earlier deploy');
-      else this.#decideDirectory(source, kind);
+      if (kind !== 'file') this.#decideDirectory(source, kind);
+      else if (isRemote && this.#keepsData(source)) this.#send(source, kind);
     } catch (error) {
       if (!(error instanceof Unsendable)) throw error;
       this.refusals.push(
         `cannot send ${source.name} to the cluster: ${error.message}`,
-        '  Mount only the files that the service needs, copy them into the image with "build", or use a named volume',
+        ...(error instanceof LocalData ? waysForData(source) : [WAYS_FOR_FILES]),
       );
     }
   }
 
   #decideDirectory(source: BindSource, kind: SourceKind): void {
     const { name, uses } = source;
-    const writer = uses.find(isWriter);
-    const wasSent = uses.some((use) => this.#sentBefore(use).length > 0);
-    if (kind === 'missing' && (writer === undefined || wasSent || FILE_NAME.test(name))) {
+    const exists = this.#stored.hasVolume(source);
+    const isWritten = uses.some(isWriter);
+    const isExpected = exists
+      ? this.#stored.hasArchive(source)
+      : uses.some((use) => this.#stored.sentCount(use) > 0) ||
+        FILE_NAME.test(name) ||
+        (!isWritten && EXTENSION.test(name));
+    if (kind === 'missing' && isExpected) {
       this.refusals.push(
         `cannot send ${name} to the cluster: it does not exist on this machine`,
         '  Create it. For data, use a named volume; for a file on the nodes, use its absolute path',
       );
-    } else if (writer === undefined) this.#send(source);
-    else if (!this.#keepsData(source)) return;
-    else if (kind === 'content') {
-      const { service, target } = writer;
-      this.refusals.push(
-        `cannot mount ${name} on a remote cluster: the directory has content, and service ${service} can write to it`,
-        `  For files that the service only reads, write "${name}:${target}:ro" to send them with each deploy`,
-        `  For data, use a named volume: write "${volumeKeyOf(name)}:${target}" and declare it under "volumes". ` +
-          'It starts empty; copy the content into it with "skein cp"',
-      );
-    } else this.#useVolume(source, kind, `the directory is ${kind} on this machine`);
+    } else if (!exists && !isWritten) this.#send(source, kind);
+    else if (this.#keepsData(source)) this.#useVolume(source, kind);
   }
 
   /** Refuses the source if a service has been writing to other storage at its target. Returns whether none has. */
   #keepsData(source: BindSource): boolean {
     const { name, uses } = source;
-    const own = volumeOf(this.#stack, source);
+    const own = this.#stored.volumeOf(source);
     const refusals = uses.filter(isWriter).flatMap((use) => {
-      const old = this.#mountedBefore(use);
+      const old = this.#stored.mountAt(use);
       if (old === undefined || old.readonly || old.source === '' || old.source === own) return [];
       const isBind = old.type === MountType.BIND;
       return [
@@ -172,62 +175,80 @@ class Binds {
     return refusals.length === 0;
   }
 
-  #useVolume(source: BindSource, kind: SourceKind, reason: string): void {
-    const { name, uses } = source;
-    const volume = volumeOf(this.#stack, source);
-    if (!this.#keepsData(source)) return;
-    for (const { mount } of uses) {
-      const { target, readonly } = mount;
-      // A reader that starts first must not fill the volume from its own image.
-      const volumeOptions = { nocopy: readonly, labels: { [STACK_LABEL]: this.#stack } };
-      const type = MountType.VOLUME;
-      const mounts = [Mount.create({ type, source: volume, target, readonly, volumeOptions })];
-      this.#replacements.set(mount, { mounts, secrets: [] });
-    }
+  #useVolume(source: BindSource, kind: SourceKind): void {
+    const volume = directoryVolume(source, kind, this.#stored, this.#archives);
+    if (volume.archive !== undefined) this.#requireNodes(source);
+    const payloads = volume.archive?.payloads ?? [];
+    for (const payload of payloads) this.payloads.set(payload.name, payload);
+    for (const [mount, replacement] of volume.replacements)
+      this.#replacements.set(mount, replacement);
     this.#asVolume.add(source);
-    const modes = uses.filter(isWriter).map(({ spec }) => spec.mode);
-    const hasReplicas = modes.some(
-      (mode) => mode?.case === 'replicated' && mode.value.replicas > 1n,
-    );
-    const isGlobal = modes.some((mode) => mode?.case === 'global' || mode?.case === 'globalJob');
-    if (isGlobal)
-      this.warnings.push(`each node has its own ${name}, because a global service writes to it`);
-    else if (hasReplicas && !this.#existingVolumes.has(volume))
-      this.shared.push({ name: volume, mode: VolumeMode.FOLLOW });
-    const details = [
-      `use volume ${volume}: ${reason}`,
-      ...uses.map((use) => `${isWriter(use) ? 'writable' : 'read-only'} at ${placeOf(use)}`),
-      ...(kind === 'content' ? ['the content of the directory on this machine is not used'] : []),
-    ];
-    if (kind === 'content' && !uses.some(isWriter)) {
-      this.warnings.push(
-        `the files in ${name} are not sent, because an earlier deploy made it volume ${volume}. ` +
-          'To send them, rename the directory',
-      );
-    }
-    const isNew = uses.some((use) => this.#mountedBefore(use)?.source !== volume);
-    const action = isNew ? 'created' : kind === 'content' ? 'kept' : 'unchanged';
-    this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets: [] });
+    this.warnings.push(...volume.warnings);
+    this.shared.push(...volume.modes);
+    this.#decisions.push({ change: volume.change, secrets: payloads.map(({ name }) => name) });
   }
 
-  #send(source: BindSource): void {
+  /** For a source that is sent as an archive. */
+  #requireNodes({ name, uses }: BindSource): void {
+    const needs =
+      'a node with this version of Skein, which runs as root on the host of its Docker Engine';
+    for (const spec of new Set(uses.map((use) => use.spec))) {
+      const service = spec.annotations.name;
+      const skipped = this.#stored.skippedNodes(spec);
+      if (!this.#stored.canUnpack(spec)) {
+        this.refusals.push(
+          `cannot send ${name} to service ${service}: a large or writable source needs ${needs}`,
+          '  Upgrade a node that the service can run on, or mount a few small files with ":ro"',
+        );
+      } else if (skipped.length > 0) {
+        this.warnings.push(
+          `service ${service} does not run on ${skipped.join(', ')}, because ${name} needs ${needs}`,
+        );
+      }
+    }
+  }
+
+  /** A source that fits is sent as a secret for each file, which every kind of node can mount. */
+  #read(
+    source: BindSource,
+    kind: SourceKind,
+  ): { readonly entries: readonly LocalEntry[]; readonly archive?: SentArchive } {
     const { name, path, uses } = source;
-    const entries = this.#files.read(path, name, (below) =>
-      uses.every((use) => isCovered(use, below)),
-    );
-    const payloads = payloadsOf(this.#stack, source, entries);
+    if (kind === 'missing') return { entries: [{ path: '' }] };
+    try {
+      const isHidden = (below: string): boolean => uses.every((use) => isCovered(use, below));
+      return { entries: this.#files.read(path, name, isHidden) };
+    } catch (error) {
+      if (!(error instanceof TooLarge)) throw error;
+    }
+    const archive = this.#archives.pack(source, uses.some(isWriter));
+    this.#requireNodes(source);
+    const files = archive.entries.filter((entry) => entry.kind !== 'directory');
+    return { entries: files.map((file) => ({ path: file.path, file })), archive };
+  }
+
+  #send(source: BindSource, kind: SourceKind): void {
+    const { name, uses } = source;
+    const { entries, archive } = this.#read(source, kind);
+    const payloads = archive?.payloads ?? payloadsOf(this.#stack, source, entries);
     for (const payload of payloads) this.payloads.set(payload.name, payload);
     const counts = uses.map((use) => {
-      const replacement = replacementOf(this.#stack, source, use, entries);
+      const replacement = archive
+        ? archiveReplacement(this.#stack, source, use, archive)
+        : replacementOf(this.#stack, source, use, entries);
       this.#replacements.set(use.mount, replacement);
-      const before = this.#sentBefore(use).length;
-      const isNew = before === 0 && this.#mountedBefore(use)?.type !== MountType.TMPFS;
+      const before = this.#stored.sentCount(use);
+      const isNew = before === 0 && this.#stored.mountAt(use)?.type !== MountType.TMPFS;
       return { isNew, differs: before !== replacement.secrets.length };
     });
     const files = entries.flatMap(({ file }) => file ?? []);
     const size = sizeText(files.reduce((sum, { data }) => sum + data.length, 0));
     const details = [
-      `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})`,
+      kind === 'missing'
+        ? 'use an empty directory: it is missing on this machine'
+        : archive
+          ? sendText(archive)
+          : `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})`,
       ...uses.map(
         (use) => `read-only at ${placeOf(use)}${isWriter(use) ? ', although it has no ":ro"' : ''}`,
       ),
@@ -255,20 +276,6 @@ class Binds {
     this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets });
   }
 
-  #mountedBefore({ service, target }: BindUse): Mount | undefined {
-    return this.#stored.get(service)?.mounts.find((each) => normalTarget(each.target) === target);
-  }
-
-  /** The targets of the files that an earlier deploy sent for this mount. */
-  #sentBefore(use: BindUse): readonly string[] {
-    return (this.#stored.get(use.service)?.secrets ?? [])
-      .filter(({ secretName }) => secretName.startsWith(secretPrefixOf(this.#stack)))
-      .map(({ target }) => target?.value.name ?? '')
-      .filter(
-        (path) => isWithin(path, use.target) && !isCovered(use, path.slice(use.target.length)),
-      );
-  }
-
   /** On one host, a mount of a directory also shows what is written to the directories inside it. */
   nestingWarnings(sources: readonly BindSource[]): readonly string[] {
     const isSeparate = (inner: BindSource, outer: BindSource): boolean =>
@@ -292,10 +299,14 @@ class Binds {
     const parts = mounts.map(
       (mount) => this.#replacements.get(mount) ?? { mounts: [mount], secrets: [] },
     );
-    return withContainer(spec, {
+    const sent = parts.flatMap((part) => part.secrets);
+    const replaced = withContainer(spec, {
       mounts: parts.flatMap((part) => part.mounts),
-      secrets: [...secrets, ...parts.flatMap((part) => part.secrets)],
+      secrets: [...secrets, ...sent],
     });
+    if (!sent.some(isPart)) return replaced;
+    const constraints = new Set(spec.task.placement?.constraints).add(ARCHIVES_CONSTRAINT);
+    return withPlacement(replaced, { constraints: [...constraints] });
   }
 
   describe(changes: readonly Change[]): readonly Change[] {

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'n
 import { join, posix, sep } from 'node:path';
 import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 
-/** A file is stored as one secret and mounted by itself. The first two limits are for a whole stack. */
+/** A file is stored as one secret and mounted by itself. The first two limits are for a whole stack. More goes into archives. */
 const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as const;
 
 /** They keep an empty directory in Git, or the Finder leaves them behind. */
@@ -21,7 +21,10 @@ export type LocalEntry = {
 /** The source cannot be sent. The message is the cause, without a fix. */
 export class Unsendable extends Error {}
 
-function reading<T>(name: string, read: () => T): T {
+/** The source is too large to be sent as a secret for each file. */
+export class TooLarge extends Error {}
+
+export function reading<T>(name: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -62,7 +65,7 @@ export class LocalFiles {
    *
    * @param name the source in messages
    * @param isHidden whether other mounts cover this path below the source
-   * @throws Unsendable
+   * @throws Unsendable, TooLarge
    */
   read(source: string, name: string, isHidden: (path: string) => boolean): readonly LocalEntry[] {
     const root = reading(name, () => realpathSync(source));
@@ -99,10 +102,7 @@ export class LocalFiles {
 
   #file(path: string, shown: string, stats: Stats): NonNullable<LocalEntry['file']> {
     if (!stats.isFile()) throw new Unsendable(`${shown} is a socket, a pipe or a device`);
-    if (stats.size > LIMITS.fileBytes) {
-      const limit = LIMITS.fileBytes.toLocaleString('en');
-      throw new Unsendable(`${shown} exceeds the limit of ${limit} bytes for one file`);
-    }
+    if (stats.size > LIMITS.fileBytes) throw new TooLarge();
     this.#count(stats.size);
     return { data: reading(shown, () => readFileSync(path)), mode: stats.mode };
   }
@@ -110,12 +110,6 @@ export class LocalFiles {
   #count(bytes: number): void {
     this.#entries += 1;
     this.#bytes += bytes;
-    if (this.#entries > LIMITS.entries) {
-      throw new Unsendable(`the stack exceeds the limit of ${LIMITS.entries} sent files`);
-    }
-    if (this.#bytes > LIMITS.totalBytes) {
-      const limit = LIMITS.totalBytes / 2 ** 20;
-      throw new Unsendable(`the stack exceeds the limit of ${limit} MiB of sent files`);
-    }
+    if (this.#entries > LIMITS.entries || this.#bytes > LIMITS.totalBytes) throw new TooLarge();
   }
 }

@@ -3,6 +3,7 @@ import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { GROUP_LABEL } from '../../../shared/model/data-groups.ts';
 import type { Claimant } from '../../../shared/model/data.ts';
+import { originOf } from '../../../shared/model/sent-archives.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
@@ -40,6 +41,7 @@ export const newRecord = (
       ...place,
       name: binding.name,
       source: binding.mount.source,
+      receivesFiles: originOf(binding.mount) !== undefined,
       epoch: 1,
       since: timestampOf(nowMs),
     }),

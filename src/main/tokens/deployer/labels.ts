@@ -42,7 +42,7 @@ const ALLOWED = {
     'com.skein.host.ipc=private',
     'com.skein.host.network=none',
   ],
-  volume: ['com.skein.volume.mode'],
+  volume: ['com.skein.directory', 'com.skein.volume.mode'],
   network: [],
   payload: ['com.skein.digest', 'com.skein.name', 'com.skein.sent-file'],
 } satisfies Readonly<Record<string, readonly string[]>>;

@@ -12,6 +12,7 @@ import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
+import { keptFilesOf } from './kept-files.ts';
 import { anonymousVolumesOf, bindRecords, staysWithBinds } from './stored.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 
@@ -20,7 +21,8 @@ export function listServiceData(view: View): ServiceData[] {
     if (isRun(service.spec.annotations)) return [];
     const directories = directoriesOf(view, service);
     const targets = anonymousVolumesOf(view, service, { ofAnyImage: false });
-    if (directories.length + targets.length === 0) return [];
+    const keptFiles = keptFilesOf(view, service);
+    if (directories.length + targets.length + keptFiles.length === 0) return [];
     const running = (targets.length === 0 ? [] : view.tasks.byService(service.id)).filter(
       ({ state }) => state === TaskState.RUNNING,
     );
@@ -29,6 +31,7 @@ export function listServiceData(view: View): ServiceData[] {
       stays: staysWithBinds(view, service),
       isChosen: bindModeOf(service.spec) !== undefined,
       directories,
+      keptFiles,
       anonymousVolumes: targets.map((target) => anonymousVolume(service, target)),
       nodeIds: [...new Set(running.map(({ nodeId }) => nodeId))],
     };

@@ -16,12 +16,13 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
+import { noteKeptFiles } from './kept-files.ts';
 import { mountsRecordOf, updateMountsRecord } from './stored.ts';
 
 const { tasks: TASKS_MAX, targets: TARGETS_MAX, pathLength: LENGTH_MAX } = MOUNT_REPORT_LIMITS;
 
-const isTooLarge = ({ localTargets, portableTargets, anonymousTargets }: TaskMounts): boolean =>
-  [localTargets, portableTargets, anonymousTargets].some(
+const isTooLarge = (found: TaskMounts): boolean =>
+  [found.localTargets, found.portableTargets, found.anonymousTargets, found.keptFiles].some(
     (paths) => paths.length > TARGETS_MAX || paths.some(({ length }) => length > LENGTH_MAX),
   );
 
@@ -46,6 +47,7 @@ export function believeMounts(
     believeBinds(tx, { row, service, found }, newId);
     believeImageVolumes(tx, { row, service, found }, newId);
     if (found.lostVolumes && found.anonymousTargets.length > 0) noteLoss(tx, row);
+    noteKeptFiles(tx, found);
   }
 }
 

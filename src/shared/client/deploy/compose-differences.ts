@@ -2,7 +2,8 @@
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
 import { isEngineNode } from '../../model/engines.ts';
 import { hasHealthCheck } from '../../model/readiness.ts';
-import { DOCKER_LABEL } from '../../stack/labels.ts';
+import { containerOf } from '../../spec/edit.ts';
+import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
@@ -40,6 +41,13 @@ export const DIFFERENCES = {
   'engine-checks': {
     text: "on a Docker Engine node, a task has no start_timeout, and its service's name leads to it only once it is healthy",
     applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(isEngineNode),
+  },
+  'files-copied': {
+    text: 'mounted project files are copies; an edit arrives with the next deploy, which replaces the containers',
+    applies: (spec, { desired }) =>
+      containerOf(spec).secrets.some(({ secretName }) =>
+        secretName.startsWith(secretPrefixOf(desired.owner.value)),
+      ),
   },
 } as const satisfies Readonly<Record<string, Difference>>;
 

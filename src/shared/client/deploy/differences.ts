@@ -6,6 +6,7 @@ import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../spec/message-json.ts';
 import { BUILD_LABEL } from '../build-origin.ts';
 import { isFallbackLabel } from '../../model/http-routes.ts';
+import { PARTS_DIRECTORY } from '../../model/sent-archives.ts';
 import { parseStoredImage } from '../../model/stored-images.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
@@ -66,6 +67,8 @@ function* differences(path: string, before: Json, after: Json): Generator<string
   else if (after === null && hasSettings(before))
     yield* differences(path, withoutDefaults(before), {});
   else if (words !== undefined) yield `${words}: ${lineOf(before)} -> ${lineOf(after)}`;
+  else if (name === 'secrets' && isList(before) && isList(after))
+    yield* secretsBetween(before, after);
   else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after);
   else yield `${name}: ${shown(before)} -> ${shown(after)}`;
 }
@@ -86,6 +89,19 @@ function* itemsBetween(
   for (const item of gone) yield `${name}: remove ${shown(item)}`;
   for (const item of come) yield `${name}: add ${shown(item)}`;
   if (gone.length + come.length === 0) yield `${name}: order changed`;
+}
+
+const isArchivePart = (item: Json): boolean =>
+  JSON.stringify(item).includes(`"${PARTS_DIRECTORY}/`);
+
+/** One archive can have dozens of parts, whose names say nothing. */
+function* secretsBetween(before: readonly Json[], after: readonly Json[]): Generator<string, void> {
+  if (!deepEqual(before.filter(isArchivePart), after.filter(isArchivePart)))
+    yield 'sent files: changed';
+  const [old = [], now = []] = [before, after].map((all) =>
+    all.filter((one) => !isArchivePart(one)),
+  );
+  if (!deepEqual(old, now)) yield* itemsBetween('secrets', old, now);
 }
 
 /** Their values may be secret. */

@@ -2453,6 +2453,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['portable_targets', 'portableTargets', 3, 'string', 'repeated'],
     ['anonymous_targets', 'anonymousTargets', 4, 'string', 'repeated'],
     ['lost_volumes', 'lostVolumes', 5, 'bool', 'optional'],
+    ['kept_files', 'keptFiles', 115, 'string', 'repeated'],
   ],
   'skein.v1.ReportMountsRequest': [['tasks', 'tasks', 1, 'skein.v1.TaskMounts', 'repeated']],
   'skein.v1.ReportMountsResponse': [],
@@ -2473,6 +2474,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['directories', 'directories', 4, 'skein.v1.BoundDirectory', 'repeated'],
     ['anonymous_volumes', 'anonymousVolumes', 5, 'skein.v1.AnonymousVolume', 'repeated'],
     ['node_ids', 'nodeIds', 6, 'string', 'repeated'],
+    ['kept_files', 'keptFiles', 115, 'string', 'repeated'],
   ],
   'skein.v1.ListServiceDataRequest': [],
   'skein.v1.ListServiceDataResponse': [
@@ -3477,6 +3479,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failover_obstacle', 'failoverObstacle', 31, 'skein.v1.VolumeFailure', 'optional'],
     ['failed_over', 'failedOver', 32, 'skein.v1.AutomaticFailover', 'optional'],
     ['start_checks', 'startChecks', 45, 'skein.v1.StartCheck', 'repeated'],
+    ['receives_files', 'receivesFiles', 115, 'bool', 'optional'],
   ],
   'skein.v1.StartCheck': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],

@@ -235,9 +235,10 @@ export type TaskMounts = {
   readonly portableTargets: readonly string[];
   readonly anonymousTargets: readonly string[];
   readonly lostVolumes: boolean;
+  readonly keptFiles: readonly string[];
 };
 
-const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 115]);
 export const TaskMounts: Codec<TaskMounts> = {
   name: 'skein.v1.TaskMounts',
   create(init: Init<TaskMounts> = {}): TaskMounts {
@@ -247,11 +248,16 @@ export const TaskMounts: Codec<TaskMounts> = {
       portableTargets: [...(init.portableTargets ?? [])],
       anonymousTargets: [...(init.anonymousTargets ?? [])],
       lostVolumes: init.lostVolumes ?? false,
+      keptFiles: [...(init.keptFiles ?? [])],
     };
   },
   encode: (message) => encodeWith(TaskMounts.write, message),
   decode: (bytes) => decodeWith('skein.v1.TaskMounts', TaskMounts.read, bytes),
   write(w: Writer, m: TaskMounts): void {
+    for (let i = m.keptFiles.length - 1; i >= 0; i -= 1) {
+      w.string(m.keptFiles[i]!);
+      w.varint(922);
+    }
     if (m.lostVolumes !== false) {
       w.bool(m.lostVolumes);
       w.varint(40);
@@ -279,6 +285,7 @@ export const TaskMounts: Codec<TaskMounts> = {
     const _portableTargets: string[] = [];
     const _anonymousTargets: string[] = [];
     let _lostVolumes: boolean = false;
+    const _keptFiles: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -297,6 +304,9 @@ export const TaskMounts: Codec<TaskMounts> = {
         case 40:
           _lostVolumes = r.bool();
           break;
+        case 922:
+          _keptFiles.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_TaskMounts);
       }
@@ -307,6 +317,7 @@ export const TaskMounts: Codec<TaskMounts> = {
       portableTargets: _portableTargets,
       anonymousTargets: _anonymousTargets,
       lostVolumes: _lostVolumes,
+      keptFiles: _keptFiles,
     };
   },
 };
@@ -504,9 +515,10 @@ export type ServiceData = {
   readonly directories: readonly BoundDirectory[];
   readonly anonymousVolumes: readonly AnonymousVolume[];
   readonly nodeIds: readonly string[];
+  readonly keptFiles: readonly string[];
 };
 
-const KNOWN_ServiceData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_ServiceData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 115]);
 export const ServiceData: Codec<ServiceData> = {
   name: 'skein.v1.ServiceData',
   create(init: Init<ServiceData> = {}): ServiceData {
@@ -517,12 +529,17 @@ export const ServiceData: Codec<ServiceData> = {
       directories: (init.directories ?? []).map((v) => BoundDirectory.create(v)),
       anonymousVolumes: (init.anonymousVolumes ?? []).map((v) => AnonymousVolume.create(v)),
       nodeIds: [...(init.nodeIds ?? [])],
+      keptFiles: [...(init.keptFiles ?? [])],
     };
   },
   encode: (message) => encodeWith(ServiceData.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceData', ServiceData.read, bytes),
   write(w: Writer, m: ServiceData): void {
     let mark = 0;
+    for (let i = m.keptFiles.length - 1; i >= 0; i -= 1) {
+      w.string(m.keptFiles[i]!);
+      w.varint(922);
+    }
     for (let i = m.nodeIds.length - 1; i >= 0; i -= 1) {
       w.string(m.nodeIds[i]!);
       w.varint(50);
@@ -560,6 +577,7 @@ export const ServiceData: Codec<ServiceData> = {
     const _directories: BoundDirectory[] = [];
     const _anonymousVolumes: AnonymousVolume[] = [];
     const _nodeIds: string[] = [];
+    const _keptFiles: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -583,6 +601,9 @@ export const ServiceData: Codec<ServiceData> = {
         case 50:
           _nodeIds.push(r.string());
           break;
+        case 922:
+          _keptFiles.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ServiceData);
       }
@@ -594,6 +615,7 @@ export const ServiceData: Codec<ServiceData> = {
       directories: _directories,
       anonymousVolumes: _anonymousVolumes,
       nodeIds: _nodeIds,
+      keptFiles: _keptFiles,
     };
   },
 };

@@ -92,10 +92,12 @@ export type VolumeRecord = {
   readonly failoverObstacle: VolumeFailure | undefined;
   readonly failedOver: AutomaticFailover | undefined;
   readonly startChecks: readonly StartCheck[];
+  readonly receivesFiles: boolean;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 31, 32, 45,
+  115,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -133,12 +135,17 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       failedOver:
         init.failedOver === undefined ? undefined : AutomaticFailover.create(init.failedOver),
       startChecks: (init.startChecks ?? []).map((v) => StartCheck.create(v)),
+      receivesFiles: init.receivesFiles ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
+    if (m.receivesFiles !== false) {
+      w.bool(m.receivesFiles);
+      w.varint(920);
+    }
     for (let i = m.startChecks.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       StartCheck.write(w, m.startChecks[i]!);
@@ -308,6 +315,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     let _failoverObstacle: VolumeFailure | undefined;
     let _failedOver: AutomaticFailover | undefined;
     const _startChecks: StartCheck[] = [];
+    let _receivesFiles: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -407,6 +415,9 @@ export const VolumeRecord: Codec<VolumeRecord> = {
           _startChecks.push(StartCheck.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 920:
+          _receivesFiles = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeRecord);
       }
@@ -438,6 +449,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       failoverObstacle: _failoverObstacle,
       failedOver: _failedOver,
       startChecks: _startChecks,
+      receivesFiles: _receivesFiles,
     };
   },
 };

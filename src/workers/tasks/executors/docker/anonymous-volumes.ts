@@ -5,6 +5,7 @@
 import type Docker from 'dockerode';
 import { cleanPath } from '../../../../shared/model/docker-socket.ts';
 import { VOLUMES_FROM_LABEL, VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
+import { UNPACKED_VOLUME_PREFIX } from '../../../../shared/model/sent-archives.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
@@ -92,13 +93,16 @@ export async function requireSoleUser(
   );
 }
 
-/** Removes a container with its anonymous volumes, except those that another container still mounts. */
+/** Removes a container with its anonymous volumes and unpacked archives, except those that another container still mounts. */
 export async function removeContainer(docker: Docker, container: Container): Promise<void> {
   await ignoring(
     [404],
     call(() => docker.getContainer(container.Id).remove({ v: true, force: true })),
   );
-  for (const name of inheritedBy(container)) {
+  const unpacked = container.Mounts.flatMap(({ Name = '' }) =>
+    Name.startsWith(UNPACKED_VOLUME_PREFIX) ? Name : [],
+  );
+  for (const name of [...inheritedBy(container), ...unpacked]) {
     await ignoring(
       [404, 409],
       call(() => docker.getVolume(name).remove()),

@@ -46,6 +46,7 @@ import { hasSelinux, labelFiles } from './selinux.ts';
 import { type Inspected, NamedContainer } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
 import { volumesOf } from './volumes.ts';
+import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
@@ -58,6 +59,7 @@ export class DockerController implements Controller {
   readonly #parts: DockerParts;
   readonly #spec: ContainerSpec;
   readonly #sources: PayloadSources;
+  readonly #archives: TaskArchives;
   readonly #creation: Creation;
   readonly #interruption: Interruption;
   readonly #health: ContainerHealth;
@@ -82,8 +84,10 @@ export class DockerController implements Controller {
   /** The inspection that ended the start, until `wait` continues from it. */
   readonly #running = new Unchanged<Inspected>();
 
-  /** @param sources the expanded spec, and what its secrets and configs are made from */
-  constructor(parts: DockerParts, task: Task, sources: PayloadSources) {
+  /** @param assigned the expanded spec, and what its secrets and configs are made from */
+  constructor(parts: DockerParts, task: Task, assigned: PayloadSources) {
+    this.#archives = new TaskArchives(task, assigned);
+    const { sources } = this.#archives;
     this.#parts = parts;
     this.#task = task;
     this.#spec = sources.spec;
@@ -226,6 +230,7 @@ export class DockerController implements Controller {
     const container = this.#parts.docker.getContainer(this.#containerId);
     if (files.length > 0 && hasSelinux())
       await labelFiles(container, files, this.#parts.log, cancellation);
+    await this.#archives.apply(this.#parts.docker, container.id, cancellation);
     if (links) await call(() => container.putArchive(links, { path: '/' }), cancellation);
     try {
       // Not aborted: the engine would start the container anyway, possibly after a shutdown has found it stopped.
@@ -460,8 +465,11 @@ export class DockerController implements Controller {
     if (onMounts === undefined) return;
     try {
       const facts = await mountFactsOf(this.#spec, Mounts);
-      if (facts !== undefined)
-        onMounts(this.#task.id, { ...facts, lostVolumes: VOLUMES_LOST_LABEL in Config.Labels });
+      const { keptFiles } = this.#archives;
+      if (facts === undefined && keptFiles.length === 0) return;
+      const lostVolumes = VOLUMES_LOST_LABEL in Config.Labels;
+      const none = { localTargets: [], portableTargets: [], anonymousTargets: [] };
+      onMounts(this.#task.id, { ...none, ...facts, lostVolumes, keptFiles });
     } catch (error) {
       log.warn({ taskId: this.#task.id, error: String(error) }, "cannot examine a task's mounts");
     }

@@ -43,6 +43,8 @@ import { VolumeChecks, volumesOf } from './volumes.ts';
 import type { DockerParts } from './parts.ts';
 import { isRun, RUN_LABEL } from '../../../../shared/model/runs.ts';
 import type { PullImageRequest } from '../../../../shared/wire/gen/registries.ts';
+import { ARCHIVES_LABEL } from '../../../../shared/model/sent-archives.ts';
+import { canUnpack } from './sent/task-archives.ts';
 import { RunController } from './run-controller.ts';
 import { usesOfMounts } from './foreign-containers.ts';
 
@@ -169,6 +171,7 @@ class DockerExecutor implements Executor {
           ...this.#options.labels,
           [HOST_ACCESS_LABEL]: 'true',
           [RUN_LABEL]: 'true',
+          ...((await canUnpack(info.DockerRootDir)) && { [ARCHIVES_LABEL]: 'true' }),
         },
         plugins: [
           ...plugins(info),
@@ -244,6 +247,7 @@ type EngineInfo = HostInfo & {
   readonly Name: string;
   readonly Architecture: string;
   readonly OSType: string;
+  readonly DockerRootDir: string;
   readonly Containers: number;
   readonly MemTotal: number;
   readonly Labels: readonly string[] | null;

@@ -64,7 +64,7 @@ const targetsOf = (mounts: readonly ContainerMount[]): string[] =>
 export async function mountFactsOf(
   spec: ContainerSpec,
   mounts: readonly ContainerMount[],
-): Promise<Omit<MountFacts, 'lostVolumes'> | undefined> {
+): Promise<Omit<MountFacts, 'lostVolumes' | 'keptFiles'> | undefined> {
   const anonymous = mounts.filter((mount) => mount.RW && isAnonymous(mount, spec));
   const binds = mounts.flatMap((mount) => {
     const asked = spec.mounts.find(({ target }) => cleanPath(target) === mount.Destination);

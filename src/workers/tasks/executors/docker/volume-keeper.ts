@@ -9,6 +9,7 @@ import {
   type VolumeRequest,
 } from '../../../../shared/lanes/volumes.ts';
 import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
+import { UNPACKED_VOLUME_PREFIX } from '../../../../shared/model/sent-archives.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { call, callOptional, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import type { EngineClient } from '../../../../shared/host/docker/client.ts';
@@ -160,6 +161,7 @@ export class VolumeKeeper {
     const volumes: Volume[] = [];
     for (const { Name: name, Driver, Mountpoint: path, Options, Labels } of listed.Volumes ?? []) {
       if (ANONYMOUS.test(name) || DIRECTORY_LABEL in (Labels ?? {})) continue;
+      if (name.startsWith(UNPACKED_VOLUME_PREFIX)) continue;
       const isLocal = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
       const stack = stackOf({ spec: { annotations: { labels: Labels ?? {} } } }) ?? '';
       volumes.push({

@@ -1,0 +1,150 @@
+/** What earlier deploys have made of a stack's relative bind mounts. */
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { namedVolumes } from '../../../shared/client/deploy/volume-owners.ts';
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import {
+  ARCHIVES_CONSTRAINT,
+  archivesOf,
+  isPart,
+  type Origin,
+  originOf,
+} from '../../../shared/model/sent-archives.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
+import { ofStack, secretPrefixOf } from '../../../shared/stack/labels.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import type { Mount } from '../../../shared/wire/gen/types.ts';
+import type { ListNamedVolumesResponse } from '../../../shared/wire/gen/volumes.ts';
+import {
+  type BindSource,
+  type BindUse,
+  isWithin,
+  normalTarget,
+  volumeKeyOf,
+} from './bind-sources.ts';
+import { isCovered } from './sent-files.ts';
+
+type Named = Pick<BindSource, 'name'>;
+
+const volumeNameOf = (stack: string, { name }: Named): string => `${stack}_${volumeKeyOf(name)}`;
+
+export class StoredBinds {
+  readonly stack: string;
+  /** The stack's services in the cluster, by name. */
+  readonly #containers: ReadonlyMap<string, ContainerSpec>;
+  readonly #known: ListNamedVolumesResponse;
+  readonly #nodes: readonly Node[];
+
+  private constructor(
+    stack: string,
+    specs: readonly ServiceSpec[],
+    known: ListNamedVolumesResponse,
+    nodes: readonly Node[],
+  ) {
+    this.stack = stack;
+    this.#containers = new Map(specs.map((spec) => [spec.annotations.name, containerOf(spec)]));
+    this.#known = known;
+    this.#nodes = nodes.filter(({ description }) => description?.engine !== undefined);
+  }
+
+  static async read(
+    cluster: Pick<Cluster, 'control' | 'volumes'>,
+    stack: string,
+    sources: readonly BindSource[],
+  ): Promise<StoredBinds> {
+    const names = sources.map((source) => volumeNameOf(stack, source));
+    const [{ services }, known, { nodes }] = await Promise.all([
+      cluster.control.ListServices({}),
+      namedVolumes(cluster, names),
+      cluster.control.ListNodes({}),
+    ]);
+    const specs = ofStack(stack, services).map(({ spec }) => spec);
+    return new StoredBinds(stack, specs, known, nodes);
+  }
+
+  volumeOf(source: Named): string {
+    return volumeNameOf(this.stack, source);
+  }
+
+  hasVolume(source: Named): boolean {
+    // Only the nodes know the volumes of a removed service that had several replicas.
+    return (
+      this.#mountsOf(source).length + this.#recordsOf(source).length > 0 ||
+      Object.hasOwn(this.#known.owners, this.volumeOf(source))
+    );
+  }
+
+  /** Whether its volume is from a version that sent no files to volumes. */
+  isOlderVolume(source: Named): boolean {
+    const mounts = this.#mountsOf(source);
+    if (mounts.length > 0) return this.originOf(source) === undefined;
+    return this.#recordsOf(source).some(({ receivesFiles }) => !receivesFiles);
+  }
+
+  originOf(source: Named): Origin | undefined {
+    return this.#mountsOf(source)
+      .map(originOf)
+      .find((origin) => origin !== undefined);
+  }
+
+  /** Whether a service gets files in the source's volume. */
+  hasArchive(source: Named): boolean {
+    const volume = this.volumeOf(source);
+    return this.#containers.values().some((container) => {
+      const archives = archivesOf(container);
+      return container.mounts.some(
+        (mount) => mount.source === volume && archives.has(normalTarget(mount.target)),
+      );
+    });
+  }
+
+  mountsOfService(service: string): readonly Mount[] {
+    return this.#containers.get(service)?.mounts ?? [];
+  }
+
+  mountAt({ service, target }: BindUse): Mount | undefined {
+    return this.mountsOfService(service).find((each) => normalTarget(each.target) === target);
+  }
+
+  /** The number of secrets that an earlier deploy sent for this mount. */
+  sentCount(use: BindUse): number {
+    const { secrets = [] } = this.#containers.get(use.service) ?? {};
+    const files = secrets
+      .filter((reference) => !isPart(reference))
+      .filter(({ secretName }) => secretName.startsWith(secretPrefixOf(this.stack)))
+      .map(({ target }) => target?.value.name ?? '')
+      .filter(
+        (path) => isWithin(path, use.target) && !isCovered(use, path.slice(use.target.length)),
+      );
+    return files.length + (archivesOf({ secrets }).get(use.target)?.length ?? 0);
+  }
+
+  /** False if the service could run on some nodes, and none of those unpacks archives. */
+  canUnpack({ task }: Pick<ServiceSpec, 'task'>): boolean {
+    const nodes = this.#nodes.filter(constraintTest(task.placement?.constraints ?? []));
+    return nodes.length === 0 || nodes.some(constraintTest([ARCHIVES_CONSTRAINT]));
+  }
+
+  /** The host names of the nodes that a global service would run on if it needed no archive. */
+  skippedNodes({ task, mode }: ServiceSpec): readonly string[] {
+    if (mode?.case !== 'global' && mode?.case !== 'globalJob') return [];
+    const unpacks = constraintTest([ARCHIVES_CONSTRAINT]);
+    return this.#nodes
+      .filter(constraintTest(task.placement?.constraints ?? []))
+      .flatMap((node) => (unpacks(node) ? [] : (node.description?.hostname ?? node.id)));
+  }
+
+  #mountsOf(source: Named): readonly Mount[] {
+    const volume = this.volumeOf(source);
+    return [...this.#containers.values()].flatMap(({ mounts }) =>
+      mounts.filter((mount) => mount.source === volume),
+    );
+  }
+
+  #recordsOf(source: Named) {
+    const volume = this.volumeOf(source);
+    return this.#known.volumes.flatMap(({ name, record }) =>
+      name === volume ? (record ?? []) : [],
+    );
+  }
+}

@@ -1,0 +1,240 @@
+/** Archives applied to a directory on disk, in the layout of an engine's volume. */
+import assert from 'node:assert/strict';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { zstdCompressSync } from 'node:zlib';
+import {
+  type ArchiveEntry,
+  packArchive,
+  parentOf,
+  unpackArchive,
+} from '../../../../../shared/host/file-archive.ts';
+import { SentVolume, type Update } from './sent-volume.ts';
+import { claimOf } from './task-archives.ts';
+
+type Files = Readonly<Record<string, string>>;
+
+const ME = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
+const AS_ROOT = { skip: ME.uid !== 0 && 'only root can change owners' };
+
+/** A text that starts with `->` is a link. */
+function archiveOf(files: Files): Buffer {
+  const entries = new Map<string, ArchiveEntry>();
+  const addDirectory = (path: string): void => {
+    if (path !== '') addDirectory(parentOf(path));
+    entries.getOrInsert(path, { path, kind: 'directory', mode: 0o755, data: Buffer.alloc(0) });
+  };
+  addDirectory('');
+  for (const [path, text] of Object.entries(files)) {
+    addDirectory(parentOf(path));
+    const kind = text.startsWith('->') ? 'link' : 'file';
+    entries.set(path, { path, kind, mode: 0o644, data: Buffer.from(text.replace(/^->/, '')) });
+  }
+  return packArchive([...entries.values()]);
+}
+
+const runAs = (service: string, uid: number, writes: boolean) => {
+  const [owner, rank] = claimOf({ uid, gid: uid }, { uid: 501, gid: 20, mode: 0o755 }, writes);
+  return { service, claim: { ...owner, rank, service } };
+};
+
+const file = (path: string, size = 0) => [path, 'file', 0o644, size];
+
+function open(t: TestContext) {
+  const top = fs.mkdtempSync(join(tmpdir(), 'skein-sent-'));
+  t.after(() => fs.rmSync(top, { recursive: true }));
+  const data = join(top, 'volume/_data');
+  fs.mkdirSync(data, { recursive: true });
+  const volume = () => SentVolume.open(data, { isReadOnly: false, base: ME }, t.signal);
+  let clock = 0;
+  type Start = Partial<Update['task']> & Partial<Pick<Update, 'claim' | 'isRun'>>;
+  /** Resolves with the content of the kept files. @param active services with a running container */
+  async function start(files: Files, options: Start = {}, active: readonly string[] = []) {
+    clock += 1;
+    const { service = 'web', createdMs = clock, specVersion = clock, isRun = false } = options;
+    await using opened = await volume();
+    await opened.update({
+      archive: archiveOf(files),
+      task: { service, createdMs, specVersion },
+      isRun,
+      claim: options.claim ?? { ...ME, service, rank: 0 },
+      activeServices: () => Promise.resolve(new Set(active)),
+    });
+    return (await opened.keptPaths(10)).map(read);
+  }
+  function read(path: string): string {
+    const at = join(data, path);
+    if (fs.lstatSync(at).isSymbolicLink()) return `->${fs.readlinkSync(at)}`;
+    return fs.readFileSync(at, 'utf8');
+  }
+  const list = (path: string): readonly string[] =>
+    fs.readdirSync(join(data, path), { withFileTypes: true }).flatMap((entry) => {
+      if (entry.name === '.skein-sent') return [];
+      return entry.isDirectory() ? list(join(path, entry.name)) : join(path, entry.name);
+    });
+  return {
+    top,
+    volume,
+    start,
+    at: (path: string): string => join(data, path),
+    files: (): Files => Object.fromEntries(list('').map((path) => [path, read(path)])),
+    write: (path: string, text: string): void => {
+      fs.mkdirSync(dirname(join(data, path)), { recursive: true });
+      fs.writeFileSync(join(data, path), text);
+    },
+  };
+}
+
+test('[SENT2] an update changes what was sent, and leaves what containers wrote', async (t) => {
+  const { start, write, files, at } = open(t);
+  const same = { edited: '1', deleted: '1', link: '->/etc/passwd' };
+  await start({ ...same, a: '1', 'old/x': '1', 'mixed/x': '1', dropped: '1', kind: '1' });
+  write('edited', 'mine');
+  write('dropped', 'mine');
+  write('mixed/own', 'mine');
+  fs.rmSync(at('deleted'));
+  assert.deepEqual(await start({ ...same, a: '2', 'new/b': '2', 'kind/c': '2' }), []);
+  assert.deepEqual(files(), {
+    a: '2',
+    dropped: 'mine',
+    edited: 'mine',
+    'kind/c': '2',
+    link: '->/etc/passwd',
+    'mixed/own': 'mine',
+    'new/b': '2',
+  });
+  assert.equal(fs.existsSync(at('old')), false);
+});
+
+test("[SENT3] a conflict keeps the container's version, and is reported until that is deleted", async (t) => {
+  const { start, write, files, at } = open(t);
+  await start({ a: '1', b: '1' });
+  for (const path of ['a', 'new', 'directory/inner']) write(path, `my ${path}`);
+  write('b', '2');
+  const next = { a: '2', b: '2', new: '2', directory: '2' };
+  const kept = ['my new', 'my directory/inner', 'my a'];
+  assert.deepEqual(await start(next), kept);
+  assert.deepEqual(files(), next);
+  assert.deepEqual(await start(next), kept);
+  fs.rmSync(at('.skein-sent/kept'), { recursive: true });
+  assert.deepEqual(await start(next), []);
+});
+
+test('[SENT3] with a damaged manifest, nothing is overwritten or removed unreported', async (t) => {
+  const { start, write, files } = open(t);
+  await start({ a: '1', b: '1' });
+  write('.skein-sent/manifest', '{"archive":"","senders":[1],"sent":[["../x",["file"]]]}');
+  assert.deepEqual(await start({ a: '2' }), ['1']);
+  assert.deepEqual(files(), { a: '2', b: '1' });
+});
+
+test('[SENT2] links that a container has left in the volume are not followed', async (t) => {
+  const { start, files, at, top } = open(t);
+  const outside = join(top, 'outside');
+  fs.mkdirSync(outside);
+  fs.writeFileSync(join(outside, 'x'), '1');
+  await start({ 'changed/x': '1', 'changed/y': '1', 'removed/x': '1', file: '1' });
+  for (const name of ['changed', 'removed', 'file']) {
+    fs.rmSync(at(name), { recursive: true });
+    fs.symlinkSync(name === 'file' ? join(outside, 'x') : outside, at(name));
+  }
+  const next = { 'changed/x': '2', 'changed/y': '1', file: '2' };
+  assert.deepEqual(await start(next), [`->${outside}/x`, `->${outside}`]);
+  assert.deepEqual(files(), { ...next, removed: `->${outside}` });
+  fs.rmSync(at('.skein-sent'), { recursive: true });
+  fs.symlinkSync(outside, at('.skein-sent'));
+  await assert.rejects(start(next), /in the place of \.skein-sent/);
+  assert.deepEqual(fs.readdirSync(outside), ['x']);
+  assert.equal(fs.readFileSync(join(outside, 'x'), 'utf8'), '1');
+});
+
+test('[SENT2] an interrupted update is continued or undone without a conflict', async (t) => {
+  const before = { a: '1', z: '1' };
+  for (const then of [before, { a: '2', b: '2', z: '2' }]) {
+    const { start, files } = open(t);
+    await start(before);
+    const tooLong = { a: '2', b: '2', ['n'.repeat(300)]: '2' };
+    await assert.rejects(start(tooLong), { code: 'ENAMETOOLONG' });
+    assert.deepEqual(files(), { a: '2', b: '2' });
+    assert.deepEqual(await start(then), []);
+    assert.deepEqual(files(), then);
+  }
+});
+
+test('[SENT2] tasks that start at the same time apply an archive once', async (t) => {
+  const { start, files } = open(t);
+  const sent = Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`d/${at}`, `${at}`]));
+  const kept = await Promise.all(['a', 'b', 'c'].map((service) => start(sent, { service })));
+  assert.deepEqual(kept.flat(), []);
+  assert.deepEqual(files(), sent);
+});
+
+test('[SENT4] an old task does not undo an update, and a rollback does', async (t) => {
+  const { start, files } = open(t);
+  const [one, two] = [{ a: '1' }, { a: '2' }];
+  await start(one, { service: 'web' });
+  await start(one, { service: 'worker' });
+  await start(two, { service: 'web', createdMs: 100, specVersion: 100 });
+  await start(one, { service: 'worker' }, ['web']);
+  await start(one, { service: 'run', isRun: true }, ['web']);
+  await start(one, { service: 'web', createdMs: 99, specVersion: 1 });
+  assert.deepEqual(files(), two);
+  await start(one, { service: 'web', createdMs: 101, specVersion: 1 }, ['web', 'worker']);
+  assert.deepEqual(files(), one);
+});
+
+test('[SENT4] the files of a failed migration do not outlast the next start of the old release', async (t) => {
+  const { start, files } = open(t);
+  await start({ a: '1' });
+  await start({ a: '2' }, { service: 'migrate' });
+  await start({ a: '1' }, {}, ['migrate']);
+  assert.deepEqual(files(), { a: '2' });
+  await start({ a: '1' });
+  assert.deepEqual(files(), { a: '1' });
+});
+
+test(
+  "[SENT5] sent files go to the writer's user, and follow an entrypoint's chown",
+  AS_ROOT,
+  async (t) => {
+    const { start, write, at } = open(t);
+    const owners = (...paths: string[]) => paths.map((path) => fs.lstatSync(at(path)).uid);
+    const sent = { a: '1', 'd/b': '1' };
+    await start(sent, runAs('root', 0, true));
+    assert.deepEqual(owners('', 'a', 'd/b'), [501, 501, 501]);
+    write('own', 'x');
+    fs.chownSync(at('own'), 501, 20);
+    await start(sent, runAs('app', 1000, true));
+    await start(sent, runAs('reader', 70, false));
+    assert.deepEqual(owners('', 'a', 'd', 'd/b', 'own'), [1000, 1000, 1000, 1000, 501]);
+    for (const path of ['a', 'd']) fs.chownSync(at(path), 999, 999);
+    await start({ a: '2', 'd/c': '2' }, runAs('app', 1000, true));
+    assert.deepEqual(owners('a', 'd/c'), [999, 999]);
+  },
+);
+
+test('[SENT5] only a volume without data counts as unused', async (t) => {
+  const { volume, write } = open(t);
+  await using opened = await volume();
+  await opened.addMountPoint('cache/files', false);
+  assert.equal(await opened.isUnused(['cache/files']), true);
+  write('row', 'x');
+  assert.equal(await opened.isUnused(['cache/files']), false);
+});
+
+test('[SENT1] an archive with a path outside its directory, or below a link, is refused', () => {
+  const root = ['', 'directory', 0o755, 0];
+  for (const entries of [
+    [file('..')],
+    [file('/a')],
+    [file('.skein-sent')],
+    [['a', 'link', 0o777, 0], file('a/b')],
+    [file('a'), file('a')],
+    [file('a', 1)],
+  ]) {
+    const archive = zstdCompressSync(`${JSON.stringify([root, ...entries])}\n`);
+    assert.throws(() => unpackArchive(archive), /of the archive is invalid/);
+  }
+});

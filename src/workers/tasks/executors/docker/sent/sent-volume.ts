@@ -1,0 +1,255 @@
+/** Brings a volume's directory up to date with a task's archive, and gives it an owner (SENT2 to SENT5). */
+import * as fs from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { loadFfi } from '../../../../../shared/host/ffi.ts';
+import { LIST_BYTES_MAX, unpackArchive } from '../../../../../shared/host/file-archive.ts';
+import { ifExists } from '../../../../../shared/host/files.ts';
+import { run } from '../../../../../shared/host/run.ts';
+import { codeOf } from '../../../../../shared/kit/why.ts';
+import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
+import {
+  type Claim,
+  digestOf,
+  type Manifest,
+  manifestText,
+  NO_MANIFEST,
+  parseManifest,
+  type Sender,
+} from './manifest.ts';
+import { changeOwner, Merge } from './merge.ts';
+import { OpenDirectory } from './open-directory.ts';
+
+const MANIFEST = 'manifest';
+const KEPT = 'kept';
+const SENDERS_MAX = 100;
+const LOCK = { exclusiveWithoutWaiting: 6, retryMs: 100 } as const;
+const SYNC_TIMEOUT_MS = 600_000;
+
+export type Update = {
+  readonly archive: Uint8Array;
+  readonly task: Omit<Sender, 'archive' | 'serial'>;
+  /** A one-off command is a new service each time, which does not make its files new. */
+  readonly isRun: boolean;
+  /** In the host's IDs. */
+  readonly claim: Claim;
+  /** The services that have a container on the volume which runs, or is about to. */
+  readonly activeServices: () => Promise<ReadonlySet<string>>;
+};
+
+const openLibc = () =>
+  loadFfi().dlopen(null, { flock: { arguments: ['i32', 'i32'], return: 'i32' } }).functions;
+
+let libc: ReturnType<typeof openLibc> | undefined;
+
+/** The manifest's entry for the task's service. Undefined if a later task of that service has started. */
+function senderOf({ senders }: Manifest, { task, isRun }: Update, archive: string) {
+  const known = senders.findLast((each) =>
+    isRun ? each.archive === archive : each.service === task.service,
+  );
+  if (known?.archive === archive) return { ...known, service: task.service };
+  // A rollback's task has an older spec, and the restart of an old task is newer than its waiting replacement.
+  if (known && task.createdMs < known.createdMs && task.specVersion < known.specVersion)
+    return undefined;
+  return { ...task, archive, serial: Math.max(0, ...senders.map(({ serial }) => serial)) + 1 };
+}
+
+const createIfMissing = (creation: Promise<unknown>): Promise<boolean> =>
+  creation.then(
+    () => true,
+    (error: unknown) => {
+      if (codeOf(error) === 'EEXIST') return false;
+      throw error;
+    },
+  );
+
+export class SentVolume implements AsyncDisposable {
+  readonly #path: string;
+  readonly #root: OpenDirectory;
+  /** The directory above the data. It holds the lock. */
+  readonly #outside: OpenDirectory;
+  readonly #isReadOnly: boolean;
+  /** The host's IDs of the containers' root. */
+  readonly #base: Owner;
+
+  private constructor(
+    path: string,
+    [root, outside]: readonly [OpenDirectory, OpenDirectory],
+    isReadOnly: boolean,
+    base: Owner,
+  ) {
+    this.#path = path;
+    this.#root = root;
+    this.#outside = outside;
+    this.#isReadOnly = isReadOnly;
+    this.#base = base;
+  }
+
+  /**
+   * Waits until no other thread or process has the volume open.
+   * @param path its `_data` directory
+   * @param isReadOnly no container writes to it and it never moves, so its state is kept out of their sight
+   */
+  static async open(
+    path: string,
+    { isReadOnly, base }: { readonly isReadOnly: boolean; readonly base: Owner },
+    signal: AbortSignal,
+  ): Promise<SentVolume> {
+    await using opened = new AsyncDisposableStack();
+    const outside = opened.use(await OpenDirectory.open(dirname(path)));
+    libc ??= openLibc();
+    while (libc.flock(outside.handle.fd, LOCK.exclusiveWithoutWaiting) !== 0)
+      await sleep(LOCK.retryMs, undefined, { signal });
+    const root = await OpenDirectory.open(path);
+    opened.move();
+    return new SentVolume(path, [root, outside], isReadOnly, base);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#root[Symbol.asyncDispose]();
+    await this.#outside[Symbol.asyncDispose]();
+  }
+
+  readonly onHost = ({ uid, gid }: Owner): Owner => ({
+    uid: uid + this.#base.uid,
+    gid: gid + this.#base.gid,
+  });
+
+  /** Whether it belongs to root and has nothing but the mount points of other mounts. */
+  async isUnused(mountPoints: readonly string[]): Promise<boolean> {
+    const names = new Set(mountPoints.map((path) => path.split('/', 1)[0]));
+    if ((await this.#root.handle.stat()).uid !== this.#base.uid) return false;
+    for await (const { name } of await fs.opendir(this.#root.at('.')))
+      if (!names.has(name)) return false;
+    return true;
+  }
+
+  async give({ uid, gid }: Owner, mode: number): Promise<void> {
+    await this.#root.handle.chmod(mode);
+    await this.#root.handle.chown(uid, gid);
+  }
+
+  /** The engine cannot create a mount point in a read-only mount. */
+  async addMountPoint(path: string, isFile: boolean): Promise<void> {
+    await using opened = new AsyncDisposableStack();
+    const names = path.split('/');
+    let directory: OpenDirectory | undefined = this.#root;
+    for (const [index, name] of names.entries()) {
+      if (directory === undefined) return;
+      const at = directory.at(name);
+      const isLastFile = isFile && index === names.length - 1;
+      await createIfMissing(isLastFile ? fs.writeFile(at, '', { flag: 'wx' }) : fs.mkdir(at));
+      directory = opened.use<OpenDirectory | undefined>(await directory.directory(name));
+    }
+  }
+
+  /** Whether a task of this service has started with an archive. */
+  async knows(service: string): Promise<boolean> {
+    return (await this.#manifest()).senders.some((each) => each.service === service);
+  }
+
+  async update(update: Update): Promise<void> {
+    const old = await this.#manifest();
+    const archive = digestOf(update.archive);
+    const sender = senderOf(old, update, archive);
+    if (sender === undefined) return;
+    const senders = [...old.senders.filter(({ service }) => service !== sender.service), sender]
+      .toSorted((a, b) => a.serial - b.serial || (a.service < b.service ? -1 : 1))
+      .slice(-SENDERS_MAX);
+    const newer = senders.filter((each) => each.serial > sender.serial && each.archive !== archive);
+    const active = newer.length === 0 ? undefined : await update.activeServices();
+    const isSuperseded = newer.some(({ service }) => active?.has(service));
+    const entries =
+      isSuperseded || old.archive === archive ? undefined : unpackArchive(update.archive);
+    const paths = [...old.sent.keys(), ...(entries ?? []).map(({ path }) => path)];
+    const claim = await this.#claim(old.claim, update.claim, paths);
+    let next: Manifest = { ...old, senders, claim };
+    if (entries === undefined && manifestText(next) === manifestText(old)) return;
+    // SELinux labels a directory of this name like a volume's data, and files keep their label when they move.
+    const staging = join(dirname(this.#path), 'skein-staging', '_data');
+    await fs.rm(dirname(staging), { recursive: true, force: true });
+    await fs.mkdir(staging, { recursive: true, mode: 0o700 });
+    try {
+      if (entries !== undefined) {
+        const stamp = new Date().toISOString().replaceAll(/[-:]/g, '');
+        const keep = (from: string, path: string) => this.#keep(from, `${stamp}/${path}`);
+        const merge = new Merge(old.sent, entries, { staging, onHost: this.onHost, keep });
+        await this.#store({ ...next, archive: '', sent: merge.during }, staging);
+        await merge.applyTo(this.#root);
+        await run('sync', ['-f', this.#path], { timeoutMs: SYNC_TIMEOUT_MS });
+        next = { ...next, archive, sent: merge.after };
+      }
+      await this.#store(next, staging);
+    } finally {
+      await fs.rm(dirname(staging), { recursive: true, force: true });
+    }
+  }
+
+  /** The containers' versions of replaced files that nobody has deleted yet, newest first, relative to the volume. */
+  async keptPaths(max: number): Promise<readonly string[]> {
+    const found: string[] = [];
+    let visits = max * 32;
+    const walk = async (parent: OpenDirectory, name: string, path: string): Promise<void> => {
+      if (found.length >= max || visits-- <= 0) return;
+      await using directory = await parent.directory(name);
+      if (directory === undefined) {
+        if ((await ifExists(fs.lstat(parent.at(name)))) !== undefined) found.push(path);
+        return;
+      }
+      for (const below of (await fs.readdir(directory.at('.'))).toSorted().toReversed())
+        await walk(directory, below, `${path}/${below}`);
+    };
+    await using state = await this.#root.directory(STATE_DIRECTORY);
+    if (state !== undefined) await walk(state, KEPT, `${STATE_DIRECTORY}/${KEPT}`);
+    return found;
+  }
+
+  async #claim(old: Claim | undefined, wanted: Claim, paths: readonly string[]): Promise<Claim> {
+    if (old !== undefined && wanted.rank <= old.rank && wanted.service !== old.service) return old;
+    const from = (old ?? this.#base).uid;
+    if (from !== wanted.uid) {
+      const state = [STATE_DIRECTORY, `${STATE_DIRECTORY}/${MANIFEST}`];
+      await changeOwner(this.#root, new Set([...paths, ...state]), from, wanted);
+    }
+    return wanted;
+  }
+
+  get #stateParent(): OpenDirectory {
+    return this.#isReadOnly ? this.#outside : this.#root;
+  }
+
+  async #manifest(): Promise<Manifest> {
+    await using state = await this.#stateParent.directory(STATE_DIRECTORY);
+    const text = await state?.read(MANIFEST, 2 * LIST_BYTES_MAX);
+    return text === undefined ? NO_MANIFEST : parseManifest(text.toString());
+  }
+
+  /** It belongs to the volume's owner, so that a service can copy or chown its whole directory. */
+  async #privateDirectory(parent: OpenDirectory, name: string): Promise<OpenDirectory> {
+    const isNew = await createIfMissing(fs.mkdir(parent.at(name), 0o700));
+    const { uid, gid } = await this.#root.handle.stat();
+    if (isNew) await fs.lchown(parent.at(name), uid, gid);
+    const directory = await parent.directory(name);
+    if (directory !== undefined) return directory;
+    throw new Error(`a container has put a file or a link in the place of ${name}; delete it`);
+  }
+
+  async #store(manifest: Manifest, staging: string): Promise<void> {
+    await using state = await this.#privateDirectory(this.#stateParent, STATE_DIRECTORY);
+    const { uid, gid } = await state.handle.stat();
+    const staged = join(staging, MANIFEST);
+    await fs.writeFile(staged, manifestText(manifest), { mode: 0o600, flush: true });
+    await fs.chown(staged, uid, gid);
+    await fs.rename(staged, state.at(MANIFEST));
+    await state.handle.sync();
+  }
+
+  async #keep(from: string, path: string): Promise<void> {
+    await using opened = new AsyncDisposableStack();
+    const names = [STATE_DIRECTORY, KEPT, ...path.split('/')];
+    let directory = this.#stateParent;
+    for (const name of names.slice(0, -1))
+      directory = opened.use(await this.#privateDirectory(directory, name));
+    await fs.rename(from, directory.at(names.at(-1) ?? ''));
+  }
+}

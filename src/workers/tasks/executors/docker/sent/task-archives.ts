@@ -1,0 +1,258 @@
+/** Gives a task's container the directories and large files that a deploy has sent as archives (SENT1, SENT5). */
+import { access, constants, stat } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import type Docker from 'dockerode';
+import { call } from '../../../../../shared/host/docker/calls.ts';
+import { packArchive, unpackArchive } from '../../../../../shared/host/file-archive.ts';
+import { ifExists } from '../../../../../shared/host/files.ts';
+import type { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
+import {
+  CancelledError,
+  FatalError,
+  TemporaryError,
+} from '../../../../../shared/host/tasks/errors.ts';
+import { whyOf } from '../../../../../shared/kit/why.ts';
+import { cleanPath, mountsOf } from '../../../../../shared/model/docker-socket.ts';
+import { MOUNT_REPORT_LIMITS } from '../../../../../shared/model/node-data.ts';
+import { isRun } from '../../../../../shared/model/runs.ts';
+import {
+  archivesOf,
+  DEFAULT_ORIGIN,
+  isPart,
+  type Origin,
+  originOf,
+  type Owner,
+  UNPACKED_VOLUME_PREFIX,
+} from '../../../../../shared/model/sent-archives.ts';
+import type { PayloadSources } from '../../../../../shared/model/templates.ts';
+import { millisOf } from '../../../../../shared/model/time.ts';
+import { stackOf } from '../../../../../shared/stack/labels.ts';
+import type { Task } from '../../../../../shared/wire/gen/objects.ts';
+import { Mount, MountType, type SecretReference } from '../../../../../shared/wire/gen/types.ts';
+import { containerUser } from '../container-user.ts';
+import { digestOf } from './manifest.ts';
+import { SentVolume, type Update } from './sent-volume.ts';
+
+const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';
+const KEPT_SHOWN_MAX = 10;
+
+/** Whether this process can write to the engine's volumes, and give files to any user. */
+export async function canUnpack(dockerRootDir: string): Promise<boolean> {
+  if (process.getuid?.() !== 0) return false;
+  return access(join(dockerRootDir, 'volumes'), constants.W_OK).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** With `userns-remap`, the engine's directory is named after the host's IDs of root. */
+function baseOf(volumePath: string): Owner {
+  const [, uid = 0, gid = 0] = /\/(\d+)\.(\d+)\/volumes\/[^/]+\/_data$/.exec(volumePath) ?? [];
+  return { uid: Number(uid), gid: Number(gid) };
+}
+
+/** A container that starts as root may continue as the user who owns the directory on the deploying machine. */
+export function claimOf(user: Owner, origin: Origin, writes: boolean): [Owner, rank: number] {
+  if (user.uid === 0) return [origin, writes && origin.uid !== 0 ? 2 : 0];
+  if (!writes) return [user, 1];
+  return user.uid === origin.uid ? [origin, 4] : [user, 3];
+}
+
+export class TaskArchives {
+  /** With a volume for each read-only directory, with large files joined, and without the archives' parts. */
+  readonly sources: PayloadSources;
+  /** In the container: its versions of the files that an archive has replaced. */
+  readonly keptFiles: string[] = [];
+  readonly #task: Task;
+  readonly #archives: ReadonlyMap<string, readonly SecretReference[]>;
+  readonly #secret: PayloadSources['secret'];
+  /** The mounts that stand for a directory of the deploying machine. */
+  readonly #directories: readonly Mount[];
+
+  constructor(task: Task, sources: PayloadSources) {
+    const { spec } = sources;
+    this.#task = task;
+    this.#secret = sources.secret;
+    this.#archives = archivesOf(spec);
+    const mounts = spec.mounts.map((mount) => this.#mountFor(mount));
+    this.#directories = mounts.filter((mount) => this.#isDirectory(mount));
+    const secrets = spec.secrets.filter((reference) => !isPart(reference));
+    const secret: PayloadSources['secret'] = (id) => {
+      const found = sources.secret(id);
+      const file = secrets.find(({ secretId }) => secretId === id)?.target?.value.name ?? '';
+      const archive = this.#archiveAt(file);
+      const data = archive && unpackArchive(archive)[0]?.data;
+      return data === undefined ? found : { ...found, spec: { ...found.spec, data } };
+    };
+    const isUsed = this.#archives.size + this.#directories.length > 0;
+    this.sources = isUsed ? { ...sources, secret, spec: { ...spec, mounts, secrets } } : sources;
+  }
+
+  #isDirectory(mount: Mount): boolean {
+    return originOf(mount) !== undefined || this.#archives.has(cleanPath(mount.target));
+  }
+
+  /** As with a bind mount, the image's files at the target stay hidden. */
+  #mountFor(mount: Mount): Mount {
+    const { type, target, volumeOptions } = mount;
+    const parts = this.#archives.get(cleanPath(target));
+    if (type === MountType.TMPFS && parts !== undefined) {
+      // The replicas on a node share it. The user and the image decide who owns the files.
+      const { runtime } = this.#task.spec;
+      const runsAs = runtime?.case === 'container' && [runtime.value.image, runtime.value.user];
+      const key = [this.#task.serviceId, runsAs, parts.map(({ secretId }) => secretId)];
+      return Mount.create({
+        type: MountType.VOLUME,
+        source: UNPACKED_VOLUME_PREFIX + digestOf(JSON.stringify(key)),
+        target,
+        readonly: true,
+        volumeOptions: { nocopy: true },
+      });
+    }
+    if (volumeOptions === undefined || !this.#isDirectory(mount)) return mount;
+    return { ...mount, volumeOptions: { ...volumeOptions, nocopy: true } };
+  }
+
+  #archiveAt(target: string): Buffer | undefined {
+    const parts = this.#archives.get(target);
+    return parts && Buffer.concat(parts.map(({ secretId }) => this.#secret(secretId).spec.data));
+  }
+
+  /** Call before the container starts, once no predecessor writes to its volumes. */
+  async apply(docker: Docker, containerId: string, cancellation: Cancellation): Promise<void> {
+    if (this.#directories.length === 0) return;
+    const container = docker.getContainer(containerId);
+    const found = await call(() => container.inspect(), cancellation);
+    const places: Place[] = [];
+    for (const mount of this.#directories) {
+      const place = placeOf(mount, found);
+      const volume = await call(() => docker.getVolume(place.name).inspect(), cancellation);
+      if (!this.#isOwn(mount) || volume.Driver !== 'local' || !isEmpty(volume.Options))
+        throw failure(place, "it is not a local volume of one of the stack's directories");
+      // An empty directory needs no particular node. Elsewhere it stays as the engine has created it.
+      if (this.#archives.has(place.target) || (await canUnpack(join(place.path, '../../..'))))
+        places.push(place);
+    }
+    if (places.length === 0) return;
+    // To read the image's users, the engine mounts everything.
+    for (const place of places.filter(({ mount }) => mount.readonly)) {
+      for (const { below, source } of place.mountPoints) {
+        const stats = source === undefined ? undefined : await ifExists(stat(source));
+        const isFile = stats?.isDirectory() === false;
+        await withVolume(place, cancellation, (volume) => volume.addMountPoint(below, isFile));
+      }
+    }
+    const user = await containerUser(container, cancellation);
+    this.keptFiles.length = 0;
+    for (const place of places) {
+      const archive = this.#archiveAt(place.target);
+      const active = () => activeServices(docker, place.name, cancellation);
+      await withVolume(place, cancellation, (volume) =>
+        this.#fill(volume, place, { archive, user, activeServices: active }),
+      );
+    }
+  }
+
+  async #fill(
+    volume: SentVolume,
+    { mount, target, mountPoints }: Place,
+    { archive, user, activeServices: active }: Filling,
+  ): Promise<void> {
+    const origin = originOf(mount) ?? DEFAULT_ORIGIN;
+    const [owner, rank] = claimOf(user, origin, !mount.readonly);
+    const { serviceId: service, serviceAnnotations, meta, specVersion } = this.#task;
+    if (archive === undefined && !(await volume.knows(service))) {
+      if (!mount.readonly && (await volume.isUnused(mountPoints.map(({ below }) => below))))
+        await volume.give(volume.onHost(owner), origin.mode);
+      return;
+    }
+    const empty = {
+      path: '',
+      kind: 'directory',
+      mode: origin.mode,
+      data: Buffer.alloc(0),
+    } as const;
+    await volume.update({
+      // A rollback has returned to a release in which the directory was empty.
+      archive: archive ?? packArchive([empty]),
+      task: { service, createdMs: millisOf(meta.createdAt), specVersion: specVersion?.index ?? 0 },
+      isRun: isRun(serviceAnnotations),
+      claim: { ...volume.onHost(owner), rank, service: serviceAnnotations.name },
+      activeServices: active,
+    });
+    for (const path of await volume.keptPaths(KEPT_SHOWN_MAX - this.keptFiles.length))
+      this.keptFiles.push(posix.join(target, path).slice(0, MOUNT_REPORT_LIMITS.pathLength));
+  }
+
+  /** A deployer may keep a mount that an admin has added, and must not write to it through an archive. */
+  #isOwn({ source }: Mount): boolean {
+    const stack = stackOf({ spec: { annotations: this.#task.serviceAnnotations } });
+    if (source.startsWith(UNPACKED_VOLUME_PREFIX))
+      return mountsOf(this.#task.spec).every((each) => each.source !== source);
+    // A restore drill has anonymous volumes in the place of those without a backup.
+    return source === '' || source.startsWith(`${stack}_dir-`);
+  }
+}
+
+type Filling = Pick<Update, 'activeServices'> & {
+  readonly archive: Uint8Array | undefined;
+  readonly user: Owner;
+};
+
+/** Where the engine has put a directory's volume. */
+type Place = {
+  readonly mount: Mount;
+  readonly target: string;
+  readonly name: string;
+  readonly path: string;
+  readonly base: Owner;
+  /** Of the container's other mounts inside the directory. Only a bind mount has a source. */
+  readonly mountPoints: readonly { readonly below: string; readonly source?: string }[];
+};
+
+const isEmpty = (options: object | null): boolean => Object.keys(options ?? {}).length === 0;
+
+const failure = ({ target }: Pick<Place, 'target'>, why: string, cause?: unknown): FatalError =>
+  new FatalError(`cannot put the sent files into ${target}: ${why}`, { cause });
+
+function placeOf(mount: Mount, { Mounts, HostConfig }: Docker.ContainerInspectInfo): Place {
+  const target = cleanPath(mount.target);
+  const own = Mounts.find(({ Destination }) => Destination === target);
+  if (own?.Name === undefined) throw failure({ target }, 'it is not a volume');
+  const mountPoints = [
+    ...Mounts.map(({ Destination: at, Type, Source }) => ({
+      at,
+      ...(Type === 'bind' && { source: Source }),
+    })),
+    ...Object.keys(HostConfig.Tmpfs ?? {}).map((at) => ({ at: cleanPath(at) })),
+  ]
+    .filter(({ at }) => at.startsWith(`${target}/`))
+    .map(({ at, ...others }) => ({ ...others, below: posix.relative(target, at) }));
+  const base = HostConfig.UsernsMode === 'host' ? DEFAULT_ORIGIN : baseOf(own.Source);
+  return { mount, target, name: own.Name, path: own.Source, base, mountPoints };
+}
+
+async function withVolume(
+  place: Place,
+  cancellation: Cancellation,
+  work: (volume: SentVolume) => Promise<void>,
+): Promise<void> {
+  const options = { isReadOnly: place.name.startsWith(UNPACKED_VOLUME_PREFIX), base: place.base };
+  try {
+    await using volume = await SentVolume.open(place.path, options, cancellation.signal);
+    await work(volume);
+  } catch (error) {
+    if (cancellation.cancelled) throw new CancelledError();
+    throw error instanceof TemporaryError ? error : failure(place, whyOf(error), error);
+  }
+}
+
+async function activeServices(
+  docker: Docker,
+  volume: string,
+  cancellation: Cancellation,
+): Promise<ReadonlySet<string>> {
+  const filters = { volume: [volume], status: ['created', 'running', 'paused'] };
+  const containers = await call(() => docker.listContainers({ all: true, filters }), cancellation);
+  return new Set(containers.flatMap(({ Labels }) => Labels[SERVICE_ID_LABEL] ?? []));
+}

@@ -1,0 +1,71 @@
+/** A project's directories and large files, from a laptop to containers on two servers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LabNetwork } from '../support/lab-network.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { Undo } from '../support/undo.ts';
+import { until } from '../support/until.ts';
+
+const FILE = `
+name: app
+x-idle: &idle { image: redis:7-alpine, init: true, entrypoint: sleep 999 }
+services:
+  web: { <<: *idle, user: redis, volumes: ["./conf:/conf", "./state:/state", "./plugins:/usr/local/share"] }
+  reader: { <<: *idle, volumes: ["./conf:/conf:ro", "./conf/uploads:/uploads"] }
+  site: { <<: *idle, volumes: ["./site:/site:ro", "/site/cache", "./large.bin:/large.bin:ro"] }
+`;
+const FILL = `mkdir -p conf/old site plugins; echo 1 | tee conf/a conf/b conf/old/c conf/key; chmod 600 conf/key
+  for n in $(seq 300); do echo $n >site/$n; done; head -c 1500000 /dev/urandom >large.bin`;
+
+test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async (t) => {
+  using undo = new Undo();
+  const { laptop, addServer, skein } = await bootLaptop(undo, new LabNetwork(undo), {
+    stack: 'app',
+    images: ['redis'],
+  });
+  const servers = await Promise.all(['h1', 'h2'].map((name) => addServer(name, 'redis')));
+  for (const [index, { address }] of servers.entries()) {
+    const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
+    await skein(...command, `ssh://root@${address}`, ...SETUP);
+  }
+  await laptop.sh(FILL);
+  await laptop.write('compose.yaml', FILE);
+  async function deploy(): Promise<string> {
+    const words = ['./skein', 'stack', 'deploy', '--timeout=3m'];
+    const result = await laptop.try('env', 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1', ...words);
+    assert.equal(result.code, 0, result.stderr);
+    return result.stdout + result.stderr;
+  }
+  const inside = async (service: string, script: string): Promise<string> =>
+    (await skein('exec', service, '--', 'sh', '-ec', script)).trim().replaceAll('\n', ' ');
+
+  await t.test('[SENT1] [SENT5] a named user can use them', async () => {
+    await deploy();
+    const writes = 'echo mine | tee /conf/a /conf/b /state/row /conf/uploads/photo >/dev/null';
+    assert.equal(await inside('web', `${writes}; cat /conf/key; ls -A /usr/local/share`), '1');
+    assert.equal(await inside('reader', 'cat /conf/a /uploads/photo'), 'mine mine');
+    const sum = (await laptop.sh('md5sum <large.bin')).trim();
+    const script =
+      'ls -A /site | wc -l; md5sum </large.bin; test ! -e /.skein-archive; ! touch /site/x';
+    assert.equal(await inside('site', script), `301 ${sum}`);
+    assert.match(await deploy(), /nothing to change|up to date/);
+  });
+
+  await t.test('[SENT2] [SENT3] after a move, a deploy merges and names the conflict', async () => {
+    const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');
+    await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
+    await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
+    assert.match(await deploy(), /kept as "\/conf\/\.skein-sent\/kept\/[^/]+\/a"\./);
+    const script = 'cd /conf; cat a b .skein-sent/kept/*/a /usr/local/share/p /state/row; ls';
+    assert.equal(await inside('web', script), '2 mine mine 2 mine a b key uploads');
+    await until('the problem is listed', 60_000, async () =>
+      (await laptop.try('./skein', 'problems')).stdout.includes('files-replaced'),
+    );
+  });
+
+  await t.test('[SENT4] a rollback brings the earlier files back', async () => {
+    await skein('stack', 'rollback', 'app');
+    assert.equal(await inside('reader', 'cat /conf/a /conf/b /conf/old/c'), '1 mine 1');
+    assert.equal(await inside('web', 'ls /usr/local/share'), '');
+  });
+});
