@@ -1,11 +1,16 @@
 /** Relative bind mounts, from a directory on disk to the control service over a store in memory. */
 import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { apply } from '../../../shared/client/deploy/apply.ts';
+import { DIFFERENCES } from '../../../shared/client/deploy/compose-differences.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
+import { unpackArchive } from '../../../shared/host/file-archive.ts';
+import { ARCHIVES_CONSTRAINT, archivesOf } from '../../../shared/model/sent-archives.ts';
+import { Node } from '../../../shared/wire/gen/objects.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
@@ -89,6 +94,23 @@ async function open(t: TestContext) {
           return [name, `${uid} ${mode.toString(8)} ${spec.templating?.name ?? 'plain'} ${data}`];
         }),
       ),
+    /** By target: the path, kind, mode and data of each entry. */
+    archives: (service: string) =>
+      Object.fromEntries(
+        Array.from(archivesOf(container(service)), ([target, parts]) => {
+          const data = parts.map(
+            ({ secretId }) =>
+              store.view((view) => view.secrets.get(secretId))?.spec.data ?? assert.fail(),
+          );
+          const entries = unpackArchive(Buffer.concat(data)).map((each) =>
+            [each.path, each.kind, each.mode.toString(8), Buffer.from(each.data)].join(' '),
+          );
+          return [target, entries];
+        }),
+      ),
+    constraints: (service: string) =>
+      store.view((view) => view.services.byName(`shop_${service}`))?.spec.task.placement
+        ?.constraints,
     secretCount: (): number => store.view((view) => [...view.secrets.all()].length),
   };
 }
@@ -118,6 +140,7 @@ test('[REM4] [REM6] WordPress with MariaDB deploys unchanged, and a changed file
   write('uploads.ini', 'size=1');
   write('initdb/1.sql', 'select 1');
   assert.deepEqual((await deploy(application('wordpress.yaml'))).split('\n'), [
+    `Note: unlike Compose (shop_wordpress, shop_db): ${DIFFERENCES['files-copied'].text}`,
     'create mount ./uploads.ini',
     '    send 1 file (6B)',
     '    read-only at /usr/local/etc/php/conf.d/uploads.ini in shop_wordpress, although it has no ":ro"',
@@ -203,9 +226,11 @@ test('[REM6] old versions and deleted files are kept for one rollback, also with
 test('[REM6] every source that cannot be sent is refused with its cause, before any change', async (t) => {
   const { deploy, write, pathOf, secretCount } = await open(t);
   write('fine', 'x');
-  write('large', Buffer.alloc(512_000));
-  for (let at = 0; at < 251; at += 1) write(`many/${at}`, 'x');
-  for (let at = 0; at < 5; at += 1) write(`heavy/${at}`, Buffer.alloc(511_999));
+  write('large', randomBytes(17 * 2 ** 20));
+  write('heavy/a', '');
+  fs.truncateSync(pathOf('heavy/a'), 101 * 2 ** 20);
+  write('many/a', '');
+  for (let at = 0; at < 20_000; at += 1) fs.linkSync(pathOf('many/a'), pathOf(`many/${at}`));
   for (const [name, to] of Object.entries({ out: '../fine', loop: '.', broken: 'none' })) {
     fs.mkdirSync(pathOf(name));
     fs.symlinkSync(to, pathOf(`${name}/link`));
@@ -214,15 +239,15 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
   fs.writeFileSync(Buffer.concat([Buffer.from(pathOf('latin/')), Buffer.from([0xfc])]), 'x');
   fs.symlinkSync('/dev/null', pathOf('device'));
   const causes = {
-    large: /limit of 511,999 bytes/,
-    many: /limit of 250 sent files/,
-    heavy: /limit of 2 MiB/,
+    large: /limit of 16 MiB of sent files after compression/,
+    many: /limit of 20,000 sent files/,
+    heavy: /limit of 100 MiB/,
     out: /\.\/out\/link is a link that leads out/,
     loop: /forms a loop/,
     broken: /cannot read \.\/broken\/link/,
     latin: /not UTF-8/,
     device: /a device/,
-    absent: /does not exist/,
+    'absent.lua': /does not exist/,
   };
   const web = [...Object.keys(causes), 'fine'].map((name) => `./${name}:/${name}:ro`);
   const error = await deploy(stackWith({ web: [...web, './nginx.conf:/n'] })).catch(String);
@@ -268,13 +293,81 @@ test('[REM7] the names of volumes never change, and differ for different paths',
   ]);
 });
 
-test('[REM7] a writable directory with content is refused with both ways out', async (t) => {
-  const { deploy, write } = await open(t);
-  write('data/deep/row', 'x');
-  await assert.rejects(
-    deploy(stackWith({ a: ['./data:/r:ro'], b: ['./data:/w'] })),
-    /has content, and service shop_b can write.*\n.*"\.\/data:\/w:ro".*\n.*named volume: write "dir-data:\/w"/,
+test('[REM12] a writable directory is sent to its volume, in the same way from every machine', async (t) => {
+  const { deploy, write, laptop, mounts, archives, constraints, pathOf } = await open(t);
+  const other = laptop('two');
+  write('conf/a', '1');
+  other.write('conf/a', '1', 0o664);
+  other.write('conf/.git/HEAD', 'x');
+  for (const at of [pathOf, other.pathOf]) fs.symlinkSync('../none', at('conf/link'));
+  const text = stackWith({ a: ['./conf:/r:ro'], b: ['./conf:/w'] });
+  assert.match(await deploy(text), /send 2 files.*\n.*on one node; if they only read it, ":ro"/);
+  assert.deepEqual([mounts('a'), mounts('b')], [['shop_dir-conf:/r:ro'], ['shop_dir-conf:/w:rw']]);
+  const sent = [' directory 755 ', 'a file 644 1', 'link link 777 ../none'];
+  assert.deepEqual([archives('a'), archives('b')], [{ '/r': sent }, { '/w': sent }]);
+  assert.deepEqual(constraints('a'), [ARCHIVES_CONSTRAINT]);
+  assert.equal(await other.deploy(text), UP_TO_DATE);
+  fs.rmSync(pathOf('conf'), { recursive: true });
+  await assert.rejects(deploy(text), /does not exist/);
+  fs.mkdirSync(pathOf('conf'));
+  assert.match(
+    await deploy(text),
+    /^update mount[^]*update service shop_a\n +sent files: changed\n/,
   );
+  assert.deepEqual(archives('b'), { '/w': [' directory 755 '] });
+});
+
+test('[REM12] a large read-only directory or file is an archive without a volume', async (t) => {
+  const { deploy, write, mounts, archives, secretCount } = await open(t);
+  for (let at = 0; at < 251; at += 1) write(`site/${at}`, 'x');
+  const large = randomBytes(400_000).toString('hex') + randomBytes(400_000).toString('hex');
+  write('large', large);
+  const text = stackWith({ web: ['./site:/site:ro', './large:/large:ro', './certs:/certs:ro'] });
+  assert.match(await deploy(text), /mount \.\/certs\n +use an empty directory/);
+  assert.deepEqual(mounts('web'), ['tmpfs:/site:ro', 'tmpfs:/certs:ro']);
+  assert.equal(archives('web')['/site']?.length, 252);
+  assert.deepEqual(archives('web')['/large'], [` file 644 ${large}`]);
+  assert.equal(secretCount(), 3);
+  assert.equal(await deploy(text), UP_TO_DATE);
+});
+
+test('[REM12] without a node that unpacks archives, files are refused and an empty directory is as before', async (t) => {
+  const { deploy, write, store } = await open(t);
+  const description = { hostname: 'old', engine: { engineVersion: '28' } };
+  await store.update((tx) => tx.nodes.create(Node.create({ id: 'old', description })));
+  write('conf/a', '1');
+  await assert.rejects(deploy(stackWith({ a: ['./conf:/c'] })), /needs a node with this version/);
+  await deploy(stackWith({ a: ['./data:/d'] }));
+  write('data/row', 'x');
+  assert.match(await deploy(stackWith({ a: ['./data:/d'] })), /^nothing to change[^]*is not used/);
+});
+
+test('[REM13] a database is refused with the ways out, or left out if its volume exists', async (t) => {
+  const { deploy, write, archives } = await open(t);
+  const text = stackWith({ db: ['./data:/d'], app: ['./app:/app'] });
+  write('data/18/PG_VERSION', '18');
+  write('app/state', 'SQLite format 3\0');
+  const error = await deploy(text).catch(String);
+  assert.match(error, /\.\/data\/18\/PG_VERSION looks like data of Postgres\n.*\n.*named volume/);
+  assert.match(error, /\.\/app\/state looks like data of SQLite/);
+  await deploy(stackWith({ db: ['./later:/d'] }));
+  write('later/PG_VERSION', '18');
+  assert.match(await deploy(stackWith({ db: ['./later:/d'] })), /^nothing to change[^]*not used/);
+  assert.deepEqual(archives('db'), {});
+});
+
+test('[REM12] a directory that was empty gets its later files, also after stack rm', async (t) => {
+  const { deploy, write, archives, remove, store } = await open(t);
+  const text = stackWith({ db: ['./init:/i'] });
+  await deploy(text);
+  write('init/a', '1');
+  await deploy(text);
+  assert.equal(archives('db')['/i']?.[1], 'a file 644 1');
+  const record = VolumeRecord.create({ name: 'shop_dir-init', receivesFiles: true });
+  await store.update((tx) => volumeRecords.create(tx, 'record', record));
+  await remove();
+  await deploy(text);
+  assert.equal(archives('db')['/i']?.[1], 'a file 644 1');
 });
 
 test('[REM7] the replicas of a service share a directory, and a global service is warned', async (t) => {
@@ -297,17 +390,32 @@ test('[REM8] a bind mount in the place of a volume gets a warning', async (t) =>
   );
 });
 
-test('[REM7] directories inside each other get a warning, unless they are mounted that way', async (t) => {
-  const { deploy } = await open(t);
-  assert.doesNotMatch(await deploy(stackWith({ a: ['./d:/d', './d/up:/d/up'] })), /Warning/);
-  const split = stackWith({ a: ['./d:/d'], b: ['./d/up:/up'] });
-  assert.match(await deploy(split), /^Warning: \.\/d\/up and \.\/d are separate/);
+test('[REM14] a directory shows the volumes inside it, also when their services are gone', async (t) => {
+  const { deploy, write, mounts, archives } = await open(t);
+  write('d/a', '1');
+  write('d/up/b', '1');
+  const text = stackWith({ a: ['./d:/d'], b: ['./d/up:/up:ro'] });
+  assert.doesNotMatch(await deploy(text), /Warning/);
+  assert.deepEqual(mounts('a'), ['shop_dir-d:/d:rw', 'shop_dir-d.up:/d/up:rw']);
+  assert.deepEqual(mounts('b'), ['shop_dir-d.up:/up:ro']);
+  assert.deepEqual(archives('a')['/d'], [' directory 755 ', 'a file 644 1']);
+  assert.equal(await deploy(text), UP_TO_DATE);
+  assert.doesNotMatch(await deploy(stackWith({ a: ['./d:/d'] })), /update/);
 });
 
-test('[REM8] a directory stays a volume on another machine, with content, on a manager and after stack rm', async (t) => {
+test('[REM14] a directory inside one that was deployed before gets a warning, unless it is mounted that way', async (t) => {
+  const { deploy } = await open(t);
+  await deploy(stackWith({ a: ['./d:/d'] }));
+  const split = stackWith({ a: ['./d:/d'], b: ['./d/up:/up'] });
+  assert.match(await deploy(split), /^Warning: \.\/d\/up and \.\/d are separate/);
+  assert.doesNotMatch(await deploy(stackWith({ a: ['./d:/d', './d/up:/d/up'] })), /are separate/);
+});
+
+test('[REM8] an older volume stays as it is on another machine, with content, on a manager and after stack rm', async (t) => {
   const { deploy, laptop, mounts, remove, store } = await open(t);
   const text = stackWith({ db: ['./data:/d'] });
-  await deploy(text);
+  // The mount that earlier versions made.
+  await deploy(stackWith({ db: ['dir-data:/d'] }, { volumes: { 'dir-data': {} } }));
   const other = laptop('two');
   other.write('data/row', 'x');
   for (const isRemote of [true, false]) {
