@@ -12,6 +12,9 @@ import { withNetworkNames } from '../../src/shared/client/references.ts';
 import { apply } from '../../src/shared/client/deploy/apply.ts';
 import { plan } from '../../src/shared/client/deploy/plan.ts';
 import { readState } from '../../src/shared/client/deploy/state.ts';
+import type { DesiredStack } from '../../src/shared/client/deploy/steps.ts';
+import { DEFAULTS_LABEL } from '../../src/shared/model/compose-defaults.ts';
+import { withServiceLabel } from '../../src/shared/model/job-runs.ts';
 import { readComposeFiles } from '../../src/shared/stack/compose/compose-file.ts';
 import { removeStack } from '../../src/shared/client/deploy/remove.ts';
 import {
@@ -91,23 +94,26 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? false }, () => {
     assert.ok(first);
     const desired = readComposeFiles([first, ...others], around, { name: NAME, profiles });
     // Nothing runs here, so it does not matter that Docker would ignore the settings that only Skein has.
-    const planned = async () =>
-      plan(desired, { ...(await readState(swarm.client, desired)), managers: [] }, { prune: true });
-    const changes = async (): Promise<readonly string[]> =>
-      (await apply(swarm.client, await planned())).changes
+    const planned = async (stack: DesiredStack) =>
+      plan(stack, { ...(await readState(swarm.client, stack)), managers: [] }, { prune: true });
+    const changes = async (stack: DesiredStack): Promise<readonly string[]> =>
+      (await apply(swarm.client, await planned(stack))).changes
         .filter(({ action }) => action !== 'unchanged')
         .map(({ kind, name, details = [] }) => `${kind} ${name}: ${details.join(', ')}`);
-    const over = (await changes()).filter((change) => !OF_SKEIN.test(change));
+    const over = (await changes(desired)).filter((change) => !OF_SKEIN.test(change));
     assert.deepEqual(over, [], 'what Docker has brought is as the files say');
     await engine.docker('stack', 'rm', NAME);
     await until('the stack is gone', 30_000, async () => isSame(await stored(), outside));
-    return { outside, byDocker, changes };
+    return { outside, byDocker, desired, changes };
   }
 
-  /** Then deploys them with Skein, which must store the same. */
+  /** Then deploys them with Skein and Swarm's defaults, which must store the same. */
   async function sameOfBoth(paths: readonly string[], profiles: readonly string[]): Promise<void> {
-    const { outside, byDocker, changes } = await unchangedAfterDocker(paths, profiles);
-    await changes();
+    const { outside, byDocker, desired, changes } = await unchangedAfterDocker(paths, profiles);
+    const services = desired.services.map((spec) =>
+      withServiceLabel(spec, DEFAULTS_LABEL, 'swarm'),
+    );
+    await changes({ ...desired, services });
     const bySkein = await stored();
     await removeStack(swarm.client, NAME);
     assert.deepEqual(bySkein, byDocker);

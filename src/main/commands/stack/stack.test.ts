@@ -63,7 +63,9 @@ describe('stack commands', () => {
     assert.equal((await run('deploy', FILE, '--dry-run')).stdout, plan);
     assert.equal((await run('diff', FILE)).stdout, plan);
     const { stdout, stderr } = await run('deploy', FILE, '--detach', '--verbose');
-    assert.deepEqual([stdout, stderr.startsWith(plan)], ['', true]);
+    const [note = '', ...rest] = stderr.split('\n');
+    assert.match(note, /^Note: unlike Compose: /);
+    assert.deepEqual([stdout, rest.join('\n').startsWith(plan)], ['', true]);
     assert.match((await run('diff', FILE)).stdout, /^nothing to change/);
     assert.match(
       (await run('diff', FILE, '--profile', 'debug')).stdout,
