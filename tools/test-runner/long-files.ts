@@ -29,6 +29,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/compose-names.test.ts',
   'test/e2e/container-names.test.ts',
   'test/e2e/engine-calls.test.ts',
+  'test/e2e/exit-zero.test.ts',
   'test/e2e/follow-logs.test.ts',
   'test/e2e/host-networks.test.ts',
   'test/e2e/postgres-upgrade.test.ts',

@@ -132,7 +132,8 @@ const TABLE = {
   },
   'compose-defaults': {
     title: "Compose's defaults",
-    without: 'services of Compose files behave partly as in Swarm',
+    without:
+      'services of Compose files behave partly as in Swarm, and one without "restart" may stay down after Docker restarts',
     inService: ({ annotations }) => (hasComposeDefaults(annotations) ? [DEFAULTS_LABEL] : []),
   },
   'host-access': {
