@@ -63,7 +63,7 @@ async function routesToAllReplicas(shop: Shop, site: string): Promise<void> {
         JSON.parse(await throughTraefik(shop.hosts.manager.namespace.address, site)).replica,
       );
     }
-    assert.deepEqual(seen, new Set(tasks.map(({ containerId }) => containerId?.slice(0, 12))));
+    assert.deepEqual(seen, new Set(await shop.hostnames(tasks)));
     return seen.size > 0;
   });
 }

@@ -93,13 +93,23 @@ export class Shop implements AsyncDisposable {
       assert.deepEqual(counts, REPLICAS);
       const containers = await this.hosts.containers(hosts);
       assert.equal(containers.length, tasks.length, containers.join('\n'));
-      const replicas = (groups.get('shop_web') ?? []).map((task) => task.containerId?.slice(0, 12));
+      const replicas = await this.hostnames(groups.get('shop_web') ?? []);
       await Promise.all(hosts.map((host) => this.#reachesAll(host, new Set(replicas))));
       return true;
     });
   }
 
-  async #reachesAll(host: Host, replicas: Set<string | undefined>): Promise<void> {
+  /** How these replicas name themselves in their responses. That depends on the version that created the service. */
+  hostnames(tasks: readonly TaskRow[]): Promise<string[]> {
+    const hostnameOf = ({ node, containerId }: TaskRow): Promise<string> => {
+      const host = this.hosts.all.find(({ name }) => name === node);
+      assert.ok(host !== undefined && containerId, 'a replica has no container');
+      return host.engine.docker('inspect', '--format={{.Config.Hostname}}', containerId);
+    };
+    return Promise.all(tasks.map(hostnameOf));
+  }
+
+  async #reachesAll(host: Host, replicas: Set<string>): Promise<void> {
     for (let tries = 0; replicas.size > 0; tries += 1) {
       assert.ok(tries < 40, `${host.name} does not reach ${[...replicas].join(', ')}`);
       const receipt = await this.customers.order(host);

@@ -2,12 +2,17 @@
 import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { hostname } from 'node:os';
 import { queryAt } from '../../../../examples/shop/app/postgres.ts';
 import { ACCOUNTS } from '../observations.ts';
 
 const release = readFileSync('/app/release', 'utf8');
 if (release.startsWith('broken')) throw new Error('broken release');
+
+/** The container's short ID. Its host name is also that of the slot's earlier tasks. */
+const replica = /([\da-f]{12})[\da-f]{52}\/hostname /.exec(
+  readFileSync('/proc/self/mountinfo', 'utf8'),
+)?.[1];
+if (replica === undefined) throw new Error('cannot find the ID of this container');
 
 const SCHEMA = [
   // The other databases would be three quarters of the files in every copy.
@@ -41,13 +46,13 @@ async function respond(url: string): Promise<string> {
     return queryValue(ORDER, item, ...transfer.map(String));
   }
   if (action === 'migrate') for (const statement of SCHEMA) await queryValue(statement);
-  return JSON.stringify({ release, replica: hostname() });
+  return JSON.stringify({ release, replica });
 }
 
 const server = createServer((request, response) => {
   respond(request.url ?? '').then(
     (body) => response.end(body),
-    (error: unknown) => response.writeHead(500).end(`${hostname()}: ${String(error)}`),
+    (error: unknown) => response.writeHead(500).end(`${replica}: ${String(error)}`),
   );
 }).listen(8000);
 process.on('SIGTERM', () => server.close(() => process.exit()));
