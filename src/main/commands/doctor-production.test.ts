@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
+import type { Plugin } from '../../shared/model/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
 import { ListAlertsResponse } from '../../shared/wire/gen/alerts.ts';
@@ -44,7 +45,7 @@ type Outside = {
 };
 
 /** The hosts a, b and c. */
-async function openCluster(managers = 3) {
+async function openCluster(managers = 3, plugins?: readonly Plugin[]) {
   const outside: Outside = {
     targets: [VAULT],
     alerts: { alerts: [{ alert: { name: 'team' } }] },
@@ -57,7 +58,7 @@ async function openCluster(managers = 3) {
       Node.create({
         id,
         role: at < managers ? NodeRole.MANAGER : NodeRole.WORKER,
-        description: { hostname: id },
+        description: { hostname: id, ...(plugins && { engine: { plugins } }) },
         status: { state: NodeStatusState.READY },
       }),
     ),
@@ -365,4 +366,18 @@ test("[MNG18] a stack's service is named if Swarm's defaults harm it", async () 
     found.map(({ name, compose }) => `${name} ${compose}`),
     ['queue', 'seed'].map((name) => `${name} deploy: { labels: { com.skein.defaults: compose } }`),
   );
+});
+
+test('[MNG32] a service whose visitors look private is named, and its fix works', async () => {
+  await using cluster = await openCluster(3, [{ type: 'ClientAddress', name: 'public' }]);
+  await cluster.service('mail', '--publish 25:25', 'a', 'b');
+  await cluster.service('game', '--publish 7777:7777/udp', 'a', 'b');
+  await cluster.service('admin', '--publish 127.0.0.1:8080:80', 'a', 'b');
+  const named = async () =>
+    (await cluster.findings())
+      .filter(({ code }) => code === 'client-address')
+      .map(({ severity, name }) => `${severity} ${name}`);
+  assert.deepEqual(await named(), ['risk mail', 'note game']);
+  await cluster.type((await cluster.find('client-address')).commands?.[0]);
+  assert.deepEqual(await named(), ['note game']);
 });

@@ -27,6 +27,7 @@ import type { Log } from '../log.ts';
 import type { NodeEdge } from '../https/node.ts';
 import { MeshThread } from './thread.ts';
 import { NetworkStream } from './network-stream.ts';
+import { clientAddressPlugins } from './client-address.ts';
 import { wireGuardKeyPlugins } from './wireguard-keys.ts';
 import type { PortProbe } from './port-probe.ts';
 import type { MeshFile } from './mesh-file.ts';
@@ -224,6 +225,7 @@ export class NodeMesh {
         plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
       if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });
     }
+    plugins.push(...clientAddressPlugins(plugins, publish));
     return { ...description, engine: { ...engine, plugins } };
   }
 

@@ -3,6 +3,7 @@
  * too much for a periodic check. Where netlink is unavailable, the answer is always that the program must run.
  */
 import { closeSync, openSync } from 'node:fs';
+import { getSystemErrorName } from 'node:util';
 import { loadFfi } from './ffi.ts';
 
 const AF_NETLINK = 16;
@@ -101,6 +102,20 @@ export function netlinkRequest(type: number, flags: number, ...parts: readonly B
   return request;
 }
 
+export const NO_NETLINK = 'netlink is not available';
+const NLMSG_ERROR = 2;
+
+export const errnoOf = (body: Buffer): number => -body.readInt32LE(0);
+export const errorOf = (errno: number): Error =>
+  new Error(`the kernel answers ${getSystemErrorName(-errno)}`);
+
+/** Sends a request that has one answer. Returns its body, or the error number, which is 0 for an acknowledgement. */
+export function ask(socket: Socket, request: Buffer): Buffer | number {
+  const [answer] = socket?.send(request) === true ? socket.receive() : [];
+  if (answer === undefined) throw new Error(NO_NETLINK);
+  return answer.type === NLMSG_ERROR ? errnoOf(answer.body) : answer.body;
+}
+
 export function attribute(type: number, ...parts: readonly Buffer[]): Buffer {
   const value = Buffer.concat(parts);
   const bytes = Buffer.alloc(aligned(4 + value.length));
@@ -131,6 +146,7 @@ const NFT = {
   nameAttribute: 1,
 } as const;
 const NLM_F_REQUEST = 1;
+export const NLM_F_ACK = 4;
 export const NLM_F_DUMP = 0x300;
 const FAMILIES: Readonly<Record<string, number>> = { inet: 1, ip: 2, bridge: 7 };
 

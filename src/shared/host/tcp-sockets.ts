@@ -2,12 +2,16 @@
 import { type FileHandle, open, readFile, stat } from 'node:fs/promises';
 import { constants } from 'node:os';
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import { getSystemErrorName } from 'node:util';
 import {
+  ask,
   attribute,
+  errnoOf,
+  errorOf,
   findAttribute,
   netlinkRequest,
+  NLM_F_ACK,
   NLM_F_DUMP,
+  NO_NETLINK,
   openSocket,
   openSocketIn,
   PROTOCOLS,
@@ -24,16 +28,12 @@ export type TcpSocket = {
 };
 
 const TYPES = {
-  error: 2,
   done: 3,
   list: 20,
   destroy: 21,
   getNamespaceId: 90,
-  getFlow: 0x101,
 } as const;
 const [AF_INET, AF_INET6, IPPROTO_TCP] = [2, 10, 6];
-const NLM_F_ACK = 4;
-const NESTED = 0x8000;
 const STATES = { established: 1, synSent: 2, finWait1: 4, finWait2: 5 } as const;
 /** In the other states the peer has closed its side, and the program may still have data to read. */
 const STATE_MASK = Object.values(STATES).reduce((mask: number, state) => mask | (1 << state), 0);
@@ -50,22 +50,9 @@ const AT = {
 } as const;
 const ID_BYTES = 48;
 const IPV4_MAPPED = Buffer.from('00000000000000000000ffff', 'hex');
-const NO_NETLINK = 'netlink is not available';
 const { ENOENT, ESTALE, EOPNOTSUPP } = constants.errno;
 
 const uint32 = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
-const addressBytes = (address: string): Buffer => Buffer.from(address.split('.').map(Number));
-const portBytes = (port: number): Buffer => Buffer.of(port >> 8, port & 255);
-const errnoOf = (body: Buffer): number => -body.readInt32LE(0);
-const errorOf = (errno: number): Error =>
-  new Error(`the kernel answers ${getSystemErrorName(-errno)}`);
-
-/** Sends a request that has one answer. Returns its body, or the error number, which is 0 for an acknowledgement. */
-function ask(socket: Socket, request: Buffer): Buffer | number {
-  const [answer] = socket?.send(request) === true ? socket.receive() : [];
-  if (answer === undefined) throw new Error(NO_NETLINK);
-  return answer.type === TYPES.error ? errnoOf(answer.body) : answer.body;
-}
 
 /** Undefined if the container has stopped meanwhile. */
 async function openNamespace(path: string): Promise<FileHandle | undefined> {
@@ -234,36 +221,4 @@ export async function resetSockets(
   } finally {
     diag.close();
   }
-}
-
-/** Stays open, because closing it waits for other programs' changes of the rules. */
-let conntrack: Socket;
-
-/** Where this host's NAT sends a container's connection; undefined if conntrack has no entry for it. */
-export function translatedDestination(socket: TcpSocket): string | undefined {
-  const { localAddress, localPort, remoteAddress, remotePort } = socket;
-  // CTA_TUPLE_ORIG, with CTA_TUPLE_IP and CTA_TUPLE_PROTO.
-  const tuple = attribute(
-    NESTED | 1,
-    attribute(
-      NESTED | 1,
-      attribute(1, addressBytes(localAddress)),
-      attribute(2, addressBytes(remoteAddress)),
-    ),
-    attribute(
-      NESTED | 2,
-      attribute(1, Buffer.of(IPPROTO_TCP)),
-      attribute(2, portBytes(localPort)),
-      attribute(3, portBytes(remotePort)),
-    ),
-  );
-  conntrack ??= openSocket(PROTOCOLS.netfilter);
-  const answer = ask(
-    conntrack,
-    netlinkRequest(TYPES.getFlow, 0, Buffer.of(AF_INET, 0, 0, 0), tuple),
-  );
-  if (answer === ENOENT) return undefined;
-  if (typeof answer === 'number') throw errorOf(answer);
-  // The source address in CTA_TUPLE_REPLY.
-  return findAttribute(answer.subarray(4), 2, 1, 1)?.join('.');
 }

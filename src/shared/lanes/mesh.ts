@@ -23,6 +23,15 @@ import type { SilentPath } from '../wire/gen/routes.ts';
 /** In base64, as `wg` reads them. */
 export type WireGuardKeys = { readonly privateKey: string; readonly publicKey: string };
 
+/** A container's network with its default route, on which it can see a client's address. */
+export type ReturnPath = {
+  /** The container's address there. */
+  readonly host: string;
+  readonly gateway: string;
+  /** Of all its networks. Replies to these addresses do not pass the gateway. */
+  readonly subnets: readonly string[];
+};
+
 /** Where a task listens for one of its ports. */
 export type LocalPort = {
   /** The port as the service names it. */
@@ -35,6 +44,7 @@ export type LocalPort = {
   readonly published: number;
   /** From the labels that the service had when the task was created. */
   readonly options: PortOptions;
+  readonly returnPath?: ReturnPath;
 };
 
 /**

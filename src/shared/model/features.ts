@@ -7,6 +7,7 @@
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { ManagerFeatures } from '../wire/gen/operations.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
+import { CLIENT_ADDRESS_LABEL } from './client-address.ts';
 import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL, ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from './compose-defaults.ts';
 import { DATA_LABEL, sharesData } from './data-sharing.ts';
@@ -134,7 +135,10 @@ const TABLE = {
     title: "Compose's defaults",
     without:
       'services of Compose files behave partly as in Swarm, and one without "restart" may stay down after Docker restarts',
-    inService: ({ annotations }) => (hasComposeDefaults(annotations) ? [DEFAULTS_LABEL] : []),
+    inService: ({ annotations }) => [
+      ...(hasComposeDefaults(annotations) ? [DEFAULTS_LABEL] : []),
+      ...(annotations.labels[CLIENT_ADDRESS_LABEL] === 'keep' ? [CLIENT_ADDRESS_LABEL] : []),
+    ],
   },
   'host-access': {
     title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',

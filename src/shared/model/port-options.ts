@@ -3,6 +3,7 @@
  * port, which Docker's tools preserve: `com.skein.port.8080/tcp: "address=127.0.0.1 proxy-protocol balance=local"`.
  */
 import { type PortConfigProtocol, PortConfigPublishMode } from '../wire/gen/types.ts';
+import { keepsClientAddress } from './client-address.ts';
 import { parseTimerMs } from './quantities.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { RoutePort } from '../wire/gen/routes.ts';
@@ -18,6 +19,8 @@ export type PortOptions = {
   readonly localFirst: boolean;
   /** How long a connection waits for a task; 0 for the default. */
   readonly holdSeconds: number;
+  /** Tasks see the client's address. It is set for the whole service, and is not in the port's label. */
+  readonly keepsAddress: boolean;
 };
 
 export const NO_PORT_OPTIONS: PortOptions = {
@@ -26,6 +29,7 @@ export const NO_PORT_OPTIONS: PortOptions = {
   proxyProtocol: false,
   localFirst: false,
   holdSeconds: 0,
+  keepsAddress: false,
 };
 
 /** A service label: how long a task gets no new connections or requests before its stop signal. */
@@ -51,7 +55,9 @@ export const portLabel = ({ publishedPort, protocol }: Port): string =>
  * word is ignored, and a malformed address restricts the port to loopback.
  */
 export function portOptionsOf(labels: Readonly<Record<string, string>>, port: Port): PortOptions {
-  return parsePortOptions(labels[portLabel(port)] ?? '');
+  const options = parsePortOptions(labels[portLabel(port)] ?? '');
+  // A program accepts a PROXY protocol header only from the proxy's address.
+  return { ...options, keepsAddress: !options.proxyProtocol && keepsClientAddress({ labels }) };
 }
 
 export function parsePortOptions(label: string): PortOptions {

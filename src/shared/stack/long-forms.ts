@@ -55,9 +55,9 @@ export function portFrom(keys: PortKeys): Publication {
     publishMode: ifGiven(keys.mode, PORT_PARTS.mode),
   });
   const options = {
+    ...NO_PORT_OPTIONS,
     address: ifGiven(keys.host_ip, PORT_PARTS.address) ?? '',
     localFirst: ifGiven(keys.balance, PORT_PARTS.isLocalFirst) ?? false,
-    otherAddresses: [],
     holdSeconds: ifGiven(keys.hold, PORT_PARTS.holdSeconds) ?? NO_PORT_OPTIONS.holdSeconds,
     proxyProtocol: keys.proxy_protocol ?? false,
   };

@@ -1,13 +1,9 @@
 /** What virtual IPs need from the kernel besides nftables: addresses on the bridge, hairpin ports, conntrack and sockets. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
+import { translated } from '../../shared/host/conntrack.ts';
 import { run } from '../../shared/host/run.ts';
-import {
-  namespacesWithIds,
-  type TcpSocket,
-  resetSockets,
-  translatedDestination,
-} from '../../shared/host/tcp-sockets.ts';
+import { namespacesWithIds, type TcpSocket, resetSockets } from '../../shared/host/tcp-sockets.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
 const LIMITS = { timeoutMs: 60_000 };
@@ -155,7 +151,13 @@ export const kernel = {
       throw new Error("the containers' network namespaces are not mounted where Skein runs");
   },
 
-  translatedDestination,
+  /** Where this host's NAT sends a container's connection; undefined if conntrack has no entry for it. */
+  translatedDestination: (socket: TcpSocket): string | undefined =>
+    translated({
+      protocol: 'tcp',
+      from: { address: socket.localAddress, port: socket.localPort },
+      to: { address: socket.remoteAddress, port: socket.remotePort },
+    })?.to,
 
   /** The next packet of each connection is then balanced like a new one, and the task that gets it answers with a reset. */
   forgetConnections: (task: string): Promise<void> =>

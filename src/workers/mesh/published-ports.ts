@@ -17,6 +17,7 @@ import { Traffic } from '../../shared/host/peers/traffic.ts';
 
 /** How often counters are reported. */
 const REPORT_PERIOD_MS = 5000;
+const WARN_PERIOD_MS = 60_000;
 
 export type PublishedPortsOptions = {
   readonly publish: readonly string[];
@@ -37,10 +38,12 @@ export class PublishedPorts {
   #reported = '[]';
   #isReportDue = false;
   #isStopping = false;
+  #warnAtMs = 0;
 
   constructor(options: PublishedPortsOptions) {
     const { publish, dialler, limits } = options;
     this.#options = options;
+    dialler.onError = (error) => this.#onDialError(whyOf(error));
     this.host = {
       publish,
       dialler,
@@ -110,6 +113,12 @@ export class PublishedPorts {
     const service = this.#options.backends.routes.services.get(serviceId)?.name ?? serviceId;
     this.#warn(text, { service, targetPort: `${target}/${protocolWord(protocol)}` });
     this.#changed();
+  }
+
+  #onDialError(reason: string): void {
+    if (performance.now() < this.#warnAtMs) return;
+    this.#warnAtMs = performance.now() + WARN_PERIOD_MS;
+    this.#warn("cannot connect to a task from the client's address", { reason });
   }
 
   #warn(text: string, fields: Readonly<Record<string, unknown>>): void {

@@ -2,6 +2,7 @@
 import { createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { proxyHeader } from './core/proxy-header.ts';
+import { clientOf } from '../../shared/host/peers/client-address.ts';
 import { pipeBoth } from '../../shared/host/peers/pipe-both.ts';
 import { sessionOf } from '../../shared/host/peers/peers.ts';
 import type { Listening, PortUse } from './port-use.ts';
@@ -75,7 +76,10 @@ async function connect(
   caller: string,
   { served, host }: PortUse,
 ): Promise<Duplex | undefined> {
-  const port = { ...served(), caller };
+  const kept = served().keepsAddress
+    ? clientOf(client.remoteAddress, client.remotePort)
+    : undefined;
+  const port = { ...served(), caller, client: kept };
   let free: (() => void) | undefined;
   const mayWait = (): boolean =>
     !client.destroyed && (free ??= host.limits.waiting(port)) !== undefined;

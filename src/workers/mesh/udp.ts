@@ -1,6 +1,7 @@
 /** The UDP proxy: each client gets its own stream to a task, and a new one when that task stops (MSH10). */
 import type { Socket } from 'node:dgram';
 import type { Duplex } from 'node:stream';
+import { clientOf } from '../../shared/host/peers/client-address.ts';
 import type { Flow } from '../../shared/host/peers/core/flows.ts';
 import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
 import type { Listening, PortUse } from './port-use.ts';
@@ -87,8 +88,9 @@ export class UdpPort implements Listening {
   async #connect(from: string, client: Client): Promise<void> {
     const { host, served, counters } = this.#use;
     const isThere = (): boolean => this.#clients.get(from) === client;
+    const kept = served().keepsAddress ? clientOf(client.address, client.port) : undefined;
     const task = await host.dialler.anywhere(
-      { ...served(), caller: client.account.caller },
+      { ...served(), caller: client.account.caller, client: kept },
       isThere,
     );
     if (task === undefined || !isThere()) {

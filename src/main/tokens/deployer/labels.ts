@@ -12,6 +12,7 @@ const OF_STACK = new Set(['com.docker.stack.namespace', 'com.skein.cluster']);
 /** Keys, or `KEY=VALUE` where other values are refused. */
 const ALLOWED = {
   service: [
+    'com.skein.client-address',
     'com.docker.stack.image',
     'com.skein.abandoned-run',
     'com.skein.completed-for',

@@ -7,6 +7,7 @@ import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
+import { losesClientAddress } from './client-address.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 import type { ComposeDifference } from './steps.ts';
@@ -22,6 +23,10 @@ export type Difference = {
 /** By code. */
 export const DIFFERENCES = {
   ...RESTART_DIFFERENCES,
+  'client-address': {
+    text: 'visitors of published ports can appear with a private address; use "mode: host", or fix the cause that "skein doctor --production" names',
+    applies: losesClientAddress,
+  },
   'swarm-defaults': {
     text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
     applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),

@@ -11,6 +11,7 @@ import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import { TaskState } from '../../wire/gen/types.ts';
 import type { SetVolumeSettingsResponse } from '../../wire/gen/volumes.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
+import { visitedPorts } from '../client-address.ts';
 import type { Cluster, Control } from '../cluster.ts';
 import { managerFeatures, requireFeature } from '../features.ts';
 import { hostsInMaintenance } from '../maintenance.ts';
@@ -41,7 +42,7 @@ export type ClusterState = KnownVolumes & {
   readonly services: readonly Service[];
   /** One-off commands, which are not among `services`. */
   readonly runs?: readonly Service[];
-  /** Empty if every desired service exists and has a command, and none writes data. */
+  /** Empty if every desired service exists and has a command, and none writes data or publishes a port. */
   readonly nodes: readonly Node[];
   /** Empty if no desired service is new or uses a feature that an older manager may lack. */
   readonly managers: readonly ManagerFeatures[];
@@ -82,6 +83,10 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const isGrowing = desired.services.some(({ annotations }) => !stored.has(annotations.name));
   const usesFeatures =
     hasData || isGrowing || desired.services.some((spec) => serviceNeeds(spec).length > 0);
+  const needsNodes =
+    hasData ||
+    isGrowing ||
+    desired.services.some((spec) => !hasCommand(spec) || visitedPorts(spec).length > 0);
   const routes = desired.services.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
   return {
     networks,
@@ -89,10 +94,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     configs,
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runs: services.filter(({ spec }) => isRun(spec.annotations)),
-    nodes:
-      desired.services.every(hasCommand) && !hasData && !isGrowing
-        ? []
-        : (await control.ListNodes({})).nodes,
+    nodes: needsNodes ? (await control.ListNodes({})).nodes : [],
     managers: usesFeatures ? await managerFeatures(cluster) : [],
     oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],
     releases: mayRemove ? await listReleases(cluster, stack) : [],

@@ -6,13 +6,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import type Docker from 'dockerode';
 import type { TaskAddress } from '../../lanes/edge.ts';
-import type { LocalPort } from '../../lanes/mesh.ts';
+import type { LocalPort, ReturnPath } from '../../lanes/mesh.ts';
 import { portOptionsOf, protocolWord } from '../../model/port-options.ts';
 import { routedPorts } from '../../model/routed-ports.ts';
 import type { Task } from '../../wire/gen/objects.ts';
 import { ingressPorts } from '../tasks/ingress-ports.ts';
 import { call } from './calls.ts';
-import { networkSettings } from './network-settings.ts';
+import { bridgeName, networkSettings } from './network-settings.ts';
 
 const LOOPBACK = '127.0.0.1';
 
@@ -60,11 +60,18 @@ export function hasInterface(device: string): boolean {
 
 const isHere = (bridge: Bridge): boolean => hasInterface(bridgeInterface(bridge));
 
+type Endpoint = {
+  readonly IPAddress: string;
+  readonly IPPrefixLen?: number;
+  readonly Gateway?: string;
+  readonly IPv6Gateway?: string;
+};
+
 /** The fields of a container inspection that are used here. */
 type Inspected = {
   readonly HostConfig: { readonly NetworkMode?: string | undefined };
   readonly NetworkSettings: {
-    readonly Networks: Readonly<Record<string, { readonly IPAddress: string }>>;
+    readonly Networks: Readonly<Record<string, Endpoint>>;
     readonly Ports?: Readonly<
       Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>
     >;
@@ -87,10 +94,25 @@ export function containerAddress(found: Inspected): TaskAddress {
   return { host: hostOf(found), mapped };
 }
 
+/** Docker gives the default route to the first network by name that is not internal, and prefers one with IPv6. */
+function returnPathOf(task: Task, { NetworkSettings }: Inspected): ReturnPath | undefined {
+  const internal = task.networks.filter(({ network }) => network?.spec.internal).map(bridgeName);
+  const all = Object.entries(NetworkSettings.Networks).filter(([, { IPAddress }]) => IPAddress);
+  const routed = all
+    .filter(([name, { Gateway }]) => Gateway && !internal.includes(name))
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
+    .map(([, endpoint]) => endpoint);
+  const chosen = routed.find(({ IPv6Gateway }) => IPv6Gateway) ?? routed[0];
+  if (chosen?.Gateway === undefined) return undefined;
+  const subnets = all.map(([, { IPAddress, IPPrefixLen = 32 }]) => `${IPAddress}/${IPPrefixLen}`);
+  return { host: chosen.IPAddress, gateway: chosen.Gateway, subnets };
+}
+
 /** The local addresses of a running container's ingress ports. */
 export function containerPorts(task: Task, found: Inspected): LocalPort[] {
   const { NetworkSettings: settings } = found;
   const host = hostOf(found);
+  const returnPath = returnPathOf(task, found);
   return ingressPorts(task).flatMap((config) => {
     const { targetPort: target, publishedPort: published, protocol } = config;
     const options = portOptionsOf(task.serviceAnnotations.labels, config);
@@ -98,6 +120,8 @@ export function containerPorts(task: Task, found: Inspected): LocalPort[] {
     const local = brought?.find(({ HostIp }) => HostIp === LOOPBACK);
     const common = { target, protocol, published, options };
     if (local !== undefined) return [{ ...common, host: LOOPBACK, port: Number(local.HostPort) }];
-    return host === '' ? [] : [{ ...common, host, port: target }];
+    return host === ''
+      ? []
+      : [{ ...common, host, port: target, ...(returnPath && { returnPath }) }];
   });
 }

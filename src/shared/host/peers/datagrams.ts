@@ -4,6 +4,8 @@
  */
 import { createSocket } from 'node:dgram';
 import { Duplex } from 'node:stream';
+import type { Endpoint } from '../conntrack.ts';
+import { UdpTranslation, type Visit } from './client-address.ts';
 
 const HEAD_BYTES = 2;
 
@@ -31,13 +33,17 @@ export class Unframer {
 }
 
 /** A stream over a dedicated UDP socket to a task. A socket error ends the stream. */
-export function datagramStream(host: string, port: number): Promise<Duplex | undefined> {
-  const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
+export function datagramStream(to: Endpoint, visit?: Visit): Promise<Duplex | undefined> {
+  const socket = createSocket(to.address.includes(':') ? 'udp6' : 'udp4');
+  let translation: UdpTranslation | undefined;
   const unframer = new Unframer();
   const stream = new Duplex({
     read: () => undefined,
     write: (chunk: Buffer, _encoding, done) => {
-      for (const datagram of unframer.take(chunk)) socket.send(datagram, () => undefined);
+      // Without its translation a datagram would look private, so it is dropped.
+      const maySend = translation?.renew() ?? true;
+      for (const datagram of unframer.take(chunk))
+        if (maySend) socket.send(datagram, () => undefined);
       done();
     },
     // UDP has no half-close.
@@ -47,6 +53,7 @@ export function datagramStream(host: string, port: number): Promise<Duplex | und
     },
     destroy: (error, done) => {
       socket.close();
+      translation?.close();
       done(error);
     },
   });
@@ -60,6 +67,11 @@ export function datagramStream(host: string, port: number): Promise<Duplex | und
       // Drop datagrams if the reader is too slow, as a network would.
       if (stream.readableLength < stream.readableHighWaterMark) stream.push(framed(datagram));
     });
-    socket.connect(port, host, () => resolve(stream));
+    socket.once('connect', () => {
+      const from = socket.address();
+      if (visit?.gateway === from.address) translation = new UdpTranslation(from, to, visit);
+      resolve(stream);
+    });
+    socket.connect(to.port, to.address);
   });
 }

@@ -1,6 +1,8 @@
 /** Connects to a task anywhere in the cluster (MSH1 to MSH3). */
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
+import type { Endpoint } from '../conntrack.ts';
+import { connectAs, natProblem, repliesReturn, type Visit } from './client-address.ts';
 import { CompanionPaths } from './companion-paths.ts';
 import { choose, Suspects } from './core/choose.ts';
 import { LEASE_SECONDS } from './core/restart-rules.ts';
@@ -13,30 +15,52 @@ import { TaskSocket } from './task-socket.ts';
 
 const CONNECT_MS = 1000;
 const KEEPALIVE_MS = 60_000;
+/** To one task, if it has not seen the client's address. */
+const HANDSHAKES = 2;
+const NO_DATA = Buffer.alloc(0);
 
-/** Undefined if the connection fails or exceeds `CONNECT_MS`. */
-function reach(socket: TaskSocket, host: string, port: number): Promise<Duplex | undefined> {
+/**
+ * Undefined if the connection fails or exceeds `CONNECT_MS`.
+ * @param to undefined if the socket's handshake has begun
+ */
+function reach(socket: TaskSocket, to?: Endpoint): Promise<Duplex | undefined> {
   return new Promise((resolve) => {
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEPALIVE_MS);
-    socket.connect({ host, port });
     const timer = setTimeout(() => socket.destroy(), CONNECT_MS);
+    const finish = (error?: Error | null): void => {
+      clearTimeout(timer);
+      resolve(error || socket.destroyed ? undefined : socket);
+    };
     socket.on('error', () => socket.destroy());
-    socket.once('connect', () => {
-      clearTimeout(timer);
-      resolve(socket);
-    });
-    socket.once('close', () => {
-      clearTimeout(timer);
-      resolve(undefined);
-    });
+    socket.once('close', () => finish());
+    // A write without data completes when the handshake has.
+    if (to === undefined) socket.write(NO_DATA, finish);
+    else socket.connect({ host: to.address, port: to.port }, finish);
   });
+}
+
+type Direct = Exclude<Backend, { to: 'peer' }>;
+
+/** Where to connect, and in whose name if the task can see the client's address there (MSH42). */
+function targetOf(
+  backend: Direct,
+  { client }: Destination,
+  onError: Visit['onError'],
+): { to: Endpoint; visit?: Visit } {
+  const { host, port } = backend;
+  const path = backend.to === 'task' ? backend.returnPath : undefined;
+  if (!client || !path || !repliesReturn(client, path) || natProblem() !== '')
+    return { to: { address: host, port } };
+  return { to: { address: path.host, port }, visit: { client, gateway: path.gateway, onError } };
 }
 
 /** Gets the result of each connection to a local task. */
 type OnDialled = (taskId: string, destination: Destination, isAccepted: boolean) => void;
 
 export class Dialler {
+  /** Gets the cause when this host cannot start a connection to a task. */
+  onError: Visit['onError'] = () => undefined;
   readonly #onDialled: OnDialled | undefined;
   readonly #backends: Backends;
   readonly #peers: Peers;
@@ -168,23 +192,40 @@ export class Dialler {
     return found ?? (await viaEngine());
   }
 
-  #direct(
-    backend: Exclude<Backend, { to: 'peer' }>,
-    destination: Destination,
-  ): Promise<Duplex | undefined> {
-    const isUdp = destination.protocol === PortConfigProtocol.UDP;
-    if (isUdp) return this.#datagram(backend);
-    const socket = TaskSocket.make();
-    if (backend.to === 'task') this.#pending.add(backend.key, socket.answered);
-    return reach(socket, backend.host, backend.port);
+  /** An error fails the attempt. A client that could cause one must not get a private address by it (MSH43). */
+  async #direct(backend: Direct, destination: Destination): Promise<Duplex | undefined> {
+    const { to, visit } = targetOf(backend, destination, this.onError);
+    try {
+      if (destination.protocol === PortConfigProtocol.UDP)
+        return this.#track(backend.key, await datagramStream(to, visit));
+      return await this.#connect(backend, to, visit);
+    } catch (error) {
+      this.onError(error);
+      return undefined;
+    }
   }
 
-  async #datagram({
-    key,
-    host,
-    port,
-  }: Exclude<Backend, { to: 'peer' }>): Promise<Duplex | undefined> {
-    const stream = await datagramStream(host, port);
+  async #connect(backend: Direct, to: Endpoint, visit?: Visit): Promise<Duplex | undefined> {
+    for (let attempt = 0; attempt < HANDSHAKES; attempt += 1) {
+      const handshake = visit && connectAs(visit, to);
+      const socket = TaskSocket.make(handshake?.fd);
+      if (backend.to === 'task') this.#pending.add(backend.key, socket.answered);
+      if (handshake === undefined) return reach(socket, to);
+      const isOpen = (await reach(socket)) !== undefined;
+      let isUsable = false;
+      try {
+        isUsable = isOpen && handshake.isTranslated();
+      } finally {
+        if (!isUsable) socket.destroy();
+      }
+      if (isUsable) return socket;
+      handshake.undo();
+      if (!isOpen) break;
+    }
+    return undefined;
+  }
+
+  #track(key: string, stream: Duplex | undefined): Duplex | undefined {
     if (stream === undefined) return undefined;
     const all = this.#datagrams.get(key) ?? new Set();
     this.#datagrams.set(key, all.add(stream));

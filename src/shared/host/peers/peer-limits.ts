@@ -24,3 +24,6 @@ export const REQUEST_PATH = '/http';
 
 /** Names a stream's client, for the limits of the task's node. Older versions do not send it. */
 export const CALLER_HEADER = 'skein-caller';
+
+/** `ADDRESS:PORT` of a client that the task is to see. Older versions neither send nor read it. */
+export const CLIENT_HEADER = 'skein-client';

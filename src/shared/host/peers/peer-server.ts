@@ -15,6 +15,7 @@ import { TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import { pipeBoth, cut } from './pipe-both.ts';
+import { clientIn } from './client-address.ts';
 import type { Destination } from './core/backends.ts';
 import { PEER, REQUEST_PATH } from './peer-limits.ts';
 import type { PeerRequests } from './peer-requests.ts';
@@ -139,6 +140,7 @@ export class PeerServer {
       protocol: Number(protocol),
       target: Number(target),
       caller: callerIn(headers),
+      client: clientIn(headers),
     };
     const admitted = this.#admit(stream, destination);
     const task = admitted && (await this.#options.reach(destination));

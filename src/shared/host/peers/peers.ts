@@ -5,6 +5,7 @@
 import { connect, type Http2Session, type Http2Stream } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, type PeerCertificate, type SecureContext } from 'node:tls';
+import { clientHeader } from './client-address.ts';
 import type { Destination } from './core/backends.ts';
 import { CALLER_HEADER, PEER } from './peer-limits.ts';
 import { PeerSession } from './peer-session.ts';
@@ -79,7 +80,10 @@ export class Peers {
     const session = this.session(peer);
     if (session === undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
-      const stream = session.request(pathOf(destination), { [CALLER_HEADER]: destination.caller });
+      const stream = session.request(pathOf(destination), {
+        [CALLER_HEADER]: destination.caller,
+        ...clientHeader(destination.client),
+      });
       // A graceful close would wait for a session that may never connect.
       const giveUp = (): void => void stream.destroy();
       const timer = setTimeout(giveUp, PEER.answerMs);

@@ -23,8 +23,9 @@ export class TaskSocket extends Socket {
   }
 
   /** The socket is paused until `passTo` is called. */
-  static make(): TaskSocket {
+  static make(fd?: number): TaskSocket {
     const socket: TaskSocket = new TaskSocket({
+      ...(fd !== undefined && { fd }),
       allowHalfOpen: true,
       onread: {
         buffer: shared,

@@ -13,6 +13,7 @@ import { socketProblems } from './socket-checks.ts';
 import { taskProblems } from './task-checks.ts';
 import { changesRouting, routeProblems } from './route-checks.ts';
 import { DEFAULTS_LABEL, DEFAULTS_VALUES } from '../compose-defaults.ts';
+import { CLIENT_ADDRESS_LABEL, CLIENT_ADDRESS_MODES } from '../client-address.ts';
 import { BIND_LABEL, BIND_MODES } from '../node-data.ts';
 import { DRAIN_LABEL } from '../port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
@@ -26,6 +27,7 @@ type Stored = Pick<Service, 'spec' | 'previousSpec'>;
 
 const LABEL_VALUES = new Map<string, readonly string[]>([
   [BIND_LABEL, BIND_MODES],
+  [CLIENT_ADDRESS_LABEL, CLIENT_ADDRESS_MODES],
   [DEFAULTS_LABEL, DEFAULTS_VALUES],
 ]);
 

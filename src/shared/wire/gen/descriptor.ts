@@ -2921,6 +2921,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['local_first', 'localFirst', 6, 'bool', 'optional'],
     ['hold_seconds', 'holdSeconds', 7, 'uint32', 'optional'],
     ['other_addresses', 'otherAddresses', 8, 'string', 'repeated'],
+    ['keeps_address', 'keepsAddress', 100, 'bool', 'optional'],
   ],
   'skein.v1.RouteTasks': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

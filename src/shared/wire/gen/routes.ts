@@ -365,9 +365,10 @@ export type RoutePort = {
   readonly localFirst: boolean;
   readonly holdSeconds: number;
   readonly otherAddresses: readonly string[];
+  readonly keepsAddress: boolean;
 };
 
-const KNOWN_RoutePort: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_RoutePort: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 100]);
 export const RoutePort: Codec<RoutePort> = {
   name: 'skein.v1.RoutePort',
   create(init: Init<RoutePort> = {}): RoutePort {
@@ -380,11 +381,16 @@ export const RoutePort: Codec<RoutePort> = {
       localFirst: init.localFirst ?? false,
       holdSeconds: init.holdSeconds ?? 0,
       otherAddresses: [...(init.otherAddresses ?? [])],
+      keepsAddress: init.keepsAddress ?? false,
     };
   },
   encode: (message) => encodeWith(RoutePort.write, message),
   decode: (bytes) => decodeWith('skein.v1.RoutePort', RoutePort.read, bytes),
   write(w: Writer, m: RoutePort): void {
+    if (m.keepsAddress !== false) {
+      w.bool(m.keepsAddress);
+      w.varint(800);
+    }
     for (let i = m.otherAddresses.length - 1; i >= 0; i -= 1) {
       w.string(m.otherAddresses[i]!);
       w.varint(66);
@@ -427,6 +433,7 @@ export const RoutePort: Codec<RoutePort> = {
     let _localFirst: boolean = false;
     let _holdSeconds: number = 0;
     const _otherAddresses: string[] = [];
+    let _keepsAddress: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -454,6 +461,9 @@ export const RoutePort: Codec<RoutePort> = {
         case 66:
           _otherAddresses.push(r.string());
           break;
+        case 800:
+          _keepsAddress = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_RoutePort);
       }
@@ -467,6 +477,7 @@ export const RoutePort: Codec<RoutePort> = {
       localFirst: _localFirst,
       holdSeconds: _holdSeconds,
       otherAddresses: _otherAddresses,
+      keepsAddress: _keepsAddress,
     };
   },
 };

@@ -2,6 +2,7 @@
 import { byAlphabet } from '../../../../shared/kit/alphabet.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { singleLine } from '../../terminal-text.ts';
+import { ofClientAddresses } from './client-address.ts';
 import { ofAlerts, ofManagers } from './cluster.ts';
 import type { Facts } from './facts.ts';
 import { type Finding, SEVERITIES } from './finding.ts';
@@ -14,7 +15,7 @@ const HOSTS_SHOWN = 5;
 const rankOf = ({ severity }: Finding): number => SEVERITIES.indexOf(severity);
 
 export const findingsOf = (facts: Facts): readonly Finding[] =>
-  [ofManagers, ofAlerts, ofVolumes, ofServices, ofRoutes]
+  [ofManagers, ofAlerts, ofVolumes, ofServices, ofRoutes, ofClientAddresses]
     .flatMap((find) => [...find(facts)])
     .toSorted(
       (a, b) => byAlphabet(a.stack, b.stack) || rankOf(a) - rankOf(b) || byAlphabet(a.name, b.name),
@@ -39,7 +40,7 @@ export function findingJson({
 }
 
 function conditionOf({ hosts, kind, code }: Finding): string {
-  if (code === 'not-running' || code === 'degraded') return 'Now:';
+  if (['not-running', 'degraded', 'client-address'].includes(code)) return 'Now:';
   if (hosts.length === 0 && kind === 'volume') return 'While all hosts are up:';
   if (hosts.length === 0) return 'Whichever host dies:';
   return hosts.length > HOSTS_SHOWN

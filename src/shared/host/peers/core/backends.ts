@@ -2,13 +2,19 @@
  * The backends for a connection: local tasks as their controllers report them, and remote tasks as the leader
  * counts them (MSH1 and MSH4). Pure.
  */
-import type { OpenTask, PortSource } from '../../../lanes/mesh.ts';
+import type { OpenTask, PortSource, ReturnPath } from '../../../lanes/mesh.ts';
 import { addressesOf } from '../../../model/port-options.ts';
 import { RouteTable } from '../../../model/route-table.ts';
 import type { RoutePort } from '../../../wire/gen/routes.ts';
 
 export type Backend =
-  | { readonly to: 'task'; readonly key: string; readonly host: string; readonly port: number }
+  | {
+      readonly to: 'task';
+      readonly key: string;
+      readonly host: string;
+      readonly port: number;
+      readonly returnPath?: ReturnPath;
+    }
   /** A node that forwards the connection to one of its `weight` tasks. */
   | {
       readonly to: 'peer';
@@ -34,6 +40,8 @@ export type ServedPort = RoutePort & { readonly serviceId: string };
 export type Destination = Pick<ServedPort, 'serviceId' | 'protocol' | 'target'> & {
   /** The client that asks for it, as `callerOf` names it. */
   readonly caller?: string | undefined;
+  /** The IPv4 client whose address the task is to see (MSH41). */
+  readonly client?: { readonly address: string; readonly port: number } | undefined;
 };
 
 type Known = OpenTask & { readonly isDraining: boolean };
@@ -124,9 +132,11 @@ export class Backends {
       const task = this.#tasks.get(taskId);
       if (task === undefined || task.isDraining || this.sidelined.has(taskId)) return [];
       const port = task.ports.find((p) => p.target === target && p.protocol === protocol);
-      return port === undefined
-        ? []
-        : [{ to: 'task', key: taskId, host: port.host, port: port.port }];
+      if (port === undefined) return [];
+      const { host, returnPath } = port;
+      return [
+        { to: 'task', key: taskId, host, port: port.port, ...(returnPath && { returnPath }) },
+      ];
     });
   }
 

@@ -150,6 +150,7 @@ test('[DOC12] a container is reached at its own address, or where the engine bri
     proxyProtocol: true,
     localFirst: false,
     holdSeconds: 0,
+    keepsAddress: false,
   };
   const brought = { '80/tcp': [{ HostIp: '127.0.0.1', HostPort: '32768' }] };
   for (const [found, host, port] of [
