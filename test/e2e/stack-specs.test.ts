@@ -79,6 +79,15 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? false }, () => {
     );
   }
 
+  // Nothing runs here, so it does not matter that Docker would ignore the settings that only Skein has.
+  const planned = async (stack: DesiredStack) =>
+    plan(stack, { ...(await readState(swarm.client, stack)), managers: [] }, { prune: true });
+
+  const changes = async (stack: DesiredStack): Promise<readonly string[]> =>
+    (await apply(swarm.client, await planned(stack))).changes
+      .filter(({ action }) => action !== 'unchanged')
+      .map(({ kind, name, details = [] }) => `${kind} ${name}: ${details.join(', ')}`);
+
   /** Deploys the files with Docker's client, checks that Skein would change nothing, and removes them. */
   async function unchangedAfterDocker(paths: readonly string[], profiles: readonly string[]) {
     const outside = await stored();
@@ -93,23 +102,16 @@ describe('stacks, beside Docker', { skip: whyNoEngine() ?? false }, () => {
     const [first, ...others] = paths.map((path) => ({ path, bytes: readFileSync(path) }));
     assert.ok(first);
     const desired = readComposeFiles([first, ...others], around, { name: NAME, profiles });
-    // Nothing runs here, so it does not matter that Docker would ignore the settings that only Skein has.
-    const planned = async (stack: DesiredStack) =>
-      plan(stack, { ...(await readState(swarm.client, stack)), managers: [] }, { prune: true });
-    const changes = async (stack: DesiredStack): Promise<readonly string[]> =>
-      (await apply(swarm.client, await planned(stack))).changes
-        .filter(({ action }) => action !== 'unchanged')
-        .map(({ kind, name, details = [] }) => `${kind} ${name}: ${details.join(', ')}`);
     const over = (await changes(desired)).filter((change) => !OF_SKEIN.test(change));
     assert.deepEqual(over, [], 'what Docker has brought is as the files say');
     await engine.docker('stack', 'rm', NAME);
     await until('the stack is gone', 30_000, async () => isSame(await stored(), outside));
-    return { outside, byDocker, desired, changes };
+    return { outside, byDocker, desired };
   }
 
   /** Then deploys them with Skein and Swarm's defaults, which must store the same. */
   async function sameOfBoth(paths: readonly string[], profiles: readonly string[]): Promise<void> {
-    const { outside, byDocker, desired, changes } = await unchangedAfterDocker(paths, profiles);
+    const { outside, byDocker, desired } = await unchangedAfterDocker(paths, profiles);
     const services = desired.services.map((spec) =>
       withServiceLabel(spec, DEFAULTS_LABEL, 'swarm'),
     );

@@ -495,11 +495,12 @@ test('a server that has exited with 0 fails, and one that is paused is not ready
   assert.match(paused.transitions[0]?.error ?? '', /is paused/);
 });
 
+const outcomeOf = (...tasks: readonly Seen[]) =>
+  new Convergence().observe(check(tasks, { replicas: 1, condition: ON_FAILURE }), 0).outcome;
+
 test('[MNG13] the completed task of an earlier, equal spec does not pass for the next run', () => {
   const first = { id: 'a', state: COMPLETE, desired: SHUTDOWN };
   const second = { ...first, id: 'b', old: true, madeMs: 1000 };
-  const outcomeOf = (...tasks: readonly Seen[]) =>
-    new Convergence().observe(check(tasks, { replicas: 1, condition: ON_FAILURE }), 0).outcome;
   assert.equal(outcomeOf(first, second), 'waiting');
   assert.equal(outcomeOf(first, second, { ...first, id: 'c', madeMs: 2000 }), 'converged');
 });

@@ -100,15 +100,16 @@ test('[MNG12] the plan names the services that a Docker Engine node may run agai
     assert.deepEqual(await named(services), ['s_seed']);
   }));
 
+const version = (tag: string) => ({
+  seed: { image: tag },
+  failed: { image: tag, restart: 'no' },
+  same: { image },
+  db: { image: tag },
+  fragile: { image: tag, restart: 'no' },
+});
+
 test('[MNG17] a rollback warns of the services that it would run again', () =>
   inCluster(async (cluster, { store }) => {
-    const version = (tag: string) => ({
-      seed: { image: tag },
-      failed: { image: tag, restart: 'no' },
-      same: { image },
-      db: { image: tag },
-      fragile: { image: tag, restart: 'no' },
-    });
     await deployFile(cluster, { services: version('old') });
     const { services: stored } = await cluster.control.ListServices({});
     await deployFile(cluster, { services: version('new') });
