@@ -22,7 +22,7 @@ services:
       - sh
       - -c
       - |
-        me=$$(hostname); left=99999; trap left=15 TERM
+        me=$$(cat /proc/sys/kernel/random/uuid); left=99999; trap left=15 TERM
         while [ $$((left -= 1)) -gt 0 ]; do echo $$me >>/data/log; sleep 0.2; done
     stop_grace_period: 30s
     deploy: { endpoint_mode: dnsrr, restart_policy: { delay: 1s } }
