@@ -4,6 +4,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/chaos-real.test.ts',
   'test/e2e/chaos.test.ts',
   'test/e2e/load.test.ts',
+  'test/e2e/one-host.test.ts',
   'test/e2e/ordinary-deploys.test.ts',
   'test/e2e/ordinary-failover.test.ts',
   'test/e2e/run-from-files.test.ts',

@@ -21,6 +21,7 @@ import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
 import { Volumes } from './volumes/volumes.ts';
 import { runs } from './runs/runs.ts';
 import { releases } from '../releases/controller.ts';
+import { followGroups } from './volumes/follow-groups.ts';
 
 /** The controllers that need only the store. */
 export const controllersOf = (
@@ -36,6 +37,7 @@ export const controllersOf = (
   new History(leading),
   new Volumes(leading),
   new BindMounts(leading),
+  followGroups(leading),
   new VolumeMoves(leading, work),
   new AutoRebalance(leading),
 ];

@@ -31,6 +31,7 @@ import { tunnelProblems } from './tunnels.ts';
 import { mixedVersions } from './versions.ts';
 import { dnsProblems } from './dns.ts';
 import { missingSshKeys } from './ssh-keys.ts';
+import { groupsApart } from './groups-apart.ts';
 
 const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSource[] => [
   new ServiceProblems(context),
@@ -53,6 +54,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   leftAnonymousVolumes(context),
   replacedFiles(context),
   splitData(context),
+  groupsApart(context),
   foreignWriterProblems(context),
   new Ports(context),
   new ClosedPortProblems(context),

@@ -3,6 +3,7 @@ import type { Task } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import { type Diagnosis, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
+import { followedItsGroup } from '../model/task-cause.ts';
 
 const NAMED_MAX = 10;
 
@@ -12,9 +13,11 @@ export class FailedTasks {
   #earlier: ReadonlySet<string> | undefined;
 
   observe(tasks: readonly Task[]): void {
-    const failed = tasks.filter(
-      ({ status }) => status.state === TaskState.FAILED || status.state === TaskState.REJECTED,
-    );
+    const failed = tasks
+      .filter(
+        ({ status }) => status.state === TaskState.FAILED || status.state === TaskState.REJECTED,
+      )
+      .filter(({ status }) => !followedItsGroup(status));
     this.#earlier ??= new Set(failed.map(({ id }) => id));
     for (const task of failed) if (!this.#earlier.has(task.id)) this.#tasks.set(task.id, task);
   }

@@ -12,6 +12,22 @@ export const GROUP_LABEL = 'com.skein.data-group';
 /** The placement constraints of all of them, separated by commas. */
 export const GROUP_CONSTRAINTS_LABEL = 'com.skein.data-group.constraints';
 
+/** The group's tasks stay on one node even where no data holds them (HOST1). */
+export const ONE_HOST_LABEL = 'com.skein.data-group.one-host';
+/** Compose's `volumes_from`: names of services, each with an optional `:ro`, separated by commas. */
+export const VOLUMES_OF_LABEL = 'com.skein.volumes-of';
+
+export const needsOneHost = ({ annotations: { labels } }: ServiceSpec): boolean =>
+  labels[ONE_HOST_LABEL] === 'true' && GROUP_LABEL in labels;
+
+export const volumeSourcesOf = ({
+  annotations,
+}: ServiceSpec): readonly { readonly service: string; readonly readonly: boolean }[] =>
+  (annotations.labels[VOLUMES_OF_LABEL]?.split(',') ?? []).map((text) => ({
+    service: text.replace(/:ro$/, ''),
+    readonly: text.endsWith(':ro'),
+  }));
+
 export const groupNameOf = ({ annotations }: ServiceSpec): string | undefined =>
   annotations.labels[GROUP_LABEL];
 

@@ -59,6 +59,16 @@ export const HOST_ACCESS_LABEL = 'com.skein.host-access';
  */
 export const HOST_ACCESS_CONSTRAINT = `engine.labels.${HOST_ACCESS_LABEL}==true`;
 
+/** The namespaces that a container can share with the container of another service, as `service:NAME`. */
+const NAMESPACES = ['network', 'pid', 'ipc'] as const;
+export type Namespace = (typeof NAMESPACES)[number];
+export type Join = { readonly namespace: Namespace; readonly service: string };
+export const JOIN_PREFIX = 'service:';
+
+/** The engine label of the workers that implement that. Older ones reject such a task. */
+export const JOIN_LABEL = 'com.skein.joins';
+export const JOIN_CONSTRAINT = `engine.labels.${JOIN_LABEL}==true`;
+
 /** Devices and device requests of one service. Placement compares each with every node. */
 const DEVICES_MAX = 256;
 
@@ -76,6 +86,15 @@ export const hasAccessConstraint = ({ placement }: TaskSpec): boolean =>
 
 export const hostSetting = (labels: Labels, name: HostSetting): string =>
   labels[HOST_LABEL_PREFIX + name] ?? '';
+
+export const joinsOf = (labels: Labels): readonly Join[] =>
+  NAMESPACES.flatMap((namespace) => {
+    const [, service] = /^service:(.+)$/.exec(hostSetting(labels, namespace)) ?? [];
+    return service === undefined ? [] : { namespace, service };
+  });
+
+export const joinsNetwork = (labels: Labels): boolean =>
+  hostSetting(labels, 'network').startsWith(JOIN_PREFIX);
 
 export const isCdiName = (name: string): boolean => /^[a-z][\w.-]*\/[\w.-]+=[\w.:-]+$/i.test(name);
 
@@ -186,6 +205,7 @@ export function* hostLabelProblems(labels: Labels): Generator<string, void> {
   }
   const written = hostLabelsOf(access);
   for (const [name, value] of entriesUnder(labels, HOST_LABEL_PREFIX)) {
+    if (joinsOf(labels).some(({ namespace }) => namespace === name)) continue;
     const key = HOST_LABEL_PREFIX + name;
     const isItem = name.startsWith(DEVICE) || name.startsWith(REQUEST);
     const malformed = written[key] === value ? undefined : `"${value}" is malformed`;

@@ -55,6 +55,7 @@ export const PROBLEM_CODES = [
   'files-replaced',
   'foreign-writer',
   'data-split',
+  'group-apart',
   'node-down',
   'node-unreachable',
   'address',

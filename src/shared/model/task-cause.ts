@@ -31,6 +31,8 @@ export const CAUSE_WORDS = {
   paused: 'the container is paused',
   hostRestart: 'the task ended because its host was restarted or lost power',
   engineRestart: 'the task ended because its Docker Engine was restarted',
+  leftBehind: 'replaced on the node of the services that it must run with',
+  joinedEnded: 'the task ended because the container whose namespace it shares has ended',
 } as const;
 
 const W = CAUSE_WORDS;
@@ -70,9 +72,13 @@ export type TaskCause = (typeof CAUSES_BY_TEXT)[number][0];
 export const taskCause = ({ err }: { readonly err: string }): TaskCause | undefined =>
   err === '' ? undefined : CAUSES_BY_TEXT.find(([, pattern]) => pattern.test(err))?.[0];
 
-/** Whether a task ended with its host or its Docker Engine. That says nothing about the task, so it is no crash. */
+/** Whether a task ended with its host, its Docker Engine or a container that it joined. That says nothing about the task, so it is no crash. */
 export const wasInterrupted = ({ err }: { readonly err: string }): boolean =>
-  err.startsWith(W.hostRestart) || err.startsWith(W.engineRestart);
+  err.startsWith(W.hostRestart) || err.startsWith(W.engineRestart) || err.startsWith(W.joinedEnded);
+
+/** Whether a task was replaced only because a service that it runs with has restarted or moved. */
+export const followedItsGroup = ({ err }: { readonly err: string }): boolean =>
+  err.startsWith(W.joinedEnded) || err.startsWith(W.leftBehind);
 
 /** Whether a running task's container has been paused for longer than a backup takes. */
 export const isPaused = ({ err }: { readonly err: string }): boolean => err.startsWith(W.paused);

@@ -1,6 +1,6 @@
 /** The tasks that a fence in their own network namespace would not hold. */
 import type { TaskSpec } from '../wire/gen/specs.ts';
-import { containerLabelsOf, hostSetting } from './host-access.ts';
+import { containerLabelsOf, hostSetting, joinsNetwork } from './host-access.ts';
 
 export const hasNetAdmin = (capabilities: readonly string[]): boolean =>
   capabilities.some((name) => /^(?:CAP_)?(?:NET_ADMIN|ALL)$/i.test(name));
@@ -12,6 +12,7 @@ export function whyUnfenceable(
 ): string | undefined {
   if (task.networks.some(({ target }) => isHostNetwork(target))) return "uses the host's network";
   if (hostSetting(containerLabelsOf(task), 'privileged') !== '') return 'is privileged';
+  if (joinsNetwork(containerLabelsOf(task))) return "uses another service's network";
   const added = task.runtime?.case === 'container' ? task.runtime.value.capabilityAdd : [];
   return hasNetAdmin(added) ? 'has the capability NET_ADMIN' : undefined;
 }

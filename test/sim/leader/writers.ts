@@ -41,6 +41,7 @@ const RIGHTS: Readonly<Record<string, Rights>> = {
   'volume moves': {},
   'bind mounts': {},
   constraints: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
+  groups: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
   schedule: { service: ['jobStatus', 'updateStatus'] },
   allocation: {
     task: ['networks', 'endpoint'],

@@ -29,6 +29,8 @@ import {
 import type { Init } from '../../../shared/wire/runtime.ts';
 import type { View } from '../../store/view.ts';
 import { dataOfRun, writesOnlySharedFiles } from './data.ts';
+import { hostGroupOf } from '../../volumes/host-groups.ts';
+import { placedTasksOf } from '../volumes/host-pin.ts';
 
 /** Any other node would start the task without its client. */
 export const CAN_RUN = `engine.labels.${RUN_LABEL}==true`;
@@ -134,7 +136,10 @@ export function planRun(
       `that needs a Skein node of this version with the Docker executor, but ${lacking}; use "skein exec" instead`,
     );
   }
-  const constraints = node !== undefined && needsConstraint ? [`node.id==${node.id}`] : [];
+  // A tmpfs volume and a socket differ between hosts, although they hold no data.
+  const [near] = hostGroupOf(view, service).flatMap((member) => placedTasksOf(view, member));
+  const nodeId = node === undefined ? near?.nodeId : needsConstraint ? node.id : undefined;
+  const constraints = nodeId === undefined ? [] : [`node.id==${nodeId}`];
   return {
     spec: runSpecOf(
       service,

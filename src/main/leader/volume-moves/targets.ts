@@ -15,7 +15,7 @@ import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
-import { isBoundTo, slotsOfAll, type Volume, writersOn } from '../../volumes/moves/groups.ts';
+import { isBoundTo, slotsMovingWith, type Volume, writersOn } from '../../volumes/moves/groups.ts';
 import { homeNodesOf, isUp } from '../../volumes/moves/wishes.ts';
 import { placeOf, volumeRecords } from '../../volumes/stored.ts';
 import { profileOf } from '../placement/facts.ts';
@@ -155,7 +155,7 @@ class Fit {
   constructor(view: View, volumes: readonly Volume[]) {
     this.#view = view;
     this.#home = view.nodes.get(volumes[0]?.value.home?.nodeId ?? '');
-    this.#tasks = slotsOfAll(view, volumes).map(({ service: { id, spec }, slot }) => {
+    this.#tasks = slotsMovingWith(view, volumes).map(({ service: { id, spec }, slot }) => {
       const rows = view.tasks.byService(id);
       const last = newestFirst(rows.filter((row) => row.slot === slot && row.allocated))[0];
       const sample = last?.toTask() ?? Task.create();

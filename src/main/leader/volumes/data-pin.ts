@@ -1,7 +1,6 @@
 /** Where a task's volumes and directories let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
-import { sharesData } from '../../../shared/model/data-sharing.ts';
 import type { Claimant } from '../../../shared/model/data.ts';
 import { BIND_LABEL } from '../../../shared/model/node-data.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
@@ -22,35 +21,8 @@ import {
   writeBindRecord,
 } from '../../volumes/node-data/binds.ts';
 import { staysWithBinds } from '../../volumes/node-data/stored.ts';
-import { groupPinOf } from './group-pin.ts';
-import { gatheringText, NO_PIN, type Pin, pinOf } from './pin.ts';
-import { preferredNodeOf } from './anonymous.ts';
+import { gatheringText, type Pin, pinOf } from './pin.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
-import { mayRun } from './stopping-writers.ts';
-
-/** The pin of a task that waits for a node. */
-export function taskPinOf(view: View, row: TaskRow): Pin {
-  const pin = dataPinOf(view, claimantOf(row));
-  if (pin.homes !== undefined && hasNewReplicaLimit(view, row))
-    return { ...pin, ignoresReplicaLimit: true };
-  if (pin.homes !== undefined || pin.preferred !== undefined) return pin;
-  const ofGroup = groupPinOf(view, claimantOf(row));
-  if (ofGroup !== NO_PIN) return ofGroup;
-  const preferred = preferredNodeOf(view, row);
-  return preferred === undefined ? pin : { ...pin, preferred };
-}
-
-const replicaLimitOf = (row: TaskRow): number => row.shared().spec.placement?.maxReplicas ?? 0;
-
-/** The replicas that have shared the data leave its node only when the update reaches them, which waits for this one. */
-function hasNewReplicaLimit(view: View, row: TaskRow): boolean {
-  const limit = replicaLimitOf(row);
-  const service = limit === 0 ? undefined : view.services.get(row.serviceId);
-  if (service === undefined || !sharesData(service.spec)) return false;
-  return view.tasks
-    .byService(service.id)
-    .some((other) => other.slot !== row.slot && mayRun(other) && replicaLimitOf(other) !== limit);
-}
 
 /** The nodes that have a task's data; undefined if it has none yet. */
 export function homesOf(view: View, claimant: Claimant): readonly string[] | undefined {
@@ -115,10 +87,6 @@ function whyNot(node: Node | undefined, matches: (node: Node) => boolean): strin
   const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
   return `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back`;
 }
-
-/** False if a record that the placement thread did not know puts the data of the task or its group elsewhere. */
-export const hasData = (view: View, row: TaskRow, node: Node): boolean =>
-  taskPinOf(view, row).homes?.includes(node.id) !== false;
 
 /** Gives the task's directories a tentative home, in the transaction that assigns it (BIND3). */
 export function claimDirectories(tx: Transaction, row: TaskRow, node: Node, env: Env): void {

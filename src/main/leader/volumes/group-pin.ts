@@ -1,38 +1,22 @@
 /** Keeps data that has no node yet with the other data of its group (DATA4). */
-import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { groupNameOf, nodesOfGroup } from '../../../shared/model/data-groups.ts';
 import { type Claimant, claimantOfSlot, isOnNode, isSameData } from '../../../shared/model/data.ts';
 import { replicasShare } from '../../../shared/model/data-sharing.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
-import { stackOf } from '../../../shared/stack/labels.ts';
-import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { View } from '../../store/view.ts';
+import { groupMembersOf } from '../../volumes/host-groups.ts';
 import { knownDataUses, locate, policyOf } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { NO_PIN, type Pin } from './pin.ts';
-
-/** By edition of the table of services. */
-const groups = new WeakCache<object, ReadonlyMap<string | undefined, readonly Service[]>>();
-
-/** The service that names the group may be older than the group, and lack the label. */
-function membersOf(view: View, service: Service): readonly Service[] {
-  let byName = groups.get(view.services.edition);
-  if (byName === undefined) {
-    byName = Map.groupBy(view.services.all(), ({ spec }) => groupNameOf(spec));
-    groups.set(view.services.edition, byName);
-  }
-  const name = groupNameOf(service.spec) ?? '';
-  const members = new Set([view.services.byName(name) ?? service, ...(byName.get(name) ?? [])]);
-  return [...members].filter((member) => stackOf(member) === stackOf(service));
-}
 
 /** For a task that no record keeps on a node. */
 export function groupPinOf(view: View, task: Claimant): Pin {
   const service = view.services.get(task.serviceId);
   if (service === undefined || groupNameOf(service.spec) === undefined) return NO_PIN;
-  const data = membersOf(view, service).flatMap((member) => {
+  const data = groupMembersOf(view, service).flatMap((member) => {
     const owner = claimantOfSlot(member, 1);
     return knownDataUses(view, owner).map((use) => ({ use, ...locate(view, owner, use) }));
   });

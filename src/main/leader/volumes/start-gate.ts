@@ -41,6 +41,7 @@ import {
 } from './stopping-writers.ts';
 import { missingVolumeOf, CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { firstUsesOf } from './first-use.ts';
+import { hostGroupOf } from '../../volumes/host-groups.ts';
 
 /** Docker Engine's default stop grace period. */
 const STOP_GRACE_MS = 10_000;
@@ -90,7 +91,12 @@ export class StartGate {
       },
       outlastsDrain: (row) => {
         const node = view.nodes.get(row.nodeId);
-        const records = node === undefined || isGivenUp(node) ? [] : recordsOf(view, row);
+        // A task also stays for as long as the volumes of its group do (HOST3).
+        const ofGroup = hostGroupOf(view, service)
+          .flatMap((member) => bindingsOf(view, claimantOfSlot(member, 1)))
+          .flatMap(({ record }) => record?.value ?? []);
+        const records =
+          node === undefined || isGivenUp(node) ? [] : [...recordsOf(view, row), ...ofGroup];
         const outlasts =
           !records.some(isHalted) &&
           records.some(

@@ -1,6 +1,6 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { groupNameOf } from '../../../shared/model/data-groups.ts';
+import { groupNameOf, needsOneHost } from '../../../shared/model/data-groups.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
@@ -11,17 +11,20 @@ import { claimantOf } from '../../volumes/bindings.ts';
 import { bindRecords } from '../../volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
-import { taskPinOf } from './data-pin.ts';
+import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 import { writesSharableData } from '../../../shared/model/data.ts';
 import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { withComposeData } from './compose-pin.ts';
+import { containerLabelsOf, joinsOf } from '../../../shared/model/host-access.ts';
 
 type Waiting = {
   readonly serviceId: string;
   /** The names of its volumes, expanded and as written. */
   readonly names: readonly string[];
   readonly hasBinds: boolean;
+  /** Whether the tasks of other services decide its node. */
+  readonly followsTasks: boolean;
   pin: Pin;
 };
 
@@ -40,7 +43,9 @@ export class WaitingTasks {
     const { spec } = row.shared();
     const mounts = localVolumesOf(spec);
     const hasBinds = dataBindsOf(spec).length > 0;
+    const followsTasks = this.#followsTasks(row);
     if (
+      !followsTasks &&
       mounts.length === 0 &&
       !hasBinds &&
       !writesSharableData(spec) &&
@@ -50,12 +55,21 @@ export class WaitingTasks {
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
     const pin = this.#store.view((view) => this.#pinOf(view, row));
-    this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, pin });
+    this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, followsTasks, pin });
     return pin;
   }
 
   #pinOf(view: View, row: TaskRow): Pin {
     return withComposeData(view, this.#inventory, row, taskPinOf(view, row));
+  }
+
+  /** A task may be older than its service's group. */
+  #followsTasks(row: TaskRow): boolean {
+    const service = this.#store.view((view) => view.services.get(row.serviceId));
+    return (
+      (service !== undefined && needsOneHost(service.spec)) ||
+      joinsOf(containerLabelsOf(row.shared().spec)).length > 0
+    );
   }
 
   #hasAnonymousVolumes({ serviceId }: TaskRow): boolean {
@@ -85,20 +99,26 @@ export class WaitingTasks {
     const services = new Set<string>();
     let hasNodes = changes === 'all';
     let hasBindRecords = false;
+    let hasTasks = false;
     for (const change of changes === 'all' ? [] : changes) {
+      if (change.kind === 'task') hasTasks = true;
       if (change.kind === 'node') hasNodes = true;
       if (change.kind === 'service') services.add(change.object.id);
       if (bindRecords.of(change) !== undefined) hasBindRecords = true;
       const stored = volumeRecords.of(change) ?? volumePolicies.of(change);
       if (stored !== undefined) names.add(stored.value.name);
     }
-    if (!hasNodes && !hasBindRecords && names.size + services.size === 0) return;
+    const isOfTasks = !hasNodes && !hasBindRecords && names.size + services.size === 0;
+    if (isOfTasks && !(hasTasks && this.#tasks.values().some(({ followsTasks }) => followsTasks)))
+      return;
     this.#store.view((view) => {
       const hasRecord = (name: string): boolean => volumeRecords.find(view, name).length > 0;
       for (const [id, waiting] of this.#tasks) {
+        if (isOfTasks && !waiting.followsTasks) continue;
         const spec = view.services.get(waiting.serviceId)?.spec;
         const isConcerned =
           changes === 'all' ||
+          waiting.followsTasks ||
           (hasNodes && waiting.pin.homes !== undefined) ||
           (spec !== undefined && groupNameOf(spec) !== undefined) ||
           (hasNodes && waiting.names.some(hasRecord)) ||

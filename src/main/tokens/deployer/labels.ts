@@ -20,6 +20,7 @@ const ALLOWED = {
     'com.skein.data-group',
     'com.skein.data-group.constraints',
     'com.skein.defaults',
+    'com.skein.data-group.one-host',
     'com.skein.drain',
     'com.skein.exec',
     'com.skein.logs.store',
@@ -36,6 +37,7 @@ const ALLOWED = {
     'com.skein.stopped-job',
     'com.skein.stopped-replicas',
     'com.skein.update-defaults',
+    'com.skein.volumes-of',
   ],
   container: [
     'com.skein.domainname',

@@ -2,11 +2,11 @@
 import { claimantOfSlot } from '../../../shared/model/data.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../machines.ts';
-import { slotsOfAll, type Volume } from './groups.ts';
+import { slotsMovingWith, type Volume } from './groups.ts';
 import { hostnameOf, tiesOf } from '../node-data/binds.ts';
 
 const tiesOfVolumes = (view: View, volumes: readonly Volume[]) =>
-  slotsOfAll(view, volumes).flatMap(({ service, slot }) =>
+  slotsMovingWith(view, volumes).flatMap(({ service, slot }) =>
     tiesOf(view, claimantOfSlot(service, slot)).map((tie) => ({ ...tie, service })),
   );
 

@@ -8,9 +8,12 @@ import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf, writtenNamesOf } from '../bindings.ts';
-import { nodesOfMachine } from '../machines.ts';
+import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { volumeRecords } from '../stored.ts';
 import { isOperated, type Operated } from './transitions.ts';
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import { hostGroupOf } from '../host-groups.ts';
+import { tiesOf } from '../node-data/binds.ts';
 
 export type Volume = Stored<VolumeRecord>;
 
@@ -43,11 +46,31 @@ export function slotsOfAll(view: View, volumes: readonly Volume[]): readonly Bou
   return [...new Map(slots.map((each) => [`${each.service.id} ${each.slot}`, each])).values()];
 }
 
+/** Those slots, and one of each service that needs one host with them and is not held elsewhere (HOST3). */
+export function slotsMovingWith(view: View, volumes: readonly Volume[]): readonly BoundSlot[] {
+  const slots = slotsOfAll(view, volumes);
+  const own = new Set(slots.map(({ service }) => service));
+  const others = new Set([...own].flatMap((service) => hostGroupOf(view, service))).difference(own);
+  const homeId = volumes[0]?.value.home?.nodeId ?? '';
+  const home = view.nodes.get(homeId);
+  const mates = [...others].flatMap((service) => {
+    const task = claimantOfSlot(service, 1);
+    const bound = bindingsOf(view, task).flatMap(({ record }) => record ?? []);
+    const isNear =
+      [...bound.map(({ value }) => value), ...tiesOf(view, task)].every((data) =>
+        isSameMachine(view, homeId, data.home?.nodeId ?? homeId),
+      ) &&
+      (home === undefined || constraintTest(task.spec.placement?.constraints ?? [])(home));
+    return isNear ? { service, slot: 1, volumes: bound } : [];
+  });
+  return [...slots, ...mates];
+}
+
 /** The volume, and those that tasks tie to it directly or through others; ordered by id. */
 export function groupOf(view: View, volume: Volume): readonly Volume[] {
   const group = new Map([[volume.id, volume]]);
   for (const member of group.values()) {
-    for (const other of slotsOf(view, member).flatMap(({ volumes }) => volumes)) {
+    for (const other of slotsMovingWith(view, [member]).flatMap(({ volumes }) => volumes)) {
       if (isSticky(other.value.mode) && !group.has(other.id)) group.set(other.id, other);
     }
   }

@@ -37,17 +37,17 @@ export async function openPorts(
 
 const ON_MANAGER = /^node\.role\s*==\s*manager$/;
 
-/** One line for each service that gets full access to the cluster through the socket without having chosen it. */
+const OFF_MANAGERS = /^node\.role\s*(?:==\s*worker|!=\s*manager)$/;
+
+/** One line for each service that may get full access to the cluster through the socket without having chosen it. */
 export const socketNotes = (specs: readonly ServiceSpec[]): readonly string[] =>
-  specs
-    .filter(
-      ({ task, annotations }) =>
-        mountsSocket(task) &&
-        !(SOCKET_LABEL in annotations.labels) &&
-        task.placement?.constraints.some((text) => ON_MANAGER.test(text.trim())) === true,
-    )
-    .map(
-      ({ annotations }) =>
-        `service ${annotations.name} mounts the Docker socket of a manager, which lets it control ` +
-        `the cluster; if it only reads, add ${SOCKET_LABEL}=read-only to deploy.labels`,
-    );
+  specs.flatMap(({ task, annotations: { name, labels } }) => {
+    const has = (constraint: RegExp): boolean =>
+      task.placement?.constraints.some((text) => constraint.test(text.trim())) === true;
+    if (!mountsSocket(task) || SOCKET_LABEL in labels || has(OFF_MANAGERS)) return [];
+    return has(ON_MANAGER)
+      ? `service ${name} mounts the Docker socket of a manager, which lets it control ` +
+          `the cluster; if it only reads, add ${SOCKET_LABEL}=read-only to deploy.labels`
+      : `service ${name} mounts the Docker socket, which on a manager lets it control ` +
+          'the cluster; to prevent that, add the constraint node.role == worker';
+  });

@@ -11,6 +11,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart } from './default-restart.ts';
 import type { Draft } from './draft.ts';
+import { withProxyNetwork } from './socket-readers.ts';
 
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
@@ -20,6 +21,7 @@ const DEFAULTS: readonly Default[] = [
   withStableHostname,
   withDomainName,
   withLinkedNeeds,
+  withProxyNetwork,
 ];
 
 /** For a service of a Compose file. @param stored its spec in the cluster */

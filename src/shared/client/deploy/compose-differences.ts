@@ -11,6 +11,8 @@ import { losesClientAddress } from './client-address.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 import type { ComposeDifference } from './steps.ts';
+import { volumeSourcesOf } from '../../model/data-groups.ts';
+import { mayBeMissed, missesContainers } from './host-links.ts';
 
 export type Difference = {
   /** What happens, and how to avoid it. It is the same for every service. */
@@ -53,6 +55,18 @@ export const DIFFERENCES = {
       containerOf(spec).secrets.some(({ secretName }) =>
         secretName.startsWith(secretPrefixOf(desired.owner.value)),
       ),
+  },
+  'socket-one-node': {
+    text: 'the Docker socket shows the containers of one node; give the services that must be seen the same constraint, such as node.hostname == NAME',
+    applies: missesContainers,
+  },
+  'reader-elsewhere': {
+    text: 'the proxy or tool that its labels address misses it on another node; give both the same constraint, such as node.hostname == NAME',
+    applies: mayBeMissed,
+  },
+  'image-volumes': {
+    text: 'volumes_from leaves out volumes that only an image declares; list those under "volumes" of the other service',
+    applies: (spec) => volumeSourcesOf(spec).length > 0,
   },
 } as const satisfies Readonly<Record<string, Difference>>;
 

@@ -4,7 +4,9 @@ import {
   connectedGroups,
   GROUP_CONSTRAINTS_LABEL,
   GROUP_LABEL,
+  needsOneHost,
   nodesOfGroup,
+  ONE_HOST_LABEL,
 } from '../../model/data-groups.ts';
 import {
   concurrencyOf,
@@ -26,6 +28,7 @@ import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { type Draft, nameOf } from './draft.ts';
+import { groupable, type HostLink, hostLinks, mergedSets, whyApart } from './host-links.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -61,6 +64,8 @@ export class DataDefaults {
   /** By the name of the service. */
   readonly #labels = new Map<string, Labels>();
   readonly #groups = new Map<string, readonly ServiceSpec[]>();
+  /** The members of groups that need one host share the lines that are not printed yet. */
+  readonly #hostLines = new Map<string, string[]>();
 
   constructor(draft: Draft) {
     const { desired, current } = draft;
@@ -82,7 +87,63 @@ export class DataDefaults {
     }
     const usesOf = (spec: ServiceSpec): readonly DataUse[] =>
       this.#sharedBy(withLabels(spec, { [DATA_LABEL]: SHARED, [GROUP_LABEL]: '' }));
-    for (const group of connectedGroups(sharing, usesOf)) this.#addGroup(group);
+    const groups = connectedGroups(sharing, usesOf);
+    for (const group of groups) this.#addGroup(group);
+    const links = hostLinks(draft);
+    if (links.length === 0) return;
+    const movable = new Set(groupable(draft));
+    for (const group of mergedSets([...groups, ...links.map(({ members }) => members)])) {
+      const own = links.filter(({ members }) => members.some((each) => group.includes(each)));
+      if (own.length > 0) this.#addHostGroup(group, own, movable);
+    }
+  }
+
+  /** It keeps its name, so that a new member changes no other service (MNG63). */
+  #addHostGroup(
+    group: readonly ServiceSpec[],
+    links: readonly HostLink[],
+    movable: ReadonlySet<ServiceSpec>,
+  ): void {
+    const members = group.toSorted((a, b) => (a.annotations.name < b.annotations.name ? -1 : 1));
+    const names = members.map(({ annotations }) => annotations.name);
+    const former = names.map((name) => this.#stored.get(name)?.annotations.labels[GROUP_LABEL]);
+    const labels = this.#groupLabels(
+      members,
+      names.find((name) => former.includes(name)),
+    );
+    const reasons = [...new Set(links.map(({ reason }) => reason))]
+      .slice(0, NAMES_SHOWN)
+      .join('; ');
+    const isSingle = members.length === 1;
+    const subject = isSingle ? 'its replicas' : namesText(members);
+    const apart = whyApart(members, this.#draft);
+    const hasTasks = members.reduce((sum, spec) => sum + concurrencyOf(spec), 0) > 1;
+    const lines = apart === undefined && hasTasks ? [`${subject} run on one node: ${reasons}`] : [];
+    for (const spec of members) {
+      const { name } = spec.annotations;
+      const flag = movable.has(spec) && { [ONE_HOST_LABEL]: 'true' };
+      this.#labels.set(name, { ...this.#labels.get(name), ...labels, ...flag });
+      this.#groups.delete(name);
+      this.#hostLines.set(name, lines);
+    }
+    if (apart === undefined) return;
+    const strict = mergedSets(links.flatMap((link) => (link.isStrict ? [link.members] : [])));
+    const refused = strict.filter((joined) => whyApart(joined, this.#draft) !== undefined);
+    for (const joined of refused) {
+      const text = `${namesText(joined)} share a namespace, but ${whyApart(joined, this.#draft)}`;
+      const name = joined[0]?.annotations.name ?? '';
+      this.#draft.refusals.push({ code: 'conflict', kind: 'service', name, text });
+    }
+    this.#draft.warnings.push(`${namesText(members)} need one node (${reasons}), but ${apart}`);
+  }
+
+  /** Whether the service enters, stays in or leaves a group that needs one host. Its labels are then a reason for an update. */
+  isRegrouped({ annotations: { name } }: ServiceSpec): boolean {
+    const stored = this.#stored.get(name);
+    return (
+      ONE_HOST_LABEL in (this.#labels.get(name) ?? {}) ||
+      (stored !== undefined && needsOneHost(stored))
+    );
   }
 
   #mayShare(spec: ServiceSpec): boolean {
@@ -111,17 +172,20 @@ export class DataDefaults {
   }
 
   /** A stored service names the group, because its data has a node already. */
-  #addGroup(group: readonly ServiceSpec[]): void {
+  #groupLabels(group: readonly ServiceSpec[], name?: string): Labels {
     const names = group.map(({ annotations }) => annotations.name).toSorted();
     const constraints = new Set(group.flatMap(({ task }) => task.placement?.constraints ?? []));
-    const labels = {
-      [DATA_LABEL]: SHARED,
-      [GROUP_LABEL]: names.find((name) => this.#stored.has(name)) ?? names[0] ?? '',
+    return {
+      [GROUP_LABEL]: name ?? names.find((each) => this.#stored.has(each)) ?? names[0] ?? '',
       ...(constraints.size > 0 && {
         [GROUP_CONSTRAINTS_LABEL]: [...constraints].toSorted().join(','),
       }),
     };
-    for (const name of names) {
+  }
+
+  #addGroup(group: readonly ServiceSpec[]): void {
+    const labels = { [DATA_LABEL]: SHARED, ...this.#groupLabels(group) };
+    for (const { name } of group.map(({ annotations }) => annotations)) {
       this.#labels.set(name, labels);
       this.#groups.set(name, group);
     }
@@ -136,6 +200,13 @@ export class DataDefaults {
     const stored = this.#stored.get(spec.annotations.name);
     const before = stored === undefined ? [] : this.#replicaLines(startedSpec(stored));
     const lines = this.#replicaLines(spec).filter((line) => !before.includes(line));
+    const was = stored !== undefined && needsOneHost(stored);
+    const ofHost = this.#hostLines.get(spec.annotations.name);
+    if (ofHost !== undefined) {
+      const isNew = !was || (concurrencyOf(stored) <= 1 && concurrencyOf(spec) > 1);
+      return isNew ? [...lines, ...ofHost.splice(0)] : lines;
+    }
+    if (was) lines.push('it no longer needs one node with other tasks');
     const group = this.#groups.get(spec.annotations.name);
     if (group === undefined || (stored !== undefined && deepEqual(keysOf(stored), keysOf(spec))))
       return lines;

@@ -1,7 +1,7 @@
 /** What an update changes in a service, for people: `image: nginx:1.26 -> nginx:1.27`. */
 import { deepEqual } from '../../kit/deep-equal.ts';
-import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../model/data-groups.ts';
 import { RESTART_DEFAULT_LABEL } from '../../model/default-restart.ts';
+import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL, ONE_HOST_LABEL } from '../../model/data-groups.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../spec/message-json.ts';
 import { BUILD_LABEL } from '../build-origin.ts';
@@ -20,6 +20,7 @@ const FOLLOWING = new Set([
   GROUP_LABEL,
   GROUP_CONSTRAINTS_LABEL,
   RESTART_DEFAULT_LABEL,
+  ONE_HOST_LABEL,
 ]);
 const SHOWN_MAX = 120;
 /** Lists that are read as a whole, by what files call them. */

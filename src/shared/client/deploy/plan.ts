@@ -20,6 +20,7 @@ import { consequences } from '../consequences/compare.ts';
 import { specFacts } from '../consequences/facts.ts';
 import { startedWarning } from '../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../wire/gen/consequences.ts';
+import { SharedParts } from './shared-parts.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
@@ -41,7 +42,10 @@ function draftOf(
   current: ClusterState,
   { prune = false, keep, isRollback = false }: PlanOptions = {},
 ): Drafted {
-  const draft = new Draft(desired, current, prune !== false, keep);
+  const shared = isRollback ? undefined : new SharedParts(desired, current);
+  const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
+  draft.refusals.push(...(shared?.refusals ?? []));
+  draft.warnings.push(...(shared?.warnings ?? []));
   // A service's first task must find the mode of its volume in place.
   planVolumes(draft);
   draft.warnings.push(...newVolumeWarnings(draft));

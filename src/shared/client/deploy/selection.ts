@@ -9,9 +9,10 @@ import type { Cluster } from '../cluster.ts';
 import { ClientError } from '../errors.ts';
 import { nameOf } from './draft.ts';
 import type { DesiredStack } from './steps.ts';
+import { volumeSourcesOf } from '../../model/data-groups.ts';
 
 /**
- * The named services, the jobs that they await, the dependencies that do not exist yet, and the objects of all these.
+ * The named services, the jobs that they await, the services whose volumes they take, the dependencies that do not exist yet, and the objects of all these.
  *
  * @param names as in the files, or with the stack's prefix; none selects the whole stack
  * @throws ClientError `not-found` if the files have no such service
@@ -40,8 +41,11 @@ export async function limitedTo<T extends DesiredStack>(
   const reached = new Set(named);
   for (const name of reached) for (const need of needs(name)) reached.add(need.name);
   const chosen = new Set([...named, ...reached.difference(stored)]);
-  for (const name of chosen)
+  for (const name of chosen) {
     for (const need of needs(name)) if (need.condition === 'completed') chosen.add(need.name);
+    const spec = written.get(name);
+    for (const { service } of spec === undefined ? [] : volumeSourcesOf(spec)) chosen.add(service);
+  }
   return selected(files, { named, chosen, stored });
 }
 

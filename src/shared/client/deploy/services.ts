@@ -114,9 +114,10 @@ function transitionsOf(
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
       const kept = updateOf(holder, withStoredDataLabels(spec, holder.spec));
+      const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       transitions.set(
         holder.id,
-        jobs.withRun(kept.role === 'unchanged' ? kept : updateOf(holder, data.labelled(spec))),
+        jobs.withRun(isKept ? kept : updateOf(holder, data.labelled(spec))),
       );
     }
   }

@@ -24,6 +24,7 @@ import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
 import { isRun } from '../../model/runs.ts';
 import { type LastRun, readJobs } from './last-runs.ts';
+import { mayBeLinked } from './host-links.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
@@ -44,6 +45,8 @@ export type ClusterState = KnownVolumes & {
   readonly runs?: readonly Service[];
   /** Empty if every desired service exists and has a command, and none writes data or publishes a port. */
   readonly nodes: readonly Node[];
+  /** The nodes on which the stack's services run, by service ID. Absent if none may need one host. */
+  readonly taskNodes?: ReadonlyMap<string, readonly string[]>;
   /** Empty if no desired service is new or uses a feature that an older manager may lack. */
   readonly managers: readonly ManagerFeatures[];
   /** One live task for each outdated spec version of the stack's services. */
@@ -83,7 +86,9 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const isGrowing = desired.services.some(({ annotations }) => !stored.has(annotations.name));
   const usesFeatures =
     hasData || isGrowing || desired.services.some((spec) => serviceNeeds(spec).length > 0);
+  const hasLinks = desired.services.some(mayBeLinked);
   const needsNodes =
+    hasLinks ||
     hasData ||
     isGrowing ||
     desired.services.some((spec) => !hasCommand(spec) || visitedPorts(spec).length > 0);
@@ -96,6 +101,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     runs: services.filter(({ spec }) => isRun(spec.annotations)),
     nodes: needsNodes ? (await control.ListNodes({})).nodes : [],
     managers: usesFeatures ? await managerFeatures(cluster) : [],
+    ...(hasLinks && { taskNodes: await taskNodes(control, ofStack(stack, services)) }),
     oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],
     releases: mayRemove ? await listReleases(cluster, stack) : [],
     matchingSecrets: await matchingSecrets(control, ofStack(stack, secrets), desired),
@@ -112,6 +118,20 @@ const { READY, RUNNING, COMPLETE } = TaskState;
 
 /** A filter is a list that the manager searches for each task, so long ones are sent in parts. */
 const IDS_PER_CALL = 100;
+
+async function taskNodes(control: Control, services: readonly Service[]) {
+  const serviceIds = services.flatMap(({ id, spec }) => (writesSharableData(spec.task) ? id : []));
+  const filters = { serviceIds, desiredStates: [RUNNING] };
+  const { tasks } =
+    serviceIds.length === 0
+      ? { tasks: [] }
+      : await control.ListTasks({ filters }, { metadata: BRIEF });
+  const placed = Map.groupBy(
+    tasks.filter(({ nodeId }) => nodeId !== ''),
+    (task) => task.serviceId,
+  );
+  return new Map(Array.from(placed, ([id, own]) => [id, own.map(({ nodeId }) => nodeId)]));
+}
 
 async function oldTasks(control: Control, services: readonly Service[]): Promise<readonly Task[]> {
   const found: Task[] = [];

@@ -21,7 +21,8 @@ export type NetworkSettings = {
 };
 
 export function networkSettings(task: Task): NetworkSettings {
-  if (hostSetting(containerLabelsOf(task.spec), 'network') === 'none')
+  // A task that joins another one's network has none of its own either.
+  if (hostSetting(containerLabelsOf(task.spec), 'network') !== '')
     return { mode: 'none', bridges: [] };
   const usable = task.networks.filter(({ network }) => network?.spec.ingress === false);
   const predefined = usable.find(isPredefined);

@@ -32,7 +32,7 @@ const UNKNOWN_EXIT_CODE = 255;
 
 /** The task ended with its host or its Docker Engine. */
 export class InterruptedError extends ExitError {
-  readonly by: 'hostRestart' | 'engineRestart';
+  readonly by: 'hostRestart' | 'engineRestart' | 'joinedEnded';
 
   constructor(by: InterruptedError['by'], exitCode: number = UNKNOWN_EXIT_CODE) {
     super(exitCode);

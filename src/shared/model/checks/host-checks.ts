@@ -23,14 +23,15 @@ export function* hostAccessProblems({ task, endpoint, networks }: ServiceSpec): 
         'which keeps its tasks off nodes that would ignore the settings',
     );
   }
-  if (hostSetting(labels, 'network') !== 'none') return;
+  const mode = hostSetting(labels, 'network');
+  if (mode === '') return;
   if (task.networks.length + networks.length > 0) {
     yield invalid(
       ['task', 'networks'],
-      'the network "none" cannot be combined with other networks',
+      `the network "${mode}" cannot be combined with other networks`,
     );
   }
   if ((endpoint?.ports.length ?? 0) > 0) {
-    yield invalid(['endpoint', 'ports'], 'a service on the network "none" cannot publish ports');
+    yield invalid(['endpoint', 'ports'], `a service on the network "${mode}" cannot publish ports`);
   }
 }

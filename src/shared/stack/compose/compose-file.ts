@@ -24,6 +24,7 @@ import { unsetValuesIn } from './unset-values.ts';
 import { errorsIn } from './value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './variable-files.ts';
 import { withStackNames } from './route-key.ts';
+import { withJoins } from './joins.ts';
 
 export type ComposeOptions = ProjectOptions & {
   /** The stack's name; the file's own, or that of its folder, when it is not given. */
@@ -150,7 +151,11 @@ export function stackOf({
   const extend = (spec: ServiceSpec): ServiceSpec => {
     const service = byName.get(spec.annotations.name);
     if (service === undefined) return spec;
-    const written = withDirectKeys(spec, service, problems);
+    const written = withJoins(withDirectKeys(spec, service, problems), service, {
+      tree,
+      stack,
+      diagnostics,
+    });
     return withStackNames(written, service, { tree, stack, diagnostics });
   };
   const desired = desiredOrNotes(

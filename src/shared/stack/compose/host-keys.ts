@@ -60,7 +60,7 @@ function addRequests(
   writer.add(DEVICE_REQUESTS, writer.items(written, [], read));
 }
 
-/** `service:db` or `container:db`. The other one may run on another node, so this is ignored with a warning. */
+/** `service:db` or `container:db`. These are read in joins.ts. */
 export const joinsContainer = (mode: string): boolean => /^(?:service|container):/.test(mode);
 
 const setting = (name: 'pid' | 'ipc' | 'userns' | 'cpuset'): DirectKey =>
@@ -68,11 +68,11 @@ const setting = (name: 'pid' | 'ipc' | 'userns' | 'cpuset'): DirectKey =>
     const isJoin = (name === 'pid' || name === 'ipc') && joinsContainer(value ?? '');
     if (value === null || isJoin) return;
     writer.set(HOST_VALUES[name], value);
-    if (name === 'ipc' && value === 'host') writer.edit([], withHostShm);
+    if (name === 'ipc' && value === 'host') writer.edit([], withSharedShm);
   });
 
-/** `shm_size` becomes a tmpfs, which would hide the host's /dev/shm. Docker ignores the size in this mode. */
-function withHostShm(spec: SpecWriter['spec']): SpecWriter['spec'] {
+/** `shm_size` becomes a tmpfs, which would hide the shared /dev/shm. Docker ignores the size in these modes. */
+export function withSharedShm(spec: SpecWriter['spec']): SpecWriter['spec'] {
   const mounts = containerOf(spec).mounts.filter(
     ({ type, target }) => type !== MountType.TMPFS || target !== '/dev/shm',
   );

@@ -66,7 +66,7 @@ const HOST_ACCESS = [
   'userns_mode',
 ];
 const ON_WORKERS = "Only on Skein's workers. See [host access](compose.md#host-access)";
-const NO_JOIN = '`service:NAME` and `container:NAME` are ignored with a warning';
+const JOIN = '[`service:NAME`](compose.md#services-that-need-one-host)';
 const SHELL_WORDS = { note: 'A string is split into words as by a POSIX shell' };
 const SWAP = { note: 'Older Docker Engines in swarm mode ignore it' };
 const RESOURCES = see('resources', 'placement.md#reserve-and-limit-cpu-and-memory');
@@ -104,7 +104,6 @@ const LOST: Readonly<Record<string, string>> = {
   use_api_socket: 'mount the Docker socket under volumes',
   uts: 'use hostname',
   volume_driver: 'set the driver of each volume under the top-level volumes key',
-  volumes_from: 'mount the same named volume in both services',
 };
 
 export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
@@ -142,9 +141,9 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   credential_spec: rule({ note: 'For Windows containers' }),
   ...Object.fromEntries(HOST_ACCESS.map((key) => [key, rule({ note: ON_WORKERS })])),
-  pid: rule(differs(`\`host\` only; ${NO_JOIN}. ${ON_WORKERS}`)),
-  ipc: rule(differs(`\`host\`, \`private\`, \`shareable\` or \`none\`; ${NO_JOIN}. ${ON_WORKERS}`)),
   links: rule({ note: "Adds the alias and, with Compose's defaults, implies `depends_on`" }),
+  pid: rule(differs(`\`host\` or ${JOIN}. ${ON_WORKERS}`)),
+  ipc: rule(differs(`\`host\`, \`private\`, \`shareable\`, \`none\` or ${JOIN}. ${ON_WORKERS}`)),
   pull_policy: rule(
     differs(
       '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](images.md#local-images)',
@@ -161,7 +160,10 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
       'Only `aliases` and `driver_opts`. Other options, such as `ipv4_address`, are ignored with a warning',
     ),
   ),
-  network_mode: rule(differs(`\`host\`, \`bridge\` or \`none\`; ${NO_JOIN}`)),
+  network_mode: rule(differs(`\`host\`, \`bridge\`, \`none\` or ${JOIN}`)),
+  volumes_from: rule(
+    differs('Shares the mounts [that the file declares](compose.md#services-that-need-one-host)'),
+  ),
   volumes: rule(
     differs(
       '[Named volumes](volumes.md) and [bind mounts](volumes.md#bind-mounts) are local to a node. An [anonymous volume](volumes.md#anonymous-volumes) survives a restart, but not an update. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). SELinux options (`z`, `Z`) are ignored with a warning',

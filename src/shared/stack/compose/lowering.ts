@@ -246,11 +246,6 @@ class Lowering {
 
   /** Of habits from a single machine that lead nowhere here. */
   #warnOfExtensions(service: Tree): void {
-    for (const key of ['pid', 'ipc']) {
-      const entry = entriesOf(service).get(key);
-      if (entry === undefined || !joinsContainer(wordOf(entry.value) ?? '')) continue;
-      this.#diagnostics.lost(entry.place, key, 'the other container may run on another node');
-    }
     const services = entriesOf(entriesOf(this.#file).get('services')?.value);
     for (const item of itemsOf(entriesOf(service).get('links')?.value)) {
       const [linked = ''] = (wordOf(item) ?? '').split(':');
@@ -316,19 +311,12 @@ class Lowering {
     const { place } = service;
     const mode = entriesOf(service).get('network_mode');
     const word = wordOf(mode?.value) ?? '';
-    if (word === 'none') return listAt(place, []);
+    if (word === 'none' || joinsContainer(word)) return listAt(place, []);
     if (mode !== undefined && PREDEFINED.includes(word)) {
       return listAt(mode.place, [textAt(mode.place, word)]);
     }
-    if (mode !== undefined && !isBlank(mode.value)) {
-      const [, other] = /^(?:service|container):(.+)$/.exec(word) ?? [];
-      const instead =
-        other === undefined
-          ? 'use networks'
-          : `its tasks may run on other hosts than the tasks of ${other}; attach both ` +
-            'services to a network, or run them with docker compose on one host';
-      this.#diagnostics.lost(mode.place, 'network_mode', instead);
-    }
+    if (mode !== undefined && !isBlank(mode.value))
+      this.#diagnostics.lost(mode.place, 'network_mode', 'use networks');
     const found = entriesOf(service).get('networks')?.value;
     if (found !== undefined && found.kind !== 'entries' && found.kind !== 'nothing') return found;
     const nothing: Entry = { place, value: { kind: 'nothing', place } };

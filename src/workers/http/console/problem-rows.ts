@@ -17,6 +17,7 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
   ['data-lost', 'critical'],
   ['foreign-writer', 'critical'],
   ['data-split', 'critical'],
+  ['group-apart', 'critical'],
   ['job-failed', 'warning'],
   ['image-copies', 'minor'],
   ['mixed-images', 'minor'],

@@ -17,6 +17,7 @@ import {
   RestartPolicyRestartCondition,
   UpdateStatusUpdateState,
 } from '../../../../shared/wire/gen/types.ts';
+import { needsOneHost } from '../../../../shared/model/data-groups.ts';
 
 /** Why a service's tasks stay where they are. The codes are part of the API. */
 export type Hindrance = { readonly code: string; readonly reason: string };
@@ -48,6 +49,8 @@ function settingOf(spec: ServiceSpec): Hindrance | undefined {
   if (restart?.condition === RestartPolicyRestartCondition.NONE) {
     return { code: 'runs-once', reason: 'its restart condition is none, so its tasks run once' };
   }
+  if (needsOneHost(spec))
+    return { code: 'group', reason: 'it needs one host with the other tasks of its group' };
   const packs = placement?.preferences.some(
     ({ preference }) => preferenceOf(preference?.value.spreadDescriptor ?? '')?.by === 'pack',
   );

@@ -50,6 +50,8 @@ import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
+import type { Watch } from './events.ts';
+import { Joins } from './joins.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
 const PAUSED = `${CAUSE_WORDS.paused}; run "docker unpause" on its node`;
@@ -63,6 +65,7 @@ export class DockerController implements Controller {
   readonly #creation: Creation;
   readonly #interruption: Interruption;
   readonly #health: ContainerHealth;
+  readonly #joins: Joins;
   #task: Task;
   /** Empty until the container has started. */
   #containerId: string;
@@ -94,6 +97,7 @@ export class DockerController implements Controller {
     this.#sources = sources;
     this.container = new NamedContainer(parts, task);
     this.#creation = new Creation(parts, sources);
+    this.#joins = new Joins(parts, task);
     this.#interruption = new Interruption(parts, task);
     this.#health = new ContainerHealth(parts, this.container.name);
     this.#containerId = reportedContainerId(task);
@@ -223,6 +227,8 @@ export class DockerController implements Controller {
   }
 
   async #launch(links: Buffer | undefined, cancellation: Cancellation): Promise<void> {
+    if (!this.#joins.isEmpty)
+      await this.#joins.requireRunning(await this.#existing(cancellation), cancellation);
     // A reboot empties the tmpfs, and another worker may have removed an unused bridge.
     const files = this.#creation.writeFiles(this.#task);
     await this.#parts.networks.ensure(this.#task, cancellation);
@@ -406,7 +412,9 @@ export class DockerController implements Controller {
       const watched = this.#running.take() ?? (await this.#observe(cancellation));
       const { value: found, watch } = watched;
       const state = this.#health.judge(found, startTimeoutMs);
+      const joined = this.#joins.isEmpty ? [] : await this.#watchJoined(watched, cancellation);
       if ((orPaused && state.Paused) || holds(state)) {
+        for (const each of joined) each.stop();
         if (state.Running) this.#running.set(watched);
         else watch.stop();
         return { ...found, State: state };
@@ -415,11 +423,32 @@ export class DockerController implements Controller {
         const cancelled = new Promise<never>((_, reject) => {
           cancellation.onCancel(() => reject(new CancelledError()));
         });
-        await Promise.race([watch.changed, this.#health.changed(), cancelled]);
+        await Promise.race([
+          ...[watch, ...joined].map(({ changed }) => changed),
+          this.#health.changed(),
+          cancelled,
+        ]);
         this.#reportedExitCode = watch.exitCode() ?? this.#reportedExitCode;
       } finally {
-        watch.stop();
+        for (const each of [watch, ...joined]) each.stop();
       }
+    }
+  }
+
+  /** Stops the container, and throws InterruptedError, if one that it has joined has ended (JOIN2). */
+  async #watchJoined(
+    { value: found, watch }: Watched<Inspected>,
+    cancellation: Cancellation,
+  ): Promise<readonly Watch[]> {
+    if (!found.State.Running && found.State.ExitCode === 0) return [];
+    try {
+      const watches = await this.#joins.watch(found, cancellation);
+      if (watches !== undefined) return watches;
+      await this.#stop(cancellation);
+      throw new InterruptedError('joinedEnded');
+    } catch (error) {
+      watch.stop();
+      throw error;
     }
   }
 

@@ -20,6 +20,8 @@ import { ingressBindings } from '../../../../shared/host/docker/reach.ts';
 import { withManagerSocket } from './socket-mounts.ts';
 import { tar } from '../../../../shared/host/docker/tar.ts';
 import type { DockerParts } from './parts.ts';
+import { Joins, withJoinedModes } from './joins.ts';
+import { withBridgeNames } from './proxy-networks.ts';
 
 export class Creation {
   /** False if the container is from before this worker started. */
@@ -41,7 +43,11 @@ export class Creation {
     const { images } = this.#parts;
     await requireCpuset(this.#parts.docker, this.#spec, cancellation);
     const files = filesOf(this.#spec, this.#sources);
-    const own = await withManagerSocket(task, this.#spec, this.#parts.askForSocket);
+    const own = await withManagerSocket(
+      task,
+      withBridgeNames(task, this.#spec),
+      this.#parts.askForSocket,
+    );
     const spec = await withInheritedVolumes(this.#parts.docker, task, own, cancellation);
     this.inherits = spec !== own;
     if (images.acceptsLocal(task, this.#spec)) {
@@ -68,6 +74,7 @@ export class Creation {
     cancellation: Cancellation,
   ): Promise<string> {
     const { docker, files: store, logLimit, networks, log } = this.#parts;
+    const joined = await new Joins(this.#parts, task).modes(cancellation);
     const doors = await networks.prepare(task, cancellation);
     const api = await call(() => docker.apiVersion(), cancellation);
     const mounts = this.writeFiles(task, files);
@@ -92,7 +99,7 @@ export class Creation {
     };
     const create = (withFiles: boolean): Promise<Docker.Container> =>
       logLimit
-        .create(settings(withFiles), (options) =>
+        .create(withJoinedModes(settings(withFiles), joined), (options) =>
           call(() => createContainer(docker, options), cancellation),
         )
         .then((container) => {

@@ -11,7 +11,7 @@ import {
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import { LOST_DOCKER_RULES_PLUGIN } from '../../../../shared/model/engines.ts';
-import { HOST_ACCESS_LABEL } from '../../../../shared/model/host-access.ts';
+import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/host-access.ts';
 import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
 import { HOST_NETWORK_PLUGIN, misroutedPlugin } from '../../../../shared/model/host-networks.ts';
 import { IMAGE_ENDPOINT_PLUGIN } from '../../../../shared/model/stored-images.ts';
@@ -170,6 +170,7 @@ class DockerExecutor implements Executor {
           ...engineLabels(info.Labels),
           ...this.#options.labels,
           [HOST_ACCESS_LABEL]: 'true',
+          [JOIN_LABEL]: 'true',
           [RUN_LABEL]: 'true',
           ...((await canUnpack(info.DockerRootDir)) && { [ARCHIVES_LABEL]: 'true' }),
         },

@@ -31,6 +31,7 @@ export function hostSettings({ labels }: ContainerSpec): Docker.HostConfig {
   ];
   return {
     ...(privileged !== '' && { Privileged: true }),
+    // The modes that name a service are replaced when the container is created (joins.ts).
     ...(pid !== '' && { PidMode: pid }),
     ...(ipc !== '' && { IpcMode: ipc }),
     ...(userns !== '' && { UsernsMode: userns }),

@@ -33,6 +33,7 @@ import { isRun } from '../../../../shared/model/runs.ts';
 
 const LABEL = 'com.docker.swarm';
 export const NODE_ID_LABEL = `${LABEL}.node.id`;
+export const SERVICE_NAME_LABEL = `${LABEL}.service.name`;
 
 /** The default stop grace period. */
 export const GRACE_MS = 10_000;
@@ -92,7 +93,7 @@ function labels(task: Task, spec: ContainerSpec): Record<string, string> {
     [`${LABEL}.task.name`]: taskName(task),
     [NODE_ID_LABEL]: task.nodeId,
     [`${LABEL}.service.id`]: task.serviceId,
-    [`${LABEL}.service.name`]: task.serviceAnnotations.name,
+    [SERVICE_NAME_LABEL]: task.serviceAnnotations.name,
   };
 }
 

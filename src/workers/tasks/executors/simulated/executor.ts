@@ -7,7 +7,7 @@
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
 import { ARCHIVES_LABEL } from '../../../../shared/model/sent-archives.ts';
-import { HOST_ACCESS_LABEL } from '../../../../shared/model/host-access.ts';
+import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/host-access.ts';
 import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { NodeDescription, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -45,7 +45,12 @@ export function simulatedExecutor(
     },
     engine: {
       engineVersion: 'simulated',
-      labels: { ...options.labels, [HOST_ACCESS_LABEL]: 'true', [ARCHIVES_LABEL]: 'true' },
+      labels: {
+        ...options.labels,
+        [HOST_ACCESS_LABEL]: 'true',
+        [ARCHIVES_LABEL]: 'true',
+        [JOIN_LABEL]: 'true',
+      },
       plugins: [
         { type: RUNTIME_PLUGIN, name: 'simulated' },
         ...['overlay', 'host', 'bridge'].map((name) => ({ type: 'Network', name })),
