@@ -50,7 +50,7 @@ test('a wrong command, flag, argument or key is noticed', async () => {
   await assert.rejects(parse('skein run --rm web -- ls'), /Nonexistent flag/);
   await assert.rejects(parse('skein node add'), /Missing 1 required arg/);
   assert.throws(() => notesOf(['services: { web: { build: ., rotes: [] } }']), /unknown key/);
-  assert.notDeepEqual(notesOf(['services: { web: { build: ., volumes_from: [db] } }']), []);
+  assert.notDeepEqual(notesOf(['services: { web: { build: ., uts: host } }']), []);
 });
 
 /** A block without the comment `# compose.yaml` changes this file. Routes are replaced, not merged. */

@@ -108,6 +108,7 @@ test(
       zone: 'a',
       'com.skein.host-access': 'true',
       'com.skein.sent-archives': 'true',
+      'com.skein.joins': 'true',
     });
     const count = 200;
     const ids = tasksOf(count, TaskState.RUNNING).map((task) => task.id);

@@ -24,7 +24,6 @@ const REPORTED: Readonly<Record<string, readonly string[]>> = {
   monitoring: ['driver'],
   queue: ['variable c is not set'],
   'git-server': [':Z'],
-  media: ['network_mode'],
   'cloud-files': [':z'],
   shop: ['build', 'restart'],
 };

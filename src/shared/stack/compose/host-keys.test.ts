@@ -47,11 +47,9 @@ test('keys that ask for nothing leave the spec as it was, so nothing restarts', 
   for (const keys of [
     'privileged: false, pid: "", ipc: , cpuset: "", devices: [], gpus: []',
     'gpus: [{ count: 0 }]',
-    'pid: "service:db", ipc: "container:x"',
   ]) {
     assert.deepEqual(specOf(keys), specOf(''), keys);
   }
-  assert.match(read('pid: "service:db"').notes[0]?.text ?? '', /"pid" .* another node/);
 });
 
 test("with the host's IPC namespace, shm_size does not hide the host's /dev/shm", () => {
@@ -66,6 +64,8 @@ test('invalid values are refused with their place', () => {
     ['devices: ["/dev/a:/dev/a:rx"]', /"rx" are not device permissions/],
     [`devices: [${many}]`, /at most 256 devices/],
     ['cpuset: 3-1', /"3-1" is not a set of CPUs/],
+    ['pid: "service:db"', /"db" is not defined/],
+    ['ipc: "container:x"', /cannot use container x/],
     ['pid: all', /"all" is not valid; use host/],
     ['gpus: [{ count: 1, device_ids: ["0"] }]', /either a count or device IDs/],
     [
