@@ -59,6 +59,10 @@ export const partTarget = (target: string, index: number): string =>
 export const isPart = ({ target }: SecretReference): boolean =>
   PART_TARGET.test(target?.value.name ?? '');
 
+/** The path in the container of a sent file, or of the archive that a part belongs to. */
+export const sentPathOf = ({ target }: SecretReference): string =>
+  (target?.value.name ?? '').replace(PART_TARGET, '$2');
+
 /** The parts of each archive in order, by its path in the container. */
 export function archivesOf({
   secrets,

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { VOLUMES_OF_LABEL, volumeSourcesOf } from '../../model/data-groups.ts';
 import { concurrencyOf } from '../../model/data-sharing.ts';
-import { dataKindOf } from '../../model/data.ts';
+import { dataKindOf, isWithin } from '../../model/data.ts';
 import { needsOf, withNeeds } from '../../model/depends-on.ts';
 import { cleanPath } from '../../model/docker-socket.ts';
 import { hostSetting, type Join, JOIN_CONSTRAINT, joinsOf } from '../../model/host-access.ts';
@@ -16,6 +16,7 @@ import { getsComposeDefaults } from './compose-defaults.ts';
 import { nameOf } from './draft.ts';
 import type { ClusterState } from './state.ts';
 import type { DesiredStack, Refusal } from './steps.ts';
+import { ARCHIVES_CONSTRAINT, isPart, sentPathOf } from '../../model/sent-archives.ts';
 
 const ADOPT = 'add "com.skein.defaults: compose" to the deploy.labels of both services';
 
@@ -32,6 +33,11 @@ function startingAfter(spec: ServiceSpec, name: string): ServiceSpec {
     withNeeds(labels, [{ name, condition: 'started' }, ...needsOf(labels)]),
   );
 }
+
+const constrained = (spec: ServiceSpec, constraint: string): ServiceSpec =>
+  withPlacement(spec, {
+    constraints: [...new Set([...(spec.task.placement?.constraints ?? []), constraint])],
+  });
 
 const withVolumeOptions = (mount: Mount, change: Partial<MountVolumeOptions>): Mount => ({
   ...mount,
@@ -99,10 +105,7 @@ export class SharedParts {
       const key = join.namespace === 'network' ? 'network_mode' : join.namespace;
       if (problem !== undefined)
         this.#refuse(spec, `cannot join service ${join.service} (${key}): ${problem}`);
-      const constraints = new Set([...(result.task.placement?.constraints ?? []), JOIN_CONSTRAINT]);
-      result = withPlacement(startingAfter(result, join.service), {
-        constraints: [...constraints],
-      });
+      result = constrained(startingAfter(result, join.service), JOIN_CONSTRAINT);
     }
     return result;
   }
@@ -180,7 +183,7 @@ export class SharedParts {
     const own = containerOf(spec);
     const taken = new Set([
       ...own.mounts.map(({ target }) => cleanPath(target)),
-      ...own.secrets.map(({ target }) => target?.value.name),
+      ...own.secrets.map(sentPathOf),
     ]);
     const borrowed = mounts
       .filter(({ target }) => !taken.has(cleanPath(target)))
@@ -189,9 +192,13 @@ export class SharedParts {
       .map((mount) =>
         mount.type === MountType.VOLUME ? withVolumeOptions(mount, { nocopy: true }) : mount,
       );
-    return withContainer(spec, {
+    const files = sent.filter(
+      (secret) => ![...taken].some((path) => isWithin(sentPathOf(secret), path)),
+    );
+    const mounted = withContainer(spec, {
       mounts: [...own.mounts, ...borrowed],
-      secrets: [...own.secrets, ...sent.filter(({ target }) => !taken.has(target?.value.name))],
+      secrets: [...own.secrets, ...files],
     });
+    return files.some(isPart) ? constrained(mounted, ARCHIVES_CONSTRAINT) : mounted;
   }
 }
