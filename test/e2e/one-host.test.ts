@@ -56,7 +56,11 @@ async function checkGroup(engine: DockerEngine, address: string, replaced: reado
     [client, 'http://vpn:82/'],
     [debug, `http://${address}:8082/`],
   ] as const)
-    await until(url, LIMIT_MS, async () => (await run(id, `wget -T 3 -qO- ${url}`)) === 'client');
+    await until(
+      url,
+      LIMIT_MS,
+      async () => (await engine.inside(id, 'timeout', '3', 'wget', '-qO-', url)) === 'client',
+    );
   return ids;
 }
 
