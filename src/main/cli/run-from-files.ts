@@ -152,7 +152,9 @@ export class FileRun {
   #describe({ changes }: Plan): void {
     const { name, stored } = this.#target;
     const { details = [] } = changes.find((change) => change.name === name) ?? {};
-    const differences = details.filter((text) => /^(?:env|secrets|configs|mounts)\b/.test(text));
+    const differences = details.filter((text) =>
+      /^(?:env|secrets|configs|mounts|sent files)\b/.test(text),
+    );
     if (stored === undefined) this.#note(`${name} is not deployed, so it is taken from the files`);
     else if (differences.length > 0)
       this.#note(`the files differ from the deployed service: ${namesText(differences)}`);

@@ -220,7 +220,9 @@ export function createRestoredRecord(tx: Transaction, env: Env, name: string): s
   const id = env.newId();
   const since = timestampOf(env.nowMs());
   const mode = VolumeMode.FOLLOW;
-  volumeRecords.create(tx, id, VolumeRecord.create({ name, source: name, mode, epoch: 1, since }));
+  // A backup does not say whether it is of a sent directory. If so, later deploys must still update it.
+  const record = { name, source: name, mode, epoch: 1, since, receivesFiles: true };
+  volumeRecords.create(tx, id, VolumeRecord.create(record));
   return id;
 }
 

@@ -216,8 +216,11 @@ test(
 );
 
 test('[SENT5] only a volume without data counts as unused', async (t) => {
-  const { volume, write } = open(t);
+  const { volume, write, at } = open(t);
+  fs.chmodSync(at(''), 0o777);
   await using opened = await volume();
+  assert.equal(await opened.isUnused([]), false);
+  fs.chmodSync(at(''), 0o755);
   await opened.addMountPoint('cache/files', false);
   assert.equal(await opened.isUnused(['cache/files']), true);
   write('row', 'x');

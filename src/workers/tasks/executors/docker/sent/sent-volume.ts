@@ -7,7 +7,11 @@ import { LIST_BYTES_MAX, unpackArchive } from '../../../../../shared/host/file-a
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { run } from '../../../../../shared/host/run.ts';
 import { codeOf } from '../../../../../shared/kit/why.ts';
-import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
+import {
+  DEFAULT_ORIGIN,
+  type Owner,
+  STATE_DIRECTORY,
+} from '../../../../../shared/model/sent-archives.ts';
 import {
   type Claim,
   digestOf,
@@ -115,10 +119,12 @@ export class SentVolume implements AsyncDisposable {
     gid: gid + this.#base.gid,
   });
 
-  /** Whether it belongs to root and has nothing but the mount points of other mounts. */
+  /** Whether it is as the engine has created it, with nothing but the mount points of other mounts. */
   async isUnused(mountPoints: readonly string[]): Promise<boolean> {
     const names = new Set(mountPoints.map((path) => path.split('/', 1)[0]));
-    if ((await this.#root.handle.stat()).uid !== this.#base.uid) return false;
+    const { uid, gid, mode } = await this.#root.handle.stat();
+    if (uid !== this.#base.uid || gid !== this.#base.gid || (mode & 0o7777) !== DEFAULT_ORIGIN.mode)
+      return false;
     for await (const { name } of await fs.opendir(this.#root.at('.')))
       if (!names.has(name)) return false;
     return true;
