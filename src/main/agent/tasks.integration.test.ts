@@ -226,6 +226,10 @@ test(
     assert.equal(statusOf('needs').state, TaskState.PREPARING);
     assert.match(statusOf('needs').err, /waiting for a manager/);
 
+    // The archives of a few stacks are more than one message of a lane can hold.
+    const spec = { data: new Uint8Array(500_000) };
+    for (let at = 0; at < 150; at += 1)
+      owner.secrets.push(Secret.create({ id: `part${at}`, spec }));
     owner.secrets.push(Secret.create({ id: 'key' }));
     threads.replaceDependencies();
     await owner.until(() => hasEnded('needs') && hasEnded('lacks'));

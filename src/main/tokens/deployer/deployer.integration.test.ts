@@ -1,12 +1,13 @@
 /** A deployer's commands on the socket that `dial-stdio --as` would join, at a follower. */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
+import { archivesOf } from '../../../shared/model/sent-archives.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -351,6 +352,17 @@ test('a deployer', async (t) => {
       spec: { ...spec, endpoint: { ports: [{ publishedPort: 8080 }] } },
     });
     await skein(ci, 'stack:rm', 'shop');
+  });
+
+  await t.test('[TOK21] [REM12] sends the files of a directory', async () => {
+    // On a manager's own socket, only a directory that has its volume is sent.
+    const own = 'volumes: { dir-conf: { labels: [com.skein.directory=0:0:755] } }';
+    await deploy(ci, service('volumes: [dir-conf:/conf]', own, 'files'));
+    mkdirSync(join(directory.path, 'conf'));
+    writeFileSync(join(directory.path, 'conf/a'), 'a');
+    await deploy(ci, service('volumes: [./conf:/conf]', '', 'files'));
+    const { spec } = await stored('shop_files');
+    assert.deepEqual([...archivesOf(containerOf(spec)).keys()], ['/conf']);
   });
 
   await t.test('[TOK21] runs no task as a process of a host', async () => {

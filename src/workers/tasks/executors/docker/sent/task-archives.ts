@@ -12,6 +12,7 @@ import {
   TemporaryError,
 } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
+import { isVolume } from '../../../../../shared/model/data.ts';
 import { cleanPath, mountsOf } from '../../../../../shared/model/docker-socket.ts';
 import { MOUNT_REPORT_LIMITS } from '../../../../../shared/model/node-data.ts';
 import { isRun } from '../../../../../shared/model/runs.ts';
@@ -94,9 +95,10 @@ export class TaskArchives {
 
   /** As with a bind mount, the image's files at the target stay hidden. */
   #mountFor(mount: Mount): Mount {
-    const { type, target, volumeOptions } = mount;
+    const { source, target, volumeOptions } = mount;
     const parts = this.#archives.get(cleanPath(target));
-    if (type === MountType.TMPFS && parts !== undefined) {
+    // The spec has a tmpfs for a read-only directory.
+    if (parts !== undefined && source === '' && !isVolume(mount)) {
       // The replicas on a node share it. The user and the image decide who owns the files.
       const { runtime } = this.#task.spec;
       const runsAs = runtime?.case === 'container' && [runtime.value.image, runtime.value.user];
