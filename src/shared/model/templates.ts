@@ -83,21 +83,39 @@ export function expandContainerSpec(
   limits: TemplateLimits = TEMPLATE_LIMITS.task,
 ): ContainerSpec {
   const budget = new Budget(limits);
-  const expand = (text: string): string => expandTemplate(text, context, { budget });
-  return {
-    ...spec,
-    env: wrapped('expanding env failed', () => spec.env.map((entry) => expandEnv(entry, expand))),
-    mounts: wrapped('expanding mounts failed', () =>
-      spec.mounts.map((mount) => expandMount(mount, expand)),
-    ),
-    hostname: wrapped('expanding hostname failed', () => expand(spec.hostname)),
-  };
+  return mapTemplates(spec, (text, part, name) => {
+    try {
+      return expandTemplate(text, context, { budget });
+    } catch (error) {
+      if (!(error instanceof TemplateError)) throw error;
+      const where = name === undefined ? '' : ` (variable ${name})`;
+      throw new TemplateError(
+        `expanding ${part} failed: ${error.message}${where}; for a literal {{, write ${LITERAL_BRACES}`,
+        { cause: error },
+      );
+    }
+  });
 }
 
-/** The templates among the values; a key is never a template. */
-function expandEnv(entry: string, expand: (text: string) => string): string {
-  const end = entry.indexOf('=');
-  return end < 0 ? entry : entry.slice(0, end + 1) + expand(entry.slice(end + 1));
+/** The template that prints `{{`. */
+export const LITERAL_BRACES = '{{"{{"}}';
+
+/** Changes each text of a spec that may be a template. The name of a variable is never one. */
+export function mapTemplates(
+  spec: ContainerSpec,
+  change: (text: string, part: 'env' | 'mounts' | 'hostname', variable?: string) => string,
+): ContainerSpec {
+  return {
+    ...spec,
+    env: spec.env.map((entry) => {
+      const end = entry.indexOf('=');
+      if (end < 0) return entry;
+      const name = entry.slice(0, end);
+      return `${name}=${change(entry.slice(end + 1), 'env', name)}`;
+    }),
+    mounts: spec.mounts.map((mount) => expandMount(mount, (text) => change(text, 'mounts'))),
+    hostname: change(spec.hostname, 'hostname'),
+  };
 }
 
 function expandMount(mount: Mount, expand: (text: string) => string): Mount {

@@ -12,11 +12,13 @@ import { withDomainName, withLinkedNeeds, withStableHostname } from './default-n
 import { withDefaultRestart } from './default-restart.ts';
 import type { Draft } from './draft.ts';
 import { withProxyNetwork } from './socket-readers.ts';
+import { withLiteralBraces } from './own-templates.ts';
 
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
 
 const DEFAULTS: readonly Default[] = [
+  withLiteralBraces,
   withDefaultRestart,
   withStableHostname,
   withDomainName,

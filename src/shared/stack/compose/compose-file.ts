@@ -8,6 +8,7 @@ import { ConfigError } from '../problems.ts';
 import type { Lookup } from '../source/env-file.ts';
 import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { typographyIn } from '../source/typography.ts';
+import { withBracesAsWritten } from './braces.ts';
 import { buildParts, takeBuilds } from './builds.ts';
 import { composeOnlyIn } from './compose-only.ts';
 import { withDirectKeys } from './direct-keys.ts';
@@ -63,7 +64,7 @@ export function loadComposeFiles(
   const { problems, notes } = diagnostics;
   const outside = new Outside(path, around, problems, notes);
   const files = new Files(outside, problems);
-  const parsed = sources.map((source) => files.parse(source));
+  const parsed = sources.flatMap((source) => files.parse(source));
   const stack = options.name ?? projectName(parsed, path, outside);
   const variables: Lookup = (name) =>
     name === PROJECT_NAME ? outside.valueOf(name) || stack : outside.valueOf(name);
@@ -151,7 +152,10 @@ export function stackOf({
   const extend = (spec: ServiceSpec): ServiceSpec => {
     const service = byName.get(spec.annotations.name);
     if (service === undefined) return spec;
-    const written = withJoins(withDirectKeys(spec, service, problems), service, {
+    const literal = withBracesAsWritten(spec, outside.relativeBinds, (text) =>
+      diagnostics.note(service.place, text),
+    );
+    const written = withJoins(withDirectKeys(literal, service, problems), service, {
       tree,
       stack,
       diagnostics,

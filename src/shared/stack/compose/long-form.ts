@@ -115,6 +115,12 @@ const BUILD = keys({
   ssh: (tree) => buildPairs(listOf(tree)),
 });
 
+/** A label or an option without a value is empty. */
+const emptyValues = keys({
+  '*': (tree) =>
+    tree.kind === 'nothing' && tree.comment === undefined ? textAt(tree.place, '') : tree,
+});
+
 const SERVICE = keys({
   build: (tree) =>
     tree.kind === 'text' ? textsAt(tree.place, { context: tree.text }) : BUILD(tree),
@@ -133,6 +139,7 @@ const SERVICE = keys({
   dns_opt: listOf,
   extra_hosts: hostsOf,
   deploy: keys({ labels: pairsOf }),
+  logging: keys({ options: emptyValues }),
   healthcheck: keys(flags('disable')),
   volumes: items(
     keys({
@@ -143,15 +150,9 @@ const SERVICE = keys({
   ),
 });
 
-/** A label without a value is empty. */
-const emptyLabels = keys({
-  '*': (tree) =>
-    tree.kind === 'nothing' && tree.comment === undefined ? textAt(tree.place, '') : tree,
-});
-
 const OBJECTS = keys({
   '*': keys({
-    labels: (tree) => emptyLabels(pairsOf(tree)),
+    labels: (tree) => emptyValues(pairsOf(tree)),
     ...flags('external', 'internal', 'attachable', 'enable_ipv6'),
   }),
 });

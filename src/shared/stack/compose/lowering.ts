@@ -12,8 +12,8 @@ import { joinsContainer } from './host-keys.ts';
 import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
 import { octal } from './file-mode.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
-import { portsOf } from './ports.ts';
 import { restartOf } from './restart.ts';
+import { Ports } from './ports.ts';
 import { longLabels, Objects, PREDEFINED } from './objects.ts';
 import type { Diagnostics } from './diagnostics.ts';
 import {
@@ -59,11 +59,13 @@ class Lowering {
   readonly #diagnostics: Diagnostics;
   readonly #objects: Objects;
   readonly #budget: Budget;
+  readonly #ports: Ports;
   /** By the service that they lead to. */
   readonly #links: ReadonlyMap<string, readonly Link[]>;
 
   constructor(file: Tree, stack: string, diagnostics: Diagnostics, budget: Budget) {
     this.#budget = budget;
+    this.#ports = new Ports(stack, budget);
     this.#file = file;
     this.#diagnostics = diagnostics;
     this.#objects = new Objects(file, stack, diagnostics);
@@ -199,7 +201,7 @@ class Lowering {
         'ports',
         listAt(
           ports.value.place,
-          ports.value.items.flatMap((item) => portsOf(item, this.#budget)),
+          ports.value.items.flatMap((item) => this.#ports.of(name, item)),
         ),
       );
     } else if (ports !== undefined) parts.set('ports', ports);

@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path/posix';
 import type { Entry, Tree } from '../source/tree.ts';
-import { entriesAt, listAt, textOf, wordOf } from './trees.ts';
+import { entriesAt, entriesOf, listAt, textOf, withEntries, wordOf } from './trees.ts';
 
 /** Rules are looked up by path. Below these paths the file chooses the keys, and `*` stands for each. */
 const NAMED = new Set([
@@ -41,6 +41,14 @@ const targetOfMount = (item: Tree): string => {
   const [first = '', second] = (wordOf(item) ?? '').split(':');
   return resolve('/', textOf(item, 'target') ?? second ?? first);
 };
+
+/** As between files, the last of a service's mounts at one target replaces the others (MNG71). */
+export function withOneMountPerTarget(service: Tree): Tree {
+  const volumes = entriesOf(service).get('volumes');
+  if (volumes?.value.kind !== 'list') return service;
+  const value = merged(listAt(volumes.place, []), volumes.value, 'services.*.volumes');
+  return withEntries(service, [['volumes', { ...volumes, value }]]);
+}
 
 function portKey(item: Tree): string {
   const [numbers = '', protocol = 'tcp'] = (wordOf(item) ?? '').split('/');

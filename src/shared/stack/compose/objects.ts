@@ -156,12 +156,10 @@ export class Objects {
     const kept: (readonly [string, Entry])[] = [];
     const isBridge = kind === 'networks' && !isOutside && textOf(value, 'driver') === 'bridge';
     for (const [key, entry] of entriesOf(value)) {
-      if (isBridge && ['driver', 'driver_opts'].includes(key)) {
-        this.#diagnostics.lost(
-          entry.place,
-          key,
-          'a bridge network is limited to one host, and services run on several',
-        );
+      if (isBridge && key === 'driver') continue;
+      if (isBridge && key === 'driver_opts') {
+        if ([...entriesOf(entry.value)].some(([name, option]) => !isIdleOption(name, option)))
+          this.#diagnostics.lost(entry.place, key, 'the network is an overlay, not a bridge');
         continue;
       }
       const instead = LOST_OF_OBJECTS[kind].get(key);
@@ -225,6 +223,10 @@ export class Objects {
     [STACK_LABEL, { place, value: textAt(place, this.#stack) }],
   ];
 }
+
+/** Options of a bridge that ask for what an overlay network does anyway. */
+const isIdleOption = (name: string, { value }: Entry): boolean =>
+  /\.(?:enable_ipv6=false|enable_(?:icc|ip_masquerade)=true)$/.test(`${name}=${wordOf(value)}`);
 
 const RANGE_KEYS = ['subnet', 'gateway', 'ip_range'];
 

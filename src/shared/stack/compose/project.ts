@@ -11,7 +11,7 @@ import { extended, ServiceFile } from './extends.ts';
 import type { Files } from './files.ts';
 import { type Inclusion, inclusionsOf, KINDS, withIncluded } from './include.ts';
 import { inLongForm } from './long-form.ts';
-import { merged, withoutResets } from './merge.ts';
+import { merged, withOneMountPerTarget, withoutResets } from './merge.ts';
 import { movedTo, withBuildContexts } from './paths.ts';
 import { entriesOf, problemAt, withEach, without, wordOf } from './trees.ts';
 import { errorsIn } from './value-errors.ts';
@@ -64,7 +64,13 @@ export class Project {
   load(parsed: readonly Tree[], variables: Lookup): Tree {
     const context = { folder: '', environment: new Environment(variables), above: [] };
     const trees = parsed.map((tree) => this.#whole(tree, tree.place, context));
-    return withoutResets(trees.reduce((base, over) => merged(base, over)));
+    const whole = withoutResets(trees.reduce((base, over) => this.#merged(base, over, over.place)));
+    return withEach(whole, 'services', withOneMountPerTarget);
+  }
+
+  #merged(base: Tree, over: Tree, place: SourcePosition): Tree {
+    this.#parts.outside.budget.spend(place, { values: objectCount(base) });
+    return merged(base, over);
   }
 
   /** The variables of the included file that defines an object, if one does. */
@@ -116,8 +122,11 @@ export class Project {
       const inner = { ...context, folder: dirname(path) };
       return cached(context.environment.extended, path, () =>
         this.#reporting(name.place, () => {
-          const parsed = this.#parts.files.named(path, name.place);
-          return this.#serviceFile(this.#written(parsed, name.place, inner), inner);
+          const whole = this.#parts.files
+            .named(path, name.place)
+            .map((parsed) => this.#written(parsed, name.place, inner))
+            .reduce((base, over) => this.#merged(base, over, name.place));
+          return this.#serviceFile(whole, inner);
         }),
       );
     });
@@ -136,15 +145,13 @@ export class Project {
     return cached(outer.environment.included, JSON.stringify([paths, folder, variableFiles]), () =>
       this.#reporting(place, () => {
         const environment = this.#environmentOf({ folder, variableFiles, place }, outer);
-        const trees = paths.map((path) => {
+        const trees = paths.flatMap((path) => {
           const above = this.#below(outer.above, path, place);
-          const parsed = this.#parts.files.named(path, place);
-          return this.#whole(parsed, place, { folder, environment, above });
+          return this.#parts.files
+            .named(path, place)
+            .map((parsed) => this.#whole(parsed, place, { folder, environment, above }));
         });
-        const tree = trees.reduce((base, over) => {
-          this.#parts.outside.budget.spend(place, { values: objectCount(base) });
-          return merged(base, over);
-        });
+        const tree = trees.reduce((base, over) => this.#merged(base, over, place));
         return this.#bound(withBuildContexts(folder, withoutResets(tree)), environment.valueOf);
       }),
     );

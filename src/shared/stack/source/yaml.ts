@@ -4,12 +4,14 @@
  */
 import {
   type Alias,
+  type Document,
   isAlias,
   isMap,
   isScalar,
   isSeq,
   Lexer,
   LineCounter,
+  parseAllDocuments,
   parseDocument,
   type ParsedNode,
   type YAMLMap,
@@ -34,16 +36,27 @@ const HARMLESS_TAGS = ['str', 'int', 'float', 'bool', 'null', 'map', 'seq'].map(
 
 export type Parsed = {
   readonly tree: Tree;
+  /** The documents after the first, without the empty ones. */
+  readonly later: readonly Tree[];
   /** True after a syntax error; the tree is then the parser's best guess. */
   readonly isBroken: boolean;
   readonly problems: readonly Problem[];
 };
 
-/**
- * @param file the file's name, for source positions
- * @param marks the merge tags that this file may use
- */
-export function treeOf(text: string, file: string, marks: readonly MergeTag[] = []): Parsed {
+/** For a file of one document. @param file the file's name, for source positions */
+export const treeOf = (text: string, file: string): Parsed =>
+  parsed(text, file, [], (options) => [parseDocument(text, options)]);
+
+/** For a Compose file, which may have merge tags and several documents. They share their anchors and the limits. */
+export const documentsOf = (text: string, file: string): Parsed =>
+  parsed(text, file, ['!reset', '!override'], (options) => parseAllDocuments(text, options));
+
+function parsed(
+  text: string,
+  file: string,
+  marks: readonly MergeTag[],
+  parse: (options: Parameters<typeof parseDocument>[1]) => readonly Document.Parsed[],
+): Parsed {
   const excess = excessIn(text, file);
   if (excess !== undefined) return refused(excess);
   const lines = new LineCounter();
@@ -51,26 +64,32 @@ export function treeOf(text: string, file: string, marks: readonly MergeTag[] = 
     const { line, col } = lines.linePos(offset);
     return { file, line: Math.max(1, line), column: Math.max(1, col) };
   };
-  const document = parseDocument(text, {
+  const documents = parse({
     lineCounter: lines,
     prettyErrors: false,
     schema: 'core',
     uniqueKeys: false,
   });
-  const syntax = syntaxProblems(document, text, marks).map(({ offset, text: problem }) => ({
-    ...placeAt(offset),
-    text: problem,
-  }));
+  const broken = documents.values().map((document) => syntaxProblems(document, text, marks));
+  const syntax = (broken.find(({ length }) => length > 0) ?? []).map(
+    ({ offset, text: problem }) => ({
+      ...placeAt(offset),
+      text: problem,
+    }),
+  );
   const planting = new Planting(text, placeAt, marks);
-  const tree = planting.tree(document.contents, 0);
-  if (syntax.length > 0) return { tree, isBroken: true, problems: syntax };
+  const [tree = planting.tree(null, 0), ...later] = documents
+    .map(({ contents }) => planting.tree(contents, 0))
+    .filter(({ kind }) => kind !== 'nothing' || documents.length === 1);
+  if (syntax.length > 0) return { tree, later, isBroken: true, problems: syntax };
   if (planting.excess !== undefined) return refused(planting.excess);
   planting.reportUnusedAnchors();
-  return { tree, isBroken: false, problems: planting.problems };
+  return { tree, later, isBroken: false, problems: planting.problems };
 }
 
 const refused = (problem: Problem): Parsed => ({
   tree: { kind: 'wrong', place: problem },
+  later: [],
   isBroken: true,
   problems: [problem],
 });
