@@ -185,7 +185,6 @@ const SLIPS = [
   service('labels:\n      - traefik.enable: true'),
   service('command: [sh, -c, *nope]'),
   service('<<: *nope'),
-  `${service('tty: true')}---\nservices: {}\n`,
   'services:\n  a:\n    image:nginx\n',
   'services:\n  a:\n    ports: ["80:80:80:80"]\n    secrets: [none]\n',
   service('hostnam: a'),

@@ -155,8 +155,8 @@ test('no key of volumes, networks and mounts falls silently', () => {
     ],
     [whole('{ x-cluster-spec: {} }'), /"x-cluster-spec" is ignored/],
     [
-      whole('', '{ driver: bridge }'),
-      /"driver" is ignored; a bridge network is limited to one host/,
+      whole('', '{ driver: bridge, driver_opts: { com.docker.network.bridge.enable_icc: false } }'),
+      /^[^\n]*"driver_opts" is ignored; the network is an overlay, not a bridge$/,
     ],
     [whole('', '{ ipam: { driver: dhcp } }'), /"ipam.driver" is ignored/],
     [whole('', '{ ipam: { options: { a: b } } }'), /"ipam.options" is ignored/],
