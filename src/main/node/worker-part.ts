@@ -437,6 +437,7 @@ export class WorkerPart implements Component {
           ? {
               ...executor,
               markersDir,
+              keptDir: join(this.#directory, 'files'),
               pulledDir: this.#pulledDir,
               clusterHosts: this.#options.clusterHosts,
             }

@@ -1,6 +1,7 @@
 /** The sources of problems. A new one also needs its code in `shared/model/problems.ts` and docs/problems.md. */
 import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './anonymous-volumes.ts';
+import { missedFileChanges } from './kept-files.ts';
 import { Certificates } from './certificates.ts';
 import { ClosedPortProblems } from './closed-ports.ts';
 import type { ProblemsContext } from './context.ts';
@@ -53,6 +54,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   new VolumeProblems(context),
   leftAnonymousVolumes(context),
   replacedFiles(context),
+  missedFileChanges(context),
   splitData(context),
   groupsApart(context),
   foreignWriterProblems(context),

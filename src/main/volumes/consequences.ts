@@ -14,6 +14,8 @@ import { listVolumes } from './listing.ts';
 import { reportedDataOf } from './locate.ts';
 import { nodesOfMachine } from './machines.ts';
 import { listFormerData, listServiceData } from './node-data/listing.ts';
+import { replacedFiles } from './node-data/file-copies.ts';
+import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
 import type { VolumesContext } from './service.ts';
 import { placeOf } from './stored.ts';
 import { composeRefusals } from './foreign/refusals.ts';
@@ -88,12 +90,18 @@ function factsOf(
 
 export const consequencesService = (context: Context): Implementation =>
   implement('Consequences', {
-    ListConsequences: (change) => {
+    ListConsequences: async (change) => {
       requireBounded(change);
-      return context.store.view((view) => {
+      const { store, nodes = NO_INVENTORY } = context;
+      const { found, sources } = store.view((view) => {
         const facts = factsOf(view, context, change.stack);
-        const ofCompose = composeRefusals(view, context.nodes ?? NO_INVENTORY, facts, change);
-        return { consequences: [...ofCompose, ...consequences(facts, change)] };
+        const ofCompose = composeRefusals(view, nodes, facts, change);
+        return {
+          found: [...ofCompose, ...consequences(facts, change), ...replacedFiles(view, change)],
+          sources: newSourcesOf(view, facts, change),
+        };
       });
+      const findings = sources.length > 0 && (await nodes.paths?.examine(pathsToExamine(sources)));
+      return { consequences: [...found, ...(findings ? sourceFindings(sources, findings) : [])] };
     },
   });

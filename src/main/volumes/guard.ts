@@ -11,6 +11,7 @@ import type { Task } from '../../shared/wire/gen/objects.ts';
 import {
   Driver,
   type Mount,
+  MountBindOptions,
   MountVolumeOptions,
   TaskState,
   type TaskStatus,
@@ -21,8 +22,9 @@ import type { TaskRow, View } from '../store/view.ts';
 import { bindingsOf, claimantOf } from './bindings.ts';
 import { dataUses, type DataUse } from '../../shared/model/data.ts';
 import { mountsOf } from '../../shared/model/docker-socket.ts';
+import { hasMountLabel } from '../../shared/model/mount-labels.ts';
 import { isSameMachine } from './machines.ts';
-import { guardedDirectories } from './node-data/stored.ts';
+import { guardedDirectories, mountsRecordOf } from './node-data/stored.ts';
 
 /** The task's directories that have held data on its host. */
 function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
@@ -32,6 +34,19 @@ function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
       guardedDirectories(view).some(
         ({ path, home }) => path === key && isSameMachine(view, row.nodeId, home?.nodeId ?? ''),
       ),
+  );
+}
+
+/** The targets of the mounts whose sources placement has let the task's node create (BIND8). */
+function createdSourcesOf(view: View, row: TaskRow): readonly string[] {
+  if (!hasMountLabel(row.shared().serviceAnnotations.labels, 'createPath')) return [];
+  const paths = (mountsRecordOf(view, row.serviceId)?.sources ?? []).flatMap((use) =>
+    use.isCreated && !use.isStarted && use.nodeId === row.nodeId ? use.path : [],
+  );
+  if (paths.length === 0) return [];
+  const recorded = recordedDirectoriesOf(view, row).map(({ key }) => key);
+  return dataUses(claimantOf(row)).flatMap(({ key, mount }) =>
+    mount !== undefined && paths.includes(key) && !recorded.includes(key) ? mount.target : [],
   );
 }
 
@@ -48,13 +63,19 @@ export function guardedTask(view: View, row: TaskRow): Task | undefined {
   }
   const creates = asked.some(({ bindOptions }) => bindOptions?.createmountpoint === true);
   const paths = creates ? recordedDirectoriesOf(view, row).map(({ mount }) => mount?.source) : [];
-  if (records.size + paths.length === 0) return undefined;
+  const created = createdSourcesOf(view, row);
+  if (records.size + paths.length + created.length === 0) return undefined;
   const task = row.toTask();
   const { runtime } = task.spec;
   if (runtime?.case !== 'container') return undefined;
   const mounts = runtime.value.mounts.map((mount) => {
     if (mount.bindOptions !== undefined && paths.includes(mount.source))
       return { ...mount, bindOptions: { ...mount.bindOptions, createmountpoint: false } };
+    if (created.includes(mount.target))
+      return {
+        ...mount,
+        bindOptions: MountBindOptions.create({ ...mount.bindOptions, createmountpoint: true }),
+      };
     const record = isLocalVolume(mount) ? records.get(mount.source) : undefined;
     return record === undefined ? mount : guarded(mount, record);
   });

@@ -1,5 +1,6 @@
 /** What the leader knows of the volumes that nodes have. Docker Engines do not report theirs. */
 import type { ForeignContainer } from '../../shared/wire/gen/volumes.ts';
+import type { PathSurvey } from './node-data/path-survey.ts';
 
 export type VolumeHolder = {
   readonly nodeId: string;
@@ -16,6 +17,7 @@ export type VolumeInventory = {
   readonly containers?: ReadonlyMap<string, readonly ForeignContainer[]>;
   /** Sets the one function that is called when `containers` has changed. */
   readonly watchContainers?: (changed: () => void) => void;
+  readonly paths?: PathSurvey;
 };
 
 export const NO_INVENTORY: VolumeInventory = { holders: () => [] };

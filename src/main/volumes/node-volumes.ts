@@ -4,12 +4,15 @@
  */
 import { REPORTED_VOLUMES_MAX } from '../../shared/lanes/volumes.ts';
 import type { Env } from '../../shared/kit/env.ts';
-import type {
-  ForeignContainer,
-  ReportedVolume,
-  ReportVolumesRequest,
+import {
+  type ForeignContainer,
+  type ReportedVolume,
+  type ReportVolumesRequest,
   VolumeOrder,
 } from '../../shared/wire/gen/volumes.ts';
+import { PATH_STATES, type PathState } from '../../shared/model/host-paths.ts';
+import { isAsked } from './node-data/find-sources.ts';
+import { type PathFindings, PathSurvey } from './node-data/path-survey.ts';
 import { Feed, type FeedStream } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
@@ -26,17 +29,21 @@ import { REPORTED_CONTAINERS_MAX } from '../../shared/stack/foreign-data.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
 const ORDER_TIMEOUT_MS = 45_000;
+/** A node gives up on a path that hangs after 2 s. */
+const EXAMINE_TIMEOUT_MS = 5000;
 
 type Report = {
   readonly volumes: ReadonlyMap<string, ReportedVolume>;
   readonly isComplete: boolean;
 };
 type OrderStream = FeedStream<VolumeOrder> & { readonly unsent: VolumeOrder[] };
-type PendingOrder = { readonly nodeId: string; readonly complete: (error: string) => void };
+type Outcome = { readonly error: string; readonly pathStates?: readonly string[] };
+type PendingOrder = { readonly nodeId: string; readonly complete: (outcome: Outcome) => void };
 
 export class NodeVolumes implements VolumeInventory {
   readonly implementation: Implementation;
   readonly containers = new Map<string, readonly ForeignContainer[]>();
+  readonly paths = new PathSurvey((paths) => this.#examine(paths));
   #onContainers: (() => void) | undefined;
   readonly #store: Store;
   readonly #env: Env;
@@ -58,9 +65,9 @@ export class NodeVolumes implements VolumeInventory {
         const unsent: VolumeOrder[] = [];
         return this.#feed.serve(sink, { key: nodeId, unsent, next: () => unsent.splice(0) });
       },
-      CompleteOrder: ({ id, error }, { nodeId }) => {
+      CompleteOrder: ({ id, ...outcome }, { nodeId }) => {
         const order = this.#pending.get(id);
-        if (order?.nodeId === nodeId) order.complete(error);
+        if (order?.nodeId === nodeId) order.complete(outcome);
         return {};
       },
       ListHeld: (_request, { nodeId }) => ({ names: store.view((view) => heldBy(view, nodeId)) }),
@@ -75,9 +82,10 @@ export class NodeVolumes implements VolumeInventory {
     this.#feed.stop();
     this.#reports.clear();
     this.containers.clear();
+    this.paths.stop();
     this.#onContainers = undefined;
     for (const { complete } of this.#pending.values())
-      complete('the leader changed before the node responded');
+      complete({ error: 'the leader changed before the node responded' });
   }
 
   watchContainers(changed: () => void): void {
@@ -155,19 +163,39 @@ export class NodeVolumes implements VolumeInventory {
 
   /** Has the node delete a volume. Resolves with the reason if it did not, and otherwise with ''. */
   async delete(nodeId: string, name: string, recordId: string): Promise<string> {
-    const stream = this.#feed.get(nodeId);
-    if (stream === undefined) return 'the node is not connected';
-    const id = this.#env.newId();
-    const { promise, resolve } = Promise.withResolvers<string>();
-    const timer = setTimeout(() => resolve('the node did not respond'), ORDER_TIMEOUT_MS);
-    this.#pending.set(id, { nodeId, complete: resolve });
-    stream.unsent.push({ id, name, recordId });
-    this.#feed.wake(nodeId);
-    const error = await promise;
-    clearTimeout(timer);
-    this.#pending.delete(id);
+    const { error } = await this.#order(nodeId, { name, recordId }, ORDER_TIMEOUT_MS);
     if (error === '') this.#forget(nodeId, name);
     return error;
+  }
+
+  async #examine(paths: readonly string[]): Promise<PathFindings> {
+    const findings = new Map(paths.map((path) => [path, new Map<string, PathState>()]));
+    const nodes = this.#store.view((view) => [...view.nodes.all()].filter(isAsked));
+    await Promise.all(
+      (paths.length === 0 ? [] : nodes).map(async ({ id }) => {
+        const { pathStates = [] } = await this.#order(id, { paths }, EXAMINE_TIMEOUT_MS);
+        for (const [at, path] of paths.entries()) {
+          const state = PATH_STATES.find((each) => each === pathStates[at]);
+          if (state !== undefined) findings.get(path)?.set(id, state);
+        }
+      }),
+    );
+    return findings;
+  }
+
+  async #order(nodeId: string, order: Partial<VolumeOrder>, timeoutMs: number): Promise<Outcome> {
+    const stream = this.#feed.get(nodeId);
+    if (stream === undefined) return { error: 'the node is not connected' };
+    const id = this.#env.newId();
+    const { promise, resolve } = Promise.withResolvers<Outcome>();
+    const timer = setTimeout(() => resolve({ error: 'the node did not respond' }), timeoutMs);
+    this.#pending.set(id, { nodeId, complete: resolve });
+    stream.unsent.push(VolumeOrder.create({ ...order, id }));
+    this.#feed.wake(nodeId);
+    const outcome = await promise;
+    clearTimeout(timer);
+    this.#pending.delete(id);
+    return outcome;
   }
 
   /** The node's next report comes a moment later, and a new service must not find the volume meanwhile. */

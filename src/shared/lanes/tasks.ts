@@ -34,6 +34,8 @@ type ExecutorSettings =
       readonly pull: 'missing' | 'always';
       /** Where the worker remembers the volumes that it has marked. */
       readonly markersDir?: string;
+      /** Where the sent files that containers can write to are kept. */
+      readonly keptDir?: string;
       /** This node's addresses and the managers', which show the interface that carries tunnels. */
       readonly clusterHosts?: readonly string[];
       /** Where it notes the images that it has pulled. */

@@ -65,4 +65,5 @@ export const protectionText = (service: string, target: string): string =>
   `To keep it, ${namedVolumeText(service, target)}. The new volume starts empty, so copy existing data out first with "skein cp"`;
 
 /** What a node has found in a task's container, as in `skein.v1.TaskMounts`. */
-export type MountFacts = Omit<TaskMounts, 'taskId'>;
+export type MountFacts = Omit<TaskMounts, 'taskId' | 'changedFiles'> &
+  Partial<Pick<TaskMounts, 'changedFiles'>>;

@@ -16,6 +16,7 @@ import { integerOf, SyntaxProblem } from '../spec/syntax/problem.ts';
 import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
 import { nearest } from '../spec/syntax/words.ts';
 import type { UnsetValue } from './unset.ts';
+import type { MountOptions } from './compose/mount-options.ts';
 import type { Build } from './build.ts';
 import { nameFrom } from './cluster-name.ts';
 import { Outside, type FileContext } from './outside.ts';
@@ -105,6 +106,7 @@ export type DesiredCluster = {
   readonly builds?: readonly Build[];
   /** Host paths that a Compose file binds in short form. Compose creates them if they are missing. */
   readonly shortBindSources?: readonly string[];
+  readonly mountOptions?: readonly MountOptions[];
   readonly unsetValues?: readonly UnsetValue[];
   /** By the service's name. */
   readonly composeOnly?: Readonly<Record<string, ComposeOnly>>;

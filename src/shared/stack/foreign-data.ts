@@ -17,6 +17,8 @@ const OF_HOST =
 /** A file manager or backup tool mounts these as a whole. */
 const OF_MANY = /^\/(?:home(?:\/[^/]+)?|media|mnt|opt|root|srv)$/;
 
+export const isOfHost = (path: string): boolean => OF_HOST.test(path) || OF_MANY.test(path);
+
 const contains = (outer: string, inner: string): boolean =>
   isWithin(inner, outer) && !OF_HOST.test(outer) && (inner === outer || !OF_MANY.test(outer));
 

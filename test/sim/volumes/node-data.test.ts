@@ -93,7 +93,7 @@ async function open(historyLimit = 5) {
   const report = (found: Init<TaskMounts>, nodeId = running().engine.id) => {
     const tasks = [{ taskId: running().container.task.id, ...found }];
     const request = ReportMountsRequest.create({ tasks });
-    return cluster.write((tx) => believeMounts(tx, nodeId, request, realEnv.newId));
+    return cluster.write((tx) => believeMounts(tx, nodeId, request, realEnv));
   };
   const set = async (nodeId: string, availability: NodeSpecAvailability) => {
     await cluster.setNode(nodeId, { availability });

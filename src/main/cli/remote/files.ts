@@ -5,6 +5,8 @@ import { sizeText } from '../../../shared/kit/size-text.ts';
 import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/sent-archives.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
+import type { MountOptions } from '../../../shared/stack/compose/mount-options.ts';
+import { looksLikeFile } from '../../../shared/model/host-paths.ts';
 import type { RelativeBinds } from '../../../shared/stack/outside.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
@@ -35,6 +37,7 @@ import {
 } from './local-files.ts';
 import { withNestedMounts } from './nested-sources.ts';
 import { isCovered, isPrivate, payloadsOf, type Replacement, replacementOf } from './sent-files.ts';
+import { holdsState, singleFileOptions } from './single-files.ts';
 import { StoredBinds } from './stored-binds.ts';
 
 export type PlannedBinds<T> = {
@@ -51,7 +54,7 @@ export type PlannedBinds<T> = {
  * @throws CommandError with every source that can be neither sent nor replaced by a volume
  */
 export async function planBinds<T extends DesiredStack & { readonly relativeBinds: RelativeBinds }>(
-  cluster: Pick<Cluster, 'control' | 'volumes'>,
+  cluster: Cluster,
   written: T,
   isRemote: boolean,
 ): Promise<PlannedBinds<T>> {
@@ -74,17 +77,12 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
         ...binds.shared.filter(({ name }) => written.volumes.every((each) => each.name !== name)),
       ],
       secrets: [...written.secrets, ...binds.payloads.values()],
+      mountOptions: [...(written.mountOptions ?? []), ...binds.mountOptions],
     },
     warnings: [...binds.warnings, ...binds.nestingWarnings(sources)],
     describe: (changes) => binds.describe(changes),
   };
 }
-
-/** A missing source with such a name is a forgotten file, not a directory for data. */
-const FILE_NAME =
-  /(?:\.(?:conf|cnf|cfg|ini|json|ya?ml|toml|env|xml|properties|sh|sql|php|py|html|txt|log|pem|key|crt|db|sqlite3?|sock)|\/Caddyfile)$/;
-
-const SQLITE = Buffer.from('SQLite format 3\0');
 
 /** Compose would create a directory, but a read-only source with an extension was meant to be a file. */
 const EXTENSION = /\.(?!d$)[a-z]+$/i;
@@ -110,6 +108,7 @@ class Binds {
   readonly payloads = new Map<string, DesiredPayload>();
   /** New volumes whose replicas must stay on one node, to share them as they would share the directory. */
   readonly shared: DesiredStack['volumes'][number][] = [];
+  readonly mountOptions: MountOptions[] = [];
   readonly #stack: string;
   readonly #stored: StoredBinds;
   readonly #archives: LocalArchives;
@@ -145,7 +144,7 @@ class Binds {
     const isExpected = exists
       ? this.#stored.hasArchive(source)
       : uses.some((use) => this.#stored.sentCount(use) > 0) ||
-        FILE_NAME.test(name) ||
+        looksLikeFile(name) ||
         (!isWritten && EXTENSION.test(name));
     if (kind === 'missing' && isExpected) {
       this.refusals.push(
@@ -242,6 +241,12 @@ class Binds {
       return { isNew, differs: before !== replacement.secrets.length };
     });
     const files = entries.flatMap(({ file }) => file ?? []);
+    const [single] = kind === 'file' && archive === undefined ? files : [];
+    if (single !== undefined) this.mountOptions.push(...singleFileOptions(source, single));
+    // These get the files as plain secrets.
+    const plain = uses.filter(
+      (use) => single === undefined || !this.#stored.hasComposeDefaults(use),
+    );
     const size = sizeText(files.reduce((sum, { data }) => sum + data.length, 0));
     const details = [
       kind === 'missing'
@@ -249,20 +254,19 @@ class Binds {
         : archive
           ? sendText(archive)
           : `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})`,
-      ...uses.map(
-        (use) => `read-only at ${placeOf(use)}${isWriter(use) ? ', although it has no ":ro"' : ''}`,
+      ...uses.map((use) =>
+        isWriter(use) && !plain.includes(use)
+          ? `writable at ${placeOf(use)}`
+          : `read-only at ${placeOf(use)}${isWriter(use) ? ', although it has no ":ro"' : ''}`,
       ),
     ];
     const hidden = entries.find(isPrivate);
-    if (hidden !== undefined) {
+    if (hidden !== undefined && plain.length > 0) {
       details.push(
         `private files, such as ${hidden.path || name}, can be read only by root or a numeric "user"; for others, run "chmod o+r"`,
       );
     }
-    const holdsState = files.some(
-      ({ data }) => data.length === 0 || SQLITE.equals(data.subarray(0, SQLITE.length)),
-    );
-    if (holdsState && uses.some(isWriter)) {
+    if (plain.some(isWriter) && files.some(({ data }) => holdsState(name, data))) {
       this.warnings.push(
         `${name} is sent as a read-only file. If a service must write to it, mount a named volume at its directory`,
       );

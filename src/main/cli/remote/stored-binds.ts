@@ -1,5 +1,7 @@
 /** What earlier deploys have made of a stack's relative bind mounts. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { getsComposeDefaults } from '../../../shared/client/deploy/compose-defaults.ts';
+import { managerFeatures } from '../../../shared/client/features.ts';
 import { namedVolumes } from '../../../shared/client/deploy/volume-owners.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import {
@@ -12,6 +14,7 @@ import {
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { ofStack, secretPrefixOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Mount } from '../../../shared/wire/gen/types.ts';
 import type { ListNamedVolumesResponse } from '../../../shared/wire/gen/volumes.ts';
@@ -34,13 +37,17 @@ export class StoredBinds {
   readonly #containers: ReadonlyMap<string, ContainerSpec>;
   readonly #known: ListNamedVolumesResponse;
   readonly #nodes: readonly Node[];
+  readonly hasComposeDefaults: (use: BindUse) => boolean;
 
   private constructor(
     stack: string,
     specs: readonly ServiceSpec[],
     known: ListNamedVolumesResponse,
-    nodes: readonly Node[],
+    { nodes, managers }: { nodes: readonly Node[]; managers: readonly ManagerFeatures[] },
   ) {
+    const byName = new Map(specs.map((spec) => [spec.annotations.name, spec]));
+    this.hasComposeDefaults = ({ spec, service }) =>
+      getsComposeDefaults(spec, byName.get(service), managers);
     this.stack = stack;
     this.#containers = new Map(specs.map((spec) => [spec.annotations.name, containerOf(spec)]));
     this.#known = known;
@@ -48,18 +55,19 @@ export class StoredBinds {
   }
 
   static async read(
-    cluster: Pick<Cluster, 'control' | 'volumes'>,
+    cluster: Cluster,
     stack: string,
     sources: readonly BindSource[],
   ): Promise<StoredBinds> {
     const names = sources.map((source) => volumeNameOf(stack, source));
-    const [{ services }, known, { nodes }] = await Promise.all([
+    const [{ services }, known, { nodes }, managers] = await Promise.all([
       cluster.control.ListServices({}),
       namedVolumes(cluster, names),
       cluster.control.ListNodes({}),
+      managerFeatures(cluster),
     ]);
     const specs = ofStack(stack, services).map(({ spec }) => spec);
-    return new StoredBinds(stack, specs, known, nodes);
+    return new StoredBinds(stack, specs, known, { nodes, managers });
   }
 
   volumeOf(source: Named): string {

@@ -25,6 +25,7 @@ import { claimDirectories } from '../volumes/data-pin.ts';
 import { hasData } from '../volumes/task-pin.ts';
 import { VolumeClaims } from '../volumes/claim.ts';
 import type { Pin } from '../volumes/pin.ts';
+import { claimOwnNode } from '../volumes/source-pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
 import { genericResources, isOffered } from './facts.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
@@ -86,11 +87,13 @@ export class Placement implements Controller {
     this.#leading = leading;
     this.#leaving = new LeavingTasks(leading.store);
     this.#withVolumes = new WaitingTasks(leading.store, inventory);
-    inventory.watchContainers?.(() => {
+    const repin = (): void => {
       if (this.#isStopped) return;
       this.#withVolumes.refresh('all', (row) => this.#mirror.repin(row));
       if (this.#mirror.hasNews) this.#enqueue();
-    });
+    };
+    inventory.watchContainers?.(repin);
+    if (inventory.paths) inventory.paths.onChange = repin;
     this.#claims = new VolumeClaims(leading.env, inventory);
     this.#threads = open({
       name: 'placement',
@@ -256,6 +259,8 @@ export class Placement implements Controller {
       const fits = this.#networks.allows(taskId, nodeId) && this.#claimVolumes(tx, decision);
       if (!fits) return this.#elsewhere(decision);
       this.#networks.propose(taskId, nodeId);
+      const preset = answer === 'confirmed' ? tx.tasks.get(taskId, decision.place) : undefined;
+      if (preset !== undefined) claimOwnNode(tx, preset, env.newId);
       const status = answer === 'confirmed' ? confirmed : chosen;
       tx.tasks.patch(taskId, assignment(decision, status), decision.place);
     });
@@ -294,6 +299,7 @@ export class Placement implements Controller {
     const row = tx.tasks.get(taskId, place);
     const node = tx.nodes.get(nodeId);
     if (row === undefined || node === undefined || !hasData(tx, row, node)) return false;
+    if (!this.#withVolumes.claim(tx, row, node, this.#leading.env.newId)) return false;
     if (!this.#claims.claim(tx, row, node)) return false;
     claimDirectories(tx, row, node, this.#leading.env);
     return true;

@@ -295,14 +295,11 @@ function limited(profile: Profile, rules: NetworkRules): Profile {
 function pinned(profile: Profile, pin: Pin): Profile {
   const { homes, preferred, outlastsDrain, ignoresReplicaLimit } = pin;
   const replicasMax = ignoresReplicaLimit ? 0 : profile.replicasMax;
+  const first = preferred === undefined ? [] : [`affinity=node.id==${preferred}`];
+  const preferences = [...first, ...profile.preferences];
   if (homes !== undefined)
-    return { ...profile, homes, replicasMax, ...(outlastsDrain && { outlastsDrain }) };
-  if (preferred === undefined) return profile;
-  return {
-    ...profile,
-    dataNode: preferred,
-    preferences: [`affinity=node.id==${preferred}`, ...profile.preferences],
-  };
+    return { ...profile, homes, replicasMax, preferences, ...(outlastsDrain && { outlastsDrain }) };
+  return preferred === undefined ? profile : { ...profile, dataNode: preferred, preferences };
 }
 
 /** Whether this is the service's current version, which may get new tasks at any time. */

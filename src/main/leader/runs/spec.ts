@@ -10,6 +10,7 @@ import {
   RUN_LABEL,
   SHARES_VOLUMES_LABEL,
 } from '../../../shared/model/runs.ts';
+import { MOUNT_LABELS, OWNED } from '../../../shared/model/mount-labels.ts';
 import { allowsAccess } from '../../../shared/model/task-access.ts';
 import { failedPrecondition, found, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -51,6 +52,19 @@ const kept = (labels: Annotations['labels']): Annotations['labels'] =>
     Object.entries(labels).filter(([key]) => KEPT_LABELS.has(key) || isHostLabel(key)),
   );
 
+/** A drill must not write to the service's files, or relabel or create its directories. */
+const mountLabels = (
+  labels: Annotations['labels'],
+  kind: RunPlace['kind'],
+): Annotations['labels'] =>
+  Object.fromEntries(
+    Object.entries(labels).flatMap(([key, value]) => {
+      if (!Object.values(MOUNT_LABELS).some((prefix) => key.startsWith(prefix))) return [];
+      if (kind === 'run' || key.startsWith(MOUNT_LABELS.tmpfs)) return [[key, value]];
+      return key.startsWith(MOUNT_LABELS.file) ? [[key, OWNED]] : [];
+    }),
+  );
+
 type RunPlace = {
   readonly kind: 'run' | 'drill';
   /** Random, for the name. */
@@ -70,6 +84,7 @@ function annotationsOf(
     name: name.slice(0, NAME.max - suffix.length) + suffix,
     labels: {
       ...kept(labels),
+      ...mountLabels(labels, kind),
       [RUN_LABEL]: name,
       // Output that a client receives may be a dump or a shell session.
       ...(request.detach ? { [DETACHED_LABEL]: 'true' } : { [LOG_STORE_LABEL]: 'false' }),
@@ -80,7 +95,11 @@ function annotationsOf(
 
 const keyOf = (variable: string): string | undefined => variable.split('=', 1)[0];
 
-function containerFor(container: ContainerSpec, request: CreateRunRequest): Init<ContainerSpec> {
+function containerFor(
+  container: ContainerSpec,
+  request: CreateRunRequest,
+  { kind }: RunPlace,
+): Init<ContainerSpec> {
   const { command, entrypoint, env, image } = request;
   const replaced = new Set(env.map(keyOf));
   return {
@@ -98,7 +117,7 @@ function containerFor(container: ContainerSpec, request: CreateRunRequest): Init
     dir: request.workingDir || container.dir,
     tty: request.tty,
     openStdin: request.stdin && !request.detach,
-    labels: kept(container.labels),
+    labels: { ...kept(container.labels), ...mountLabels(container.labels, kind) },
     hostname: '',
     healthcheck: { test: ['NONE'] },
   };
@@ -166,7 +185,7 @@ export function runSpecOf(
       ...task,
       runtime: {
         case: 'container',
-        value: { ...containerFor(containerOf(service.spec), request), mounts },
+        value: { ...containerFor(containerOf(service.spec), request, place), mounts },
       },
       networks: task.networks.map((network) => ({ ...network, aliases: [], addresses: [] })),
       restart: { condition: RestartPolicyRestartCondition.NONE },

@@ -21,6 +21,8 @@ import type {
 import { isGlobal } from '../services/core/rules.ts';
 import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
+import { noteStartedSources } from './source-pin.ts';
+import { locatesSources } from '../../volumes/node-data/sources.ts';
 
 /** Precedes the ID of a service that may be gone. Any other key is the name of a service. */
 const REMOVED = 'removed ';
@@ -63,7 +65,8 @@ export class BindMounts implements Controller {
   ): void {
     const { id, spec } = object;
     const { name } = spec.annotations;
-    if (!isGlobal(object) && dataBindsOf(spec.task).length > 0) this.#services.set(id, name);
+    const hasRecords = !isGlobal(object) || locatesSources(spec);
+    if (hasRecords && dataBindsOf(spec.task).length > 0) this.#services.set(id, name);
     if (this.#services.has(id)) enqueue(name);
     if (action !== 'remove') return;
     // Its tasks still decide what becomes of a tentative home.
@@ -94,6 +97,8 @@ function forgetService(view: View, serviceId: string): Write | undefined {
 
 function nextWrite(view: View, name: string, newId: () => string): Write | undefined {
   const service = view.services.byName(name);
+  const ofSources = service && noteStartedSources(view, service, newId);
+  if (ofSources !== undefined) return ofSources;
   const records = bindRecords.find(view, name);
   const slots = records.map(({ value }) => value.slot);
   const rows = service === undefined ? [] : newestFirst(tasksOf(view, service, slots));

@@ -11,15 +11,8 @@ import { composeUsersOf, isClusterWide, placedContainers } from '../../volumes/f
 import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { locate, policyOf } from '../../volumes/locate.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
-import type { Pin } from './pin.ts';
+import { nowhere, type Pin } from './pin.ts';
 import { groupNameOf } from '../../../shared/model/data-groups.ts';
-
-const nowhere = (problem: string): Pin => ({
-  homes: [],
-  preferred: undefined,
-  lead: problem,
-  problem,
-});
 
 /** @param pin what the records of the task's data allow */
 export function withComposeData(

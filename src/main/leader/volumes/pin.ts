@@ -44,6 +44,8 @@ export type Pin = {
 
 export const NO_PIN: Pin = { homes: undefined, preferred: undefined, lead: '', problem: '' };
 
+export const nowhere = (problem: string): Pin => ({ ...NO_PIN, homes: [], lead: problem, problem });
+
 type Homed = VolumeRecord & { readonly home: VolumePlace };
 
 const isHomed = (record: VolumeRecord | undefined): record is Homed => record?.home !== undefined;

@@ -5,10 +5,11 @@ import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import type { Change, Store, TaskChange } from '../../store/transaction.ts';
+import type { Change, Store, TaskChange, Transaction } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { claimantOf } from '../../volumes/bindings.ts';
-import { bindRecords } from '../../volumes/node-data/stored.ts';
+import { keptVersionsOf } from '../../volumes/node-data/file-copies.ts';
+import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
 import { taskPinOf } from './task-pin.ts';
@@ -17,11 +18,15 @@ import { writesSharableData } from '../../../shared/model/data.ts';
 import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { withComposeData } from './compose-pin.ts';
 import { containerLabelsOf, joinsOf } from '../../../shared/model/host-access.ts';
+import { withKeptFiles } from './file-pin.ts';
+import { claimSources, withSources } from './source-pin.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
 
 type Waiting = {
   readonly serviceId: string;
   /** The names of its volumes, expanded and as written. */
   readonly names: readonly string[];
+  /** Of paths on the host, or of files that its node keeps. */
   readonly hasBinds: boolean;
   /** Whether the tasks of other services decide its node. */
   readonly followsTasks: boolean;
@@ -42,8 +47,9 @@ export class WaitingTasks {
   add(row: TaskRow): Pin {
     const { spec } = row.shared();
     const mounts = localVolumesOf(spec);
-    const hasBinds = dataBindsOf(spec).length > 0;
-    const followsTasks = this.#followsTasks(row);
+    const files = keptVersionsOf(spec);
+    const hasBinds = dataBindsOf(spec).length + files.length > 0;
+    const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
     if (
       !followsTasks &&
       mounts.length === 0 &&
@@ -60,7 +66,16 @@ export class WaitingTasks {
   }
 
   #pinOf(view: View, row: TaskRow): Pin {
-    return withComposeData(view, this.#inventory, row, taskPinOf(view, row));
+    const ofData = withComposeData(view, this.#inventory, row, taskPinOf(view, row));
+    return withKeptFiles(view, row, withSources(view, this.#inventory.paths, row, ofData));
+  }
+
+  /** False if the task's bind sources or kept files now lead to another node. Otherwise records the node for them. */
+  claim(tx: Transaction, row: TaskRow, node: Node, newId: () => string): boolean {
+    if (this.#tasks.get(row.id)?.hasBinds !== true) return true;
+    const pin = this.#pinOf(tx, row);
+    if (pin.homes?.includes(node.id) === false) return false;
+    return claimSources(tx, this.#inventory.paths, { row, node, pin: taskPinOf(tx, row) }, newId);
   }
 
   /** A task may be older than its service's group. */
@@ -104,7 +119,8 @@ export class WaitingTasks {
       if (change.kind === 'task') hasTasks = true;
       if (change.kind === 'node') hasNodes = true;
       if (change.kind === 'service') services.add(change.object.id);
-      if (bindRecords.of(change) !== undefined) hasBindRecords = true;
+      if ((bindRecords.of(change) ?? serviceMountsRecords.of(change)) !== undefined)
+        hasBindRecords = true;
       const stored = volumeRecords.of(change) ?? volumePolicies.of(change);
       if (stored !== undefined) names.add(stored.value.name);
     }

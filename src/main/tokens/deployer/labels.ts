@@ -1,6 +1,7 @@
 /** The labels that a deployer may set. Skein and Docker act on their own, so those are refused unless listed here. */
 import { HOST_LABEL_PREFIX } from '../../../shared/model/host-access.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../shared/model/http-routes.ts';
+import { MOUNT_LABELS } from '../../../shared/model/mount-labels.ts';
 import { routeFindings } from './addresses.ts';
 import { type Checking, type Finding, hostAccess, unlessAllowed } from './finding.ts';
 
@@ -50,6 +51,9 @@ const ALLOWED = {
   payload: ['com.skein.digest', 'com.skein.name', 'com.skein.sent-file'],
 } satisfies Readonly<Record<string, readonly string[]>>;
 
+/** They reach nothing outside the container. The node checks their values. */
+const OF_OWN_MOUNTS = [MOUNT_LABELS.file, MOUNT_LABELS.tmpfs];
+
 export function labelFindings(
   on: keyof typeof ALLOWED,
   labels: Labels,
@@ -58,7 +62,9 @@ export function labelFindings(
   const allowed: readonly string[] = ALLOWED[on];
   return Object.entries(labels).flatMap(([key, value]) => {
     const isListed =
-      (!key.includes('=') && allowed.includes(key)) || allowed.includes(`${key}=${value}`);
+      (on === 'container' && OF_OWN_MOUNTS.some((prefix) => key.startsWith(prefix))) ||
+      (!key.includes('=') && allowed.includes(key)) ||
+      allowed.includes(`${key}=${value}`);
     return unlessAllowed(
       OF_STACK.has(key) ? value === stack : isListed || !RESERVED.test(key),
       `the label ${key}=${value}`,

@@ -1,5 +1,6 @@
 /** Stores what nodes have found in the containers of their tasks (BIND2, ANON4). */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import type { Env } from '../../../shared/kit/env.ts';
 import { cleanPath } from '../../../shared/model/docker-socket.ts';
 import {
   anonymousTargetsOf,
@@ -17,14 +18,20 @@ import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
 import { noteKeptFiles } from './kept-files.ts';
+import { keptVersionsOf } from './file-copies.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
 import { mountsRecordOf, updateMountsRecord } from './stored.ts';
 
 const { tasks: TASKS_MAX, targets: TARGETS_MAX, pathLength: LENGTH_MAX } = MOUNT_REPORT_LIMITS;
 
 const isTooLarge = (found: TaskMounts): boolean =>
-  [found.localTargets, found.portableTargets, found.anonymousTargets, found.keptFiles].some(
-    (paths) => paths.length > TARGETS_MAX || paths.some(({ length }) => length > LENGTH_MAX),
-  );
+  [
+    found.localTargets,
+    found.portableTargets,
+    found.anonymousTargets,
+    found.keptFiles,
+    found.changedFiles.map(({ path }) => path),
+  ].some((paths) => paths.length > TARGETS_MAX || paths.some(({ length }) => length > LENGTH_MAX));
 
 type Report = { readonly row: TaskRow; readonly service: Service; readonly found: TaskMounts };
 
@@ -33,7 +40,7 @@ export function believeMounts(
   tx: Transaction,
   nodeId: string,
   { tasks }: ReportMountsRequest,
-  newId: () => string,
+  { newId, nowMs }: Pick<Env, 'newId' | 'nowMs'>,
 ): void {
   if (tasks.length > TASKS_MAX || tasks.some(isTooLarge)) {
     throw invalidArgument(
@@ -46,6 +53,7 @@ export function believeMounts(
     if (row?.nodeId !== nodeId || row.desiredState === TaskState.REMOVE || !service) continue;
     believeBinds(tx, { row, service, found }, newId);
     believeImageVolumes(tx, { row, service, found }, newId);
+    believeChangedFiles(tx, { row, service, found }, newId, nowMs());
     if (found.lostVolumes && found.anonymousTargets.length > 0) noteLoss(tx, row);
     noteKeptFiles(tx, found);
   }
@@ -83,6 +91,30 @@ function believeBinds(tx: Transaction, { row, service, found }: Report, newId: (
   const known = mountsRecordOf(tx, service.id)?.portablePaths ?? [];
   const portablePaths = union(known, portable).filter((path) => !local.includes(path));
   updateMountsRecord(tx, service.id, { portablePaths }, newId);
+}
+
+/** Only the versions that the service has, or can roll back to, are remembered. */
+function believeChangedFiles(
+  tx: Transaction,
+  { row, service, found }: Report,
+  newId: () => string,
+  nowMs: number,
+): void {
+  if (found.changedFiles.length === 0) return;
+  const { nodeId } = row;
+  const known = mountsRecordOf(tx, service.id)?.changedFiles ?? [];
+  const added = keptVersionsOf(row.shared().spec).flatMap(({ target, secretId }) => {
+    const path = found.changedFiles.find((file) => file.target === target)?.path;
+    const isKnown = known.some((copy) => copy.secretId === secretId && copy.nodeId === nodeId);
+    return path === undefined || isKnown
+      ? []
+      : { secretId, nodeId, path, since: timestampOf(nowMs) };
+  });
+  const versions = [service.spec, service.previousSpec]
+    .flatMap((spec) => (spec === undefined ? [] : keptVersionsOf(spec.task)))
+    .map(({ secretId }) => secretId);
+  const changedFiles = [...known, ...added].filter(({ secretId }) => versions.includes(secretId));
+  updateMountsRecord(tx, service.id, { changedFiles }, newId);
 }
 
 function believeImageVolumes(

@@ -15,7 +15,7 @@ export const mountsService = (store: Store, env: Env): Implementation =>
     }),
     AdoptDirectory: (request) => store.update((tx) => adoptDirectory(tx, request, env.nowMs())),
     Report: async (request, { nodeId }) => {
-      await store.update((tx) => believeMounts(tx, nodeId, request, env.newId));
+      await store.update((tx) => believeMounts(tx, nodeId, request, env));
       return {};
     },
   });

@@ -9,7 +9,7 @@ export class TaskMountReports {
   #onChange: (() => void) | undefined;
 
   add(taskId: string, facts: MountFacts): void {
-    this.#tasks.set(taskId, { taskId, ...facts });
+    this.#tasks.set(taskId, { taskId, changedFiles: [], ...facts });
     this.#unsent.add(taskId);
     this.#onChange?.();
   }

@@ -1,5 +1,6 @@
 /** A worker's side of `NodeVolumes`: it reports its engine's volumes and carries out orders (VAPI9, VAPI11). */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { PathExaminer } from '../../../shared/host/host-paths.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../shared/lanes/volumes.ts';
 import type { ReportVolumesRequest, VolumeOrder } from '../../../shared/wire/gen/volumes.ts';
 import { follow, report } from '../../link/feed.ts';
@@ -20,6 +21,7 @@ const HELD_TIMEOUT_MS = 2000;
 export class VolumeAgent {
   readonly #volumes: ThreadVolumes;
   readonly #log: Log;
+  readonly #examiner = new PathExaminer();
   #leader: Leader | undefined;
 
   constructor(volumes: ThreadVolumes, log: Log) {
@@ -48,7 +50,9 @@ export class VolumeAgent {
         send: channel.service('Mounts').Report,
       });
       for await (const order of leader.WatchOrders({}, { signal }))
-        void this.#obey(leader, order, signal);
+        void (order.paths.length > 0
+          ? this.#examine(leader, order, signal)
+          : this.#obey(leader, order, signal));
     });
   }
 
@@ -83,6 +87,15 @@ export class VolumeAgent {
       size: bytes < 0 ? undefined : { bytes },
     }));
     return { volumes, containers, truncated: all.length > volumes.length };
+  }
+
+  async #examine(leader: Leader, { id, paths }: VolumeOrder, signal: AbortSignal): Promise<void> {
+    try {
+      const pathStates = await this.#examiner.examine(paths);
+      await leader.CompleteOrder({ id, pathStates }, { signal, timeoutMs: CALL_TIMEOUT_MS });
+    } catch (error) {
+      this.#log.warn({ error }, 'cannot report the sources of bind mounts');
+    }
   }
 
   async #obey(leader: Leader, order: VolumeOrder, signal: AbortSignal): Promise<void> {

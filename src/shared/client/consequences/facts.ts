@@ -63,6 +63,7 @@ export type Finding = Consequence & {
     | 'started'
     | 'job-rollback'
     | 'rerun'
+    | 'bind-source'
     | 'emptied'
     | 'tag-moved'
     | 'older-build';

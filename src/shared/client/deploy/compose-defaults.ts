@@ -10,6 +10,7 @@ import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart } from './default-restart.ts';
+import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from './draft.ts';
 import { withProxyNetwork } from './socket-readers.ts';
 import { withLiteralBraces } from './own-templates.ts';
@@ -24,6 +25,7 @@ const DEFAULTS: readonly Default[] = [
   withDomainName,
   withLinkedNeeds,
   withProxyNetwork,
+  withComposeMounts,
 ];
 
 /** For a service of a Compose file. @param stored its spec in the cluster */

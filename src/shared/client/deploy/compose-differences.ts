@@ -8,6 +8,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress } from './client-address.ts';
+import { mayIgnore, splitsFile } from './compose-mounts.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 import type { ComposeDifference } from './steps.ts';
@@ -67,6 +68,18 @@ export const DIFFERENCES = {
   'image-volumes': {
     text: 'volumes_from leaves out volumes that only an image declares; list those under "volumes" of the other service',
     applies: (spec) => volumeSourcesOf(spec).length > 0,
+  },
+  'file-writes': {
+    text: 'tasks on different nodes do not see what each other writes to a mounted file; add ":ro", or use a volume',
+    applies: splitsFile,
+  },
+  'files-read-only': {
+    text: "a mounted file is read-only and not the user's own, except on a node of this version that runs as root on its Docker host",
+    applies: (spec, draft) => mayIgnore(spec, draft, 'file'),
+  },
+  'tmpfs-options': {
+    text: 'a Docker Engine node or an older one ignores the options of a tmpfs besides size and mode',
+    applies: (spec, draft) => mayIgnore(spec, draft, 'tmpfs'),
   },
 } as const satisfies Readonly<Record<string, Difference>>;
 

@@ -74,7 +74,8 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
   const { refusals, changes, steps, warnings, differences } = draft;
   for (const { severity, service: name, text } of found)
     if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });
-  warnings.push(...warningsAmong(found).map(warningText));
+  const notes = found.filter(({ code, severity }) => code === 'bind-source' && severity === 'note');
+  warnings.push(...warningsAmong(found.filter((each) => !notes.includes(each))).map(warningText));
   const dangers = found.flatMap(({ dangerous, code, service, text }) =>
     dangerous ? { code, service, text } : [],
   );
@@ -87,6 +88,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
         services: planned,
         ...draft.runs,
         ...(warnings.length > 0 && { warnings }),
+        ...(notes.length > 0 && { notes: notes.map(({ text }) => text) }),
         ...(differences.length > 0 && { differences }),
         ...(dangers.length > 0 && { dangers }),
       };

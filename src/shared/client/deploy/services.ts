@@ -14,6 +14,7 @@ import { withNetworkTargets } from '../references.ts';
 import { specDigest } from '../spec-digest.ts';
 import { withComposeDefaults } from './compose-defaults.ts';
 import { composeDifferences } from './compose-differences.ts';
+import { ignoredMountOptions } from './compose-mounts.ts';
 import { DataDefaults, withStoredDataLabels } from './data-defaults.ts';
 import { differencesOf } from './differences.ts';
 import { byLowerName, type Draft, nameOf } from './draft.ts';
@@ -55,6 +56,7 @@ export function planServices(
   for (const { before, after } of transitions) {
     if (before !== undefined && before !== after)
       draft.warnings.push(...olderDefaultsWarnings(after.spec));
+    draft.warnings.push(...ignoredMountOptions(after.spec, draft));
   }
   if (!isRollback) draft.differences.push(...composeDifferences(draft, transitions));
   const writer = new ServiceSteps(draft, objects, data, jobs);

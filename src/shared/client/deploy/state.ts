@@ -43,7 +43,7 @@ export type ClusterState = KnownVolumes & {
   readonly services: readonly Service[];
   /** One-off commands, which are not among `services`. */
   readonly runs?: readonly Service[];
-  /** Empty if every desired service exists and has a command, and none writes data or publishes a port. */
+  /** Empty if every desired service exists and has a command, and none writes data, has mount options or publishes a port. */
   readonly nodes: readonly Node[];
   /** The nodes on which the stack's services run, by service ID. Absent if none may need one host. */
   readonly taskNodes?: ReadonlyMap<string, readonly string[]>;
@@ -80,7 +80,9 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const wanted = new Set(desired.networks.map(({ annotations }) => annotations.name));
   const surplus = networks.filter(({ spec }) => !wanted.has(spec.annotations.name));
   const mayRemove = ofStack(stack, [...secrets, ...configs, ...surplus]).length > 0;
-  const hasData = desired.services.some(({ task }) => writesSharableData(task));
+  const hasData =
+    (desired.mountOptions ?? []).length > 0 ||
+    desired.services.some(({ task }) => writesSharableData(task));
   const stored = new Set(services.map(({ spec }) => spec.annotations.name));
   // Managers decide about the defaults of a new service, and nodes about its differences from Compose.
   const isGrowing = desired.services.some(({ annotations }) => !stored.has(annotations.name));

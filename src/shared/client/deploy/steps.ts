@@ -19,6 +19,7 @@ export type DesiredStack = Pick<
   | 'services'
   | 'builtImages'
   | 'composeOnly'
+  | 'mountOptions'
   | 'unsetValues'
 > & {
   /** The built services that run a commit which the deploying checkout lacks. */
@@ -159,6 +160,8 @@ export type Plan = {
   readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */
   readonly warnings?: readonly string[];
+  /** Where new bind mounts find their directories. Absent if there is nothing to say. */
+  readonly notes?: readonly string[];
   /** Absent if there are none. */
   readonly differences?: readonly ComposeDifference[];
   /** The warnings about which a user should be asked first. Absent if there are none. */

@@ -35,6 +35,7 @@ export const deployWarnings = (
   beforeApply: async (plan: Plan): Promise<readonly Warning[]> => [
     ...new Set(plan.warnings).difference(new Set(dangerTexts(plan))),
     ...differenceLines(plan.differences ?? []).map((note) => ({ note })),
+    ...(plan.notes ?? []).map((note) => ({ note })),
     ...(await openPorts(cluster, services)),
     ...(await routeWarnings(cluster, services)),
     ...socketNotes(services).map((note) => ({ note })),

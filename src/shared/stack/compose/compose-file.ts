@@ -21,6 +21,7 @@ import { Project, type ProjectOptions, type Source } from './project.ts';
 import { PROJECT_NAME, projectName } from './project-name.ts';
 import { Diagnostics } from './diagnostics.ts';
 import { entriesOf, itemsOf, textOf, withEach, wordOf } from './trees.ts';
+import { mountOptionsIn } from './mount-options.ts';
 import { unsetValuesIn } from './unset-values.ts';
 import { errorsIn } from './value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './variable-files.ts';
@@ -170,9 +171,8 @@ export function stackOf({
     asDockerWrites(spec, treeAt(cluster, ['services', spec.annotations.name])),
   );
   const owner = { label: STACK_LABEL, value: stack };
-  const builtImages = builtImagesIn(tree);
-  const shortBindSources = shortBindsIn(tree).map((source) => outside.pathOf(source));
   const composeOnly = composeOnlyIn(byName, stack);
+  const mountOptions = mountOptionsIn(byName);
   const unsetValues = unsetValuesIn({ stack, tree, written: active }, outside.unset);
   return {
     ...desired,
@@ -180,8 +180,9 @@ export function stackOf({
     name: stack,
     owner,
     notes,
-    builtImages,
-    shortBindSources,
+    builtImages: builtImagesIn(tree),
+    shortBindSources: shortBindsIn(tree).map((source) => outside.pathOf(source)),
+    ...(mountOptions.length > 0 && { mountOptions }),
     ...(builds.length > 0 && { builds }),
     ...(Object.keys(composeOnly).length > 0 && { composeOnly }),
     ...(unsetValues.length > 0 && { unsetValues }),

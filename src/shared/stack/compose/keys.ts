@@ -166,12 +166,12 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   volumes: rule(
     differs(
-      '[Named volumes](volumes.md) and [bind mounts](volumes.md#bind-mounts) are local to a node. An [anonymous volume](volumes.md#anonymous-volumes) survives a restart, but not an update. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). SELinux options (`z`, `Z`) are ignored with a warning',
+      '[Named volumes](volumes.md) and [bind mounts](volumes.md#bind-mounts) are local to a node. An [anonymous volume](volumes.md#anonymous-volumes) survives a restart, but not an update. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). `z` and `Z` relabel a bind mount on nodes with SELinux',
     ),
   ),
   tmpfs: rule(
     differs(
-      'Always `noexec`, `nosuid` and `nodev`. Takes `size`, `mode` and `ro`; other options are ignored with a warning',
+      'Options besides `size`, `mode` and `ro` do not apply on Docker Engine nodes, or to services with the defaults of Swarm',
     ),
   ),
   shm_size: rule({ note: 'Mounts a tmpfs at `/dev/shm`' }),

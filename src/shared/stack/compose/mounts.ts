@@ -1,4 +1,5 @@
 /** A service's mounts, short and long, as keys of the cluster file. */
+import { isTmpfsOption } from '../../model/mount-labels.ts';
 import type { Entry, Problem, Tree } from '../source/tree.ts';
 import { octal } from './file-mode.ts';
 import { entriesAt, entriesOf, problemAt, textOf, textsAt, withEntries } from './trees.ts';
@@ -11,8 +12,8 @@ type Around = {
 };
 
 const PROPAGATION = /^r?(?:private|shared|slave)$/;
-/** They ask for nothing that a mount on Linux does not do by itself. */
-const IDLE = /^(?:cached|delegated|consistent|copy)$/;
+/** They ask for nothing that a mount on Linux does not do by itself, or mount-options.ts reads them. */
+const IDLE = /^(?:cached|delegated|consistent|copy|z|Z)$/;
 
 /** Keys below `bind`, `volume` and `tmpfs`, as the cluster file has them beside the others. */
 const INNER: Readonly<Record<string, Readonly<Record<string, string>>>> = {
@@ -28,14 +29,14 @@ const INNER: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 
 /** What to write for others. */
 const INSTEAD: Readonly<Record<string, string>> = {
-  bind: 'label the directory with chcon',
+  bind: 'a bind mount supports propagation, create_host_path, recursive and selinux',
   volume: 'set it under the top-level volumes',
-  tmpfs: 'a tmpfs supports only size and mode',
+  tmpfs: "a tmpfs supports only size and mode here; the service's tmpfs key takes more",
   image: 'image mounts are not supported',
 };
 
 export function mountOf(item: Tree, around: Around): Tree {
-  const long = item.kind === 'text' ? fromShort(item.text, item, around) : fromLong(item, around);
+  const long = item.kind === 'text' ? fromShort(item.text, item) : fromLong(item, around);
   const source = textOf(long, 'source');
   const type = textOf(long, 'type') ?? 'volume';
   return source === undefined || type !== 'volume'
@@ -44,7 +45,7 @@ export function mountOf(item: Tree, around: Around): Tree {
 }
 
 /** `SOURCE:TARGET:OPTIONS`. */
-function fromShort(text: string, item: Tree, { diagnostics }: Around): Tree {
+function fromShort(text: string, item: Tree): Tree {
   const { place } = item;
   const parts = text.split(':');
   if (parts.length > 3) return item;
@@ -57,9 +58,7 @@ function fromShort(text: string, item: Tree, { diagnostics }: Around): Tree {
     else if (option === 'rw') delete keys['read_only'];
     else if (option === 'nocopy') keys['nocopy'] = 'true';
     else if (PROPAGATION.test(option)) keys['propagation'] = option;
-    else if (/^z$/i.test(option)) {
-      diagnostics.push(problemAt(place, `":${option}" is ignored; label the directory with chcon`));
-    } else if (!IDLE.test(option)) return item;
+    else if (!IDLE.test(option)) return item;
   }
   return textsAt(place, keys);
 }
@@ -78,7 +77,7 @@ function fromLong(item: Tree, { diagnostics }: Around): Tree {
       const meant = Object.hasOwn(inner, name) ? inner[name] : undefined;
       if (meant === 'mode') parts.push([meant, { ...value, value: octal(value.value) }]);
       else if (meant !== undefined) parts.push([meant, value]);
-      else {
+      else if (key !== 'bind' || name !== 'selinux') {
         const text = `"${key}.${name}" is ignored; ${INSTEAD[key] ?? ''}`;
         diagnostics.push(problemAt(value.place, text));
       }
@@ -87,10 +86,7 @@ function fromLong(item: Tree, { diagnostics }: Around): Tree {
   return entriesAt(item.place, parts);
 }
 
-/** Every tmpfs of a task is mounted so. */
-const IDLE_OF_TMPFS = ['', 'rw', 'noexec', 'nosuid', 'nodev'];
-
-/** `/run:size=64m,mode=1777`. */
+/** `/run:size=64m,mode=1777`. mount-options.ts reads the other options. */
 export function tmpfsOf(item: Tree, diagnostics: Problem[]): Tree {
   if (item.kind !== 'text') return item;
   const { place } = item;
@@ -98,10 +94,12 @@ export function tmpfsOf(item: Tree, diagnostics: Problem[]): Tree {
   const keys: Record<string, string> = { type: 'tmpfs', target };
   for (const option of options.split(',')) {
     const [key = '', value = ''] = option.split('=');
-    if (key === 'size' || key === 'mode') keys[key] = value;
+    if ((key === 'size' && !value.endsWith('%')) || key === 'mode') keys[key] = value;
     else if (option === 'ro') keys['read_only'] = 'true';
-    else if (!IDLE_OF_TMPFS.includes(option)) {
-      diagnostics.push(problemAt(place, `"${option}" is ignored; ${INSTEAD['tmpfs'] ?? ''}`));
+    else if (option !== '' && !isTmpfsOption(option)) {
+      diagnostics.push(
+        problemAt(place, `"${option}" is ignored; it is not a supported tmpfs option`),
+      );
     }
   }
   return textsAt(place, keys);

@@ -16,9 +16,11 @@ export type ServiceMountsRecord = {
   readonly image: string;
   readonly imageVolumes: readonly string[];
   readonly portablePaths: readonly string[];
+  readonly sources: readonly SourceUse[];
+  readonly changedFiles: readonly FileCopy[];
 };
 
-const KNOWN_ServiceMountsRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_ServiceMountsRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 120, 121]);
 export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
   name: 'skein.v1.ServiceMountsRecord',
   create(init: Init<ServiceMountsRecord> = {}): ServiceMountsRecord {
@@ -28,11 +30,26 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
       image: init.image ?? '',
       imageVolumes: [...(init.imageVolumes ?? [])],
       portablePaths: [...(init.portablePaths ?? [])],
+      sources: (init.sources ?? []).map((v) => SourceUse.create(v)),
+      changedFiles: (init.changedFiles ?? []).map((v) => FileCopy.create(v)),
     };
   },
   encode: (message) => encodeWith(ServiceMountsRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceMountsRecord', ServiceMountsRecord.read, bytes),
   write(w: Writer, m: ServiceMountsRecord): void {
+    let mark = 0;
+    for (let i = m.changedFiles.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      FileCopy.write(w, m.changedFiles[i]!);
+      w.close(mark);
+      w.varint(970);
+    }
+    for (let i = m.sources.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      SourceUse.write(w, m.sources[i]!);
+      w.close(mark);
+      w.varint(962);
+    }
     for (let i = m.portablePaths.length - 1; i >= 0; i -= 1) {
       w.string(m.portablePaths[i]!);
       w.varint(42);
@@ -55,11 +72,14 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
     }
   },
   read(r: Reader, end: number): ServiceMountsRecord {
+    let inner = 0;
     let _serviceId: string = '';
     let _staysByDefault: boolean = false;
     let _image: string = '';
     const _imageVolumes: string[] = [];
     const _portablePaths: string[] = [];
+    const _sources: SourceUse[] = [];
+    const _changedFiles: FileCopy[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -78,6 +98,14 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
         case 42:
           _portablePaths.push(r.string());
           break;
+        case 962:
+          _sources.push(SourceUse.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 970:
+          _changedFiles.push(FileCopy.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ServiceMountsRecord);
       }
@@ -88,6 +116,166 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
       image: _image,
       imageVolumes: _imageVolumes,
       portablePaths: _portablePaths,
+      sources: _sources,
+      changedFiles: _changedFiles,
+    };
+  },
+};
+
+export type SourceUse = {
+  readonly path: string;
+  readonly nodeId: string;
+  readonly isCreated: boolean;
+  readonly hadContent: boolean;
+  readonly isStarted: boolean;
+};
+
+const KNOWN_SourceUse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const SourceUse: Codec<SourceUse> = {
+  name: 'skein.v1.SourceUse',
+  create(init: Init<SourceUse> = {}): SourceUse {
+    return {
+      path: init.path ?? '',
+      nodeId: init.nodeId ?? '',
+      isCreated: init.isCreated ?? false,
+      hadContent: init.hadContent ?? false,
+      isStarted: init.isStarted ?? false,
+    };
+  },
+  encode: (message) => encodeWith(SourceUse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.SourceUse', SourceUse.read, bytes),
+  write(w: Writer, m: SourceUse): void {
+    if (m.isStarted !== false) {
+      w.bool(m.isStarted);
+      w.varint(40);
+    }
+    if (m.hadContent !== false) {
+      w.bool(m.hadContent);
+      w.varint(32);
+    }
+    if (m.isCreated !== false) {
+      w.bool(m.isCreated);
+      w.varint(24);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(18);
+    }
+    if (m.path !== '') {
+      w.string(m.path);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): SourceUse {
+    let _path: string = '';
+    let _nodeId: string = '';
+    let _isCreated: boolean = false;
+    let _hadContent: boolean = false;
+    let _isStarted: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _path = r.string();
+          break;
+        case 18:
+          _nodeId = r.string();
+          break;
+        case 24:
+          _isCreated = r.bool();
+          break;
+        case 32:
+          _hadContent = r.bool();
+          break;
+        case 40:
+          _isStarted = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_SourceUse);
+      }
+    }
+    return {
+      path: _path,
+      nodeId: _nodeId,
+      isCreated: _isCreated,
+      hadContent: _hadContent,
+      isStarted: _isStarted,
+    };
+  },
+};
+
+export type FileCopy = {
+  readonly secretId: string;
+  readonly nodeId: string;
+  readonly path: string;
+  readonly since: Timestamp | undefined;
+};
+
+const KNOWN_FileCopy: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const FileCopy: Codec<FileCopy> = {
+  name: 'skein.v1.FileCopy',
+  create(init: Init<FileCopy> = {}): FileCopy {
+    return {
+      secretId: init.secretId ?? '',
+      nodeId: init.nodeId ?? '',
+      path: init.path ?? '',
+      since: init.since === undefined ? undefined : Timestamp.create(init.since),
+    };
+  },
+  encode: (message) => encodeWith(FileCopy.write, message),
+  decode: (bytes) => decodeWith('skein.v1.FileCopy', FileCopy.read, bytes),
+  write(w: Writer, m: FileCopy): void {
+    let mark = 0;
+    if (m.since !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.since);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.path !== '') {
+      w.string(m.path);
+      w.varint(26);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(18);
+    }
+    if (m.secretId !== '') {
+      w.string(m.secretId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): FileCopy {
+    let inner = 0;
+    let _secretId: string = '';
+    let _nodeId: string = '';
+    let _path: string = '';
+    let _since: Timestamp | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _secretId = r.string();
+          break;
+        case 18:
+          _nodeId = r.string();
+          break;
+        case 26:
+          _path = r.string();
+          break;
+        case 34:
+          _since = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_FileCopy);
+      }
+    }
+    return {
+      secretId: _secretId,
+      nodeId: _nodeId,
+      path: _path,
+      since: _since,
     };
   },
 };
@@ -236,9 +424,10 @@ export type TaskMounts = {
   readonly anonymousTargets: readonly string[];
   readonly lostVolumes: boolean;
   readonly keptFiles: readonly string[];
+  readonly changedFiles: readonly ChangedFile[];
 };
 
-const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 115]);
+const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 115, 120]);
 export const TaskMounts: Codec<TaskMounts> = {
   name: 'skein.v1.TaskMounts',
   create(init: Init<TaskMounts> = {}): TaskMounts {
@@ -249,11 +438,19 @@ export const TaskMounts: Codec<TaskMounts> = {
       anonymousTargets: [...(init.anonymousTargets ?? [])],
       lostVolumes: init.lostVolumes ?? false,
       keptFiles: [...(init.keptFiles ?? [])],
+      changedFiles: (init.changedFiles ?? []).map((v) => ChangedFile.create(v)),
     };
   },
   encode: (message) => encodeWith(TaskMounts.write, message),
   decode: (bytes) => decodeWith('skein.v1.TaskMounts', TaskMounts.read, bytes),
   write(w: Writer, m: TaskMounts): void {
+    let mark = 0;
+    for (let i = m.changedFiles.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ChangedFile.write(w, m.changedFiles[i]!);
+      w.close(mark);
+      w.varint(962);
+    }
     for (let i = m.keptFiles.length - 1; i >= 0; i -= 1) {
       w.string(m.keptFiles[i]!);
       w.varint(922);
@@ -280,12 +477,14 @@ export const TaskMounts: Codec<TaskMounts> = {
     }
   },
   read(r: Reader, end: number): TaskMounts {
+    let inner = 0;
     let _taskId: string = '';
     const _localTargets: string[] = [];
     const _portableTargets: string[] = [];
     const _anonymousTargets: string[] = [];
     let _lostVolumes: boolean = false;
     const _keptFiles: string[] = [];
+    const _changedFiles: ChangedFile[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -307,6 +506,10 @@ export const TaskMounts: Codec<TaskMounts> = {
         case 922:
           _keptFiles.push(r.string());
           break;
+        case 962:
+          _changedFiles.push(ChangedFile.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_TaskMounts);
       }
@@ -318,6 +521,56 @@ export const TaskMounts: Codec<TaskMounts> = {
       anonymousTargets: _anonymousTargets,
       lostVolumes: _lostVolumes,
       keptFiles: _keptFiles,
+      changedFiles: _changedFiles,
+    };
+  },
+};
+
+export type ChangedFile = {
+  readonly target: string;
+  readonly path: string;
+};
+
+const KNOWN_ChangedFile: ReadonlySet<number> = new Set([1, 2]);
+export const ChangedFile: Codec<ChangedFile> = {
+  name: 'skein.v1.ChangedFile',
+  create(init: Init<ChangedFile> = {}): ChangedFile {
+    return {
+      target: init.target ?? '',
+      path: init.path ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ChangedFile.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ChangedFile', ChangedFile.read, bytes),
+  write(w: Writer, m: ChangedFile): void {
+    if (m.path !== '') {
+      w.string(m.path);
+      w.varint(18);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ChangedFile {
+    let _target: string = '';
+    let _path: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _target = r.string();
+          break;
+        case 18:
+          _path = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ChangedFile);
+      }
+    }
+    return {
+      target: _target,
+      path: _path,
     };
   },
 };

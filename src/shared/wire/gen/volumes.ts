@@ -2375,9 +2375,10 @@ export type VolumeOrder = {
   readonly id: string;
   readonly name: string;
   readonly recordId: string;
+  readonly paths: readonly string[];
 };
 
-const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120]);
 export const VolumeOrder: Codec<VolumeOrder> = {
   name: 'skein.v1.VolumeOrder',
   create(init: Init<VolumeOrder> = {}): VolumeOrder {
@@ -2385,11 +2386,16 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       id: init.id ?? '',
       name: init.name ?? '',
       recordId: init.recordId ?? '',
+      paths: [...(init.paths ?? [])],
     };
   },
   encode: (message) => encodeWith(VolumeOrder.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOrder', VolumeOrder.read, bytes),
   write(w: Writer, m: VolumeOrder): void {
+    for (let i = m.paths.length - 1; i >= 0; i -= 1) {
+      w.string(m.paths[i]!);
+      w.varint(962);
+    }
     if (m.recordId !== '') {
       w.string(m.recordId);
       w.varint(26);
@@ -2407,6 +2413,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
     let _id: string = '';
     let _name: string = '';
     let _recordId: string = '';
+    const _paths: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2419,6 +2426,9 @@ export const VolumeOrder: Codec<VolumeOrder> = {
         case 26:
           _recordId = r.string();
           break;
+        case 962:
+          _paths.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOrder);
       }
@@ -2427,6 +2437,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       id: _id,
       name: _name,
       recordId: _recordId,
+      paths: _paths,
     };
   },
 };
@@ -2434,21 +2445,27 @@ export const VolumeOrder: Codec<VolumeOrder> = {
 export type CompleteVolumeOrderRequest = {
   readonly id: string;
   readonly error: string;
+  readonly pathStates: readonly string[];
 };
 
-const KNOWN_CompleteVolumeOrderRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_CompleteVolumeOrderRequest: ReadonlySet<number> = new Set([1, 2, 120]);
 export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
   name: 'skein.v1.CompleteVolumeOrderRequest',
   create(init: Init<CompleteVolumeOrderRequest> = {}): CompleteVolumeOrderRequest {
     return {
       id: init.id ?? '',
       error: init.error ?? '',
+      pathStates: [...(init.pathStates ?? [])],
     };
   },
   encode: (message) => encodeWith(CompleteVolumeOrderRequest.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.CompleteVolumeOrderRequest', CompleteVolumeOrderRequest.read, bytes),
   write(w: Writer, m: CompleteVolumeOrderRequest): void {
+    for (let i = m.pathStates.length - 1; i >= 0; i -= 1) {
+      w.string(m.pathStates[i]!);
+      w.varint(962);
+    }
     if (m.error !== '') {
       w.string(m.error);
       w.varint(18);
@@ -2461,6 +2478,7 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
   read(r: Reader, end: number): CompleteVolumeOrderRequest {
     let _id: string = '';
     let _error: string = '';
+    const _pathStates: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2470,6 +2488,9 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
         case 18:
           _error = r.string();
           break;
+        case 962:
+          _pathStates.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_CompleteVolumeOrderRequest);
       }
@@ -2477,6 +2498,7 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
     return {
       id: _id,
       error: _error,
+      pathStates: _pathStates,
     };
   },
 };

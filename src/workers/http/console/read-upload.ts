@@ -84,7 +84,7 @@ export function readUpload(input: DeployInput): ReadUpload {
     const errors = services.flatMap(relativeBinds).slice(0, PROBLEMS_MAX);
     const warnings = withOwnNames(problemLines(stack.notes));
     if (errors.length > 0) return { errors, warnings };
-    const { unsetValues = [], composeOnly } = stack;
+    const { unsetValues = [], composeOnly, mountOptions = [] } = stack;
     const desired = {
       owner,
       networks,
@@ -95,6 +95,7 @@ export function readUpload(input: DeployInput): ReadUpload {
       services,
       unsetValues,
       ...(composeOnly && { composeOnly }),
+      mountOptions,
     };
     return { desired, errors, warnings };
   } catch (error) {

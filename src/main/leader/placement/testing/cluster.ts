@@ -9,6 +9,8 @@ import type { Init } from '../../../../shared/wire/runtime.ts';
 import { silentLog, type Log } from '../../../log.ts';
 import { openMemoryStore } from '../../../store/testing/memory-log.ts';
 import type { TaskRow, View } from '../../../store/view.ts';
+import type { Controller, Leading } from '../../../store/controller.ts';
+import type { VolumeInventory } from '../../../volumes/inventory.ts';
 import { Term } from '../../testing/term.ts';
 import { Placement } from '../placement.ts';
 
@@ -34,12 +36,15 @@ export class PlacementCluster implements AsyncDisposable {
     this.memory = log;
   }
 
-  async lead(): Promise<void> {
+  async lead(
+    inventory?: VolumeInventory,
+    others: (leading: Leading) => readonly Controller[] = () => [],
+  ): Promise<void> {
     const note = (fields: object): void => void this.errors.push(fields);
     const log: Log = { ...silentLog, warn: note, error: note };
     const term = (this.#term = new Term({ store: this.store, env: this.#env, log }));
-    this.placement = new Placement(term.leading);
-    await term.start(this.placement);
+    this.placement = new Placement(term.leading, undefined, inventory);
+    await term.start(this.placement, ...others(term.leading));
   }
 
   async unlead(): Promise<void> {

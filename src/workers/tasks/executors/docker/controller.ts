@@ -31,6 +31,7 @@ import { removeContainer, requireSoleUser } from './anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { jsonLogOf } from '../../../../shared/host/docker/logs.ts';
+import { ChangeWatch } from './file-mounts.ts';
 import { mountFactsOf } from './mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import { ContainerHealth } from './container-health.ts';
@@ -49,9 +50,13 @@ import { volumesOf } from './volumes.ts';
 import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import { VOLUMES_LOST_LABEL } from '../../../../shared/model/node-data.ts';
 import type { Watch } from './events.ts';
 import { Joins } from './joins.ts';
+import {
+  MOUNT_REPORT_LIMITS,
+  type MountFacts,
+  VOLUMES_LOST_LABEL,
+} from '../../../../shared/model/node-data.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
 const PAUSED = `${CAUSE_WORDS.paused}; run "docker unpause" on its node`;
@@ -80,6 +85,7 @@ export class DockerController implements Controller {
   #wasSeenRunning = false;
   #hasReportedMounts = false;
   #hasReportedCheck = false;
+  #changes: ChangeWatch | undefined;
   /** From the engine's last `die` event that ended a wait, or 0. */
   #reportedExitCode = 0;
   /** The container's ID, from its creation until its start. */
@@ -229,11 +235,11 @@ export class DockerController implements Controller {
   async #launch(links: Buffer | undefined, cancellation: Cancellation): Promise<void> {
     if (!this.#joins.isEmpty)
       await this.#joins.requireRunning(await this.#existing(cancellation), cancellation);
-    // A reboot empties the tmpfs, and another worker may have removed an unused bridge.
-    const files = this.#creation.writeFiles(this.#task);
-    await this.#parts.networks.ensure(this.#task, cancellation);
     // By ID, because another container may have taken the name.
     const container = this.#parts.docker.getContainer(this.#containerId);
+    // A reboot empties the tmpfs, and another worker may have removed an unused bridge.
+    const files = await this.#creation.writeFiles(this.#task, container, cancellation);
+    await this.#parts.networks.ensure(this.#task, cancellation);
     if (files.length > 0 && hasSelinux())
       await labelFiles(container, files, this.#parts.log, cancellation);
     await this.#archives.apply(this.#parts.docker, container.id, cancellation);
@@ -308,7 +314,8 @@ export class DockerController implements Controller {
   }
 
   async remove(): Promise<void> {
-    const { networks, files } = this.#parts;
+    const { networks, files, keptFiles } = this.#parts;
+    this.#changes?.stop();
     this.#health.stop();
     this.#forget();
     const found = await this.container.inspect().catch(async (error: unknown) => {
@@ -322,10 +329,13 @@ export class DockerController implements Controller {
       await removeContainer(this.#parts.docker, { ...found, Labels: found.Config.Labels });
     }
     files.wipe(this.#task.id);
+    keptFiles?.release(this.#task.id);
     await networks.release(this.#task);
   }
 
   close(): void {
+    this.#changes?.check();
+    this.#changes?.stop();
     this.#health.stop();
     this.#forget();
   }
@@ -492,15 +502,26 @@ export class DockerController implements Controller {
     const { onMounts, log } = this.#parts;
     this.#hasReportedMounts = true;
     if (onMounts === undefined) return;
-    try {
-      const facts = await mountFactsOf(this.#spec, Mounts);
-      const { keptFiles } = this.#archives;
-      if (facts === undefined && keptFiles.length === 0) return;
-      const lostVolumes = VOLUMES_LOST_LABEL in Config.Labels;
-      const none = { localTargets: [], portableTargets: [], anonymousTargets: [] };
-      onMounts(this.#task.id, { ...none, ...facts, lostVolumes, keptFiles });
-    } catch (error) {
+    const warn = (error: unknown): void =>
       log.warn({ taskId: this.#task.id, error: String(error) }, "cannot examine a task's mounts");
+    let facts: MountFacts = {
+      localTargets: [],
+      portableTargets: [],
+      anonymousTargets: [],
+      lostVolumes: VOLUMES_LOST_LABEL in Config.Labels,
+      keptFiles: this.#archives.keptFiles,
+    };
+    const report = (found: Partial<MountFacts>): void =>
+      onMounts(this.#task.id, (facts = { ...facts, ...found }));
+    try {
+      const kept = this.#creation.writableFiles(this.#task).slice(0, MOUNT_REPORT_LIMITS.targets);
+      if (kept.length > 0)
+        this.#changes = new ChangeWatch(kept, (changedFiles) => report({ changedFiles }), warn);
+      this.#changes?.check();
+      const found = await mountFactsOf(this.#spec, Mounts);
+      if (found !== undefined || facts.keptFiles.length > 0) report({ ...found });
+    } catch (error) {
+      warn(error);
     }
   }
 

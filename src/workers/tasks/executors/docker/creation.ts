@@ -1,7 +1,10 @@
 /** Creates a task's container, with its image, files, volumes and networks. */
+import { IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
+import { hasMountLabel } from '../../../../shared/model/mount-labels.ts';
 import type { PayloadSources } from '../../../../shared/model/templates.ts';
+import type { ChangedFile } from '../../../../shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';
@@ -10,9 +13,11 @@ import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { filesOf, type TaskFile } from '../task-files.ts';
 import { withInheritedVolumes } from './anonymous-volumes.ts';
-import { call, EngineError } from '../../../../shared/host/docker/calls.ts';
+import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { createContainer } from '../../../../shared/host/docker/client.ts';
 import { withDns } from './dns-settings.ts';
+import { keptAmong, targetOf, withOwners, writeFileMounts } from './file-mounts.ts';
+import { type FileMount, makesSource } from './mounts.ts';
 import { requireCpuset } from './host-settings.ts';
 import { imageReference } from '../../../../shared/host/docker/images.ts';
 import { containerSettings } from './settings.ts';
@@ -77,7 +82,7 @@ export class Creation {
     const joined = await new Joins(this.#parts, task).modes(cancellation);
     const doors = await networks.prepare(task, cancellation);
     const api = await call(() => docker.apiVersion(), cancellation);
-    const mounts = this.writeFiles(task, files);
+    const mounts = writeFileMounts(this.#parts, task, this.#spec, files);
     const bindings = await ingressBindings(task, (name) =>
       networks.known.inspect(name, cancellation),
     );
@@ -119,30 +124,47 @@ export class Creation {
         "the Docker Engine cannot access this worker's files; copying them into the container",
       );
       const container = await create(false);
-      await call(() => container.putArchive(archiveOf(files), { path: '/' }), cancellation);
+      const archive = archiveOf(await withOwners(files, this.#spec, container, cancellation));
+      await call(() => container.putArchive(archive, { path: '/' }), cancellation);
       id = container.id;
+    }
+    if (spec.mounts.some(makesSource)) {
+      // The engine creates a source when it first mounts it, as for this call. The task may never start, and the
+      // next one may not create it. If a mount fails, the start reports that.
+      const info = await ignoring(
+        [404, 500],
+        call(() => docker.getContainer(id).infoArchive({ path: '/' }), cancellation),
+      );
+      if (info instanceof IncomingMessage) info.resume();
     }
     await networks.connect(task, doors, { containerId: id, api }, cancellation);
     return id;
   }
 
-  writeFiles(
+  /** Writes the files again before a start, with the owners that only the container knows. */
+  async writeFiles(
     task: Task,
-    files: readonly TaskFile[] = filesOf(this.#spec, this.#sources),
-  ): { source: string; target: string }[] {
-    const paths = this.#parts.files.writeForMounts(task.id, files);
-    return files.map((file, index) => ({ source: paths[index] ?? '', target: targetOf(file) }));
+    container: Docker.Container,
+    cancellation: Cancellation,
+  ): Promise<FileMount[]> {
+    const files = filesOf(this.#spec, this.#sources);
+    // The engine reads no file of a container while a source of its mounts is missing.
+    const mounts = writeFileMounts(this.#parts, task, this.#spec, files);
+    if (process.getuid?.() !== 0) return mounts;
+    const owned = await withOwners(files, this.#spec, container, cancellation);
+    return owned === files ? mounts : writeFileMounts(this.#parts, task, this.#spec, owned);
+  }
+
+  writableFiles(task: Task): readonly ChangedFile[] {
+    if (!hasMountLabel(this.#spec.labels, 'file')) return [];
+    return keptAmong(this.#parts, task, this.#spec, filesOf(this.#spec, this.#sources)).map(
+      ({ file, path }) => ({ target: targetOf(file), path }),
+    );
   }
 }
 
 export function isNotFound(error: unknown): boolean {
   return error instanceof EngineError && error.statusCode === 404;
-}
-
-/** A file's path in the container. */
-function targetOf(file: TaskFile): string {
-  if (file.target.startsWith('/')) return file.target;
-  return file.kind === 'secret' ? join('/run/secrets', file.target) : join('/', file.target);
 }
 
 /** Copied files land below a tmpfs. A read-only one holds nothing else, so it would only hide them. */

@@ -13,6 +13,7 @@ import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import { LOST_DOCKER_RULES_PLUGIN } from '../../../../shared/model/engines.ts';
 import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/host-access.ts';
 import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
+import { MOUNTS_PLUGIN, type MountAbility } from '../../../../shared/model/mount-labels.ts';
 import { HOST_NETWORK_PLUGIN, misroutedPlugin } from '../../../../shared/model/host-networks.ts';
 import { IMAGE_ENDPOINT_PLUGIN } from '../../../../shared/model/stored-images.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
@@ -30,6 +31,8 @@ import { DockerController } from './controller.ts';
 import { EngineEvents } from './events.ts';
 import { type HostInfo, hostInventory } from './host-inventory.ts';
 import { EngineImages } from '../../../../shared/host/docker/images.ts';
+import { KeptFiles } from './kept-files.ts';
+import { enforcesSelinux } from './selinux.ts';
 import { LogLimit } from './log-limit.ts';
 import { EngineNetworks } from './networks.ts';
 import { PulledImages } from '../../../../shared/host/docker/pulled-images.ts';
@@ -56,6 +59,8 @@ export type DockerOptions = {
   readonly filesBase?: string;
   /** Where the worker remembers the volumes that it has marked; without it, none are marked. */
   readonly markersDir?: string;
+  /** Where it keeps the sent files that containers can write to. */
+  readonly keptDir?: string;
   readonly clusterHosts?: readonly string[];
   /** Where it records the images that it has pulled. */
   readonly pulledDir?: string;
@@ -106,6 +111,7 @@ export function dockerExecutor(
       clusterHosts: options.clusterHosts,
     }),
     files,
+    keptFiles: options.keptDir === undefined ? undefined : new KeptFiles(options.keptDir),
     rebootedTaskIds: node.rebootedTaskIds,
     askForSocket: options.askForSocket,
     fences: options.fences,
@@ -159,7 +165,13 @@ class DockerExecutor implements Executor {
       type: HOST_NETWORK_PLUGIN,
       name,
     }));
-    const offer = hostOfferPlugins(await hostInventory(info));
+    const inventory = await hostInventory(info);
+    const offer = hostOfferPlugins(inventory);
+    const abilities: MountAbility[] = ['options'];
+    if (inventory.devices !== 'unknown') abilities.push('paths');
+    if (abilities.includes('paths') && this.#parts.keptFiles && process.getuid?.() === 0)
+      abilities.push('files');
+    if (await enforcesSelinux(info)) abilities.push('selinux');
     const description = NodeDescription.create({
       hostname: this.#node.hostname || info.Name,
       platform,
@@ -181,6 +193,7 @@ class DockerExecutor implements Executor {
           ...subnets,
           ...unreachable,
           ...offer,
+          ...abilities.map((name) => ({ type: MOUNTS_PLUGIN, name })),
           ...((await areRulesLost) ? [LOST_DOCKER_RULES_PLUGIN] : []),
           ...(this.#options.askForImageEndpoint === undefined ? [] : [IMAGE_ENDPOINT_PLUGIN]),
         ],
@@ -225,6 +238,7 @@ class DockerExecutor implements Executor {
     for (const container of await this.#containers(taskId))
       await removeContainer(this.#parts.docker, container);
     this.#parts.files.wipe(taskId);
+    this.#parts.keptFiles?.release(taskId);
   }
 
   close(): Promise<void> {

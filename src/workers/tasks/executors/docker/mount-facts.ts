@@ -1,28 +1,11 @@
 /** What only the node knows about a task's mounts: its anonymous volumes, and what its bind sources are (BIND2). */
 import { readFile, realpath, stat } from 'node:fs/promises';
+import { isOnNetwork } from '../../../../shared/host/host-paths.ts';
 import { boundDirectoryOf, isWithin } from '../../../../shared/model/data.ts';
 import { cleanPath } from '../../../../shared/model/docker-socket.ts';
 import { MOUNT_REPORT_LIMITS, type MountFacts } from '../../../../shared/model/node-data.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { type ContainerMount, isAnonymous } from './anonymous-volumes.ts';
-
-/** Types of file systems that several hosts mount at once. Other FUSE file systems may be local. */
-const NETWORK_FILE_SYSTEM =
-  /^(?:nfs4?|cifs|smb3|smbfs|ceph|afs|lustre|gpfs|beegfs|gfs2|ocfs2|fuse\.(?:glusterfs|ceph|ceph-fuse|sshfs|s3fs|rclone|juicefs|seaweedfs|mfs|gcsfuse))$/;
-
-const unescaped = (field: string): string =>
-  field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
-    String.fromCodePoint(Number.parseInt(octal, 8)),
-  );
-
-/** @param table the text of `/proc/self/mounts`, in which later entries cover earlier ones */
-function isOnNetwork(path: string, table: string): boolean {
-  const entries = table.split('\n').map((line) => line.split(' '));
-  const [, , type = ''] =
-    entries.findLast(([, point]) => point === '/' || (point && isWithin(path, unescaped(point)))) ??
-    [];
-  return NETWORK_FILE_SYSTEM.test(type);
-}
 
 /** Undefined if this process cannot see the source, as when its engine runs in a virtual machine. */
 export async function kindOfSource(

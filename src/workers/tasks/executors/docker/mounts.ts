@@ -1,14 +1,24 @@
-/** Converts mounts to the engine's API (SPEC.md, rules DOC2, DOC4, DOC11). */
+/** Converts mounts to the engine's API (SPEC.md, rules DOC2, DOC4, DOC11, DOC152, DOC153). */
+import { existsSync } from 'node:fs';
 import type Docker from 'dockerode';
+import { looksLikeFile } from '../../../../shared/model/host-paths.ts';
+import { isTmpfsOption, mountLabel } from '../../../../shared/model/mount-labels.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, type Mount } from '../../../../shared/wire/gen/types.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
+import { hasSelinux } from './selinux.ts';
 
 type HostConfig = NonNullable<Docker.ContainerCreateOptions['HostConfig']>;
 type MountSettings = NonNullable<HostConfig['Mounts']>[number];
 
-/** A host file that is mounted read-only in the container. */
-export type FileMount = { readonly source: string; readonly target: string };
+/** A host file that is mounted in the container. */
+export type FileMount = {
+  readonly source: string;
+  readonly target: string;
+  readonly isWritable?: boolean;
+  /** Other containers mount it too. */
+  readonly isShared?: boolean;
+};
 
 /** From API 1.42, the engine can create the source of a bind mount. */
 const MAKES_SOURCES = 42;
@@ -46,7 +56,7 @@ const NEWS: readonly {
   },
 ];
 
-const makesSource = ({ type, bindOptions }: Mount): boolean =>
+export const makesSource = ({ type, bindOptions }: Mount): boolean =>
   type === MountType.BIND && bindOptions?.createmountpoint === true;
 
 /**
@@ -57,7 +67,8 @@ export function storage(
   spec: ContainerSpec,
   files: readonly FileMount[],
   api: number,
-): Pick<HostConfig, 'Binds' | 'Mounts'> {
+  relabels = hasSelinux,
+): Pick<HostConfig, 'Binds' | 'Mounts' | 'Tmpfs'> {
   for (const mount of spec.mounts) {
     const unknown = NEWS.find((news) => api < news.api && news.asksFor(mount));
     if (unknown === undefined) continue;
@@ -65,22 +76,66 @@ export function storage(
     const text = `cannot mount ${mount.target}: ${what} requires Docker Engine ${engine} or later`;
     throw new FatalError(text);
   }
-  // Older engines create a missing source only for the legacy `Binds`.
-  const made = api < MAKES_SOURCES ? spec.mounts.filter(makesSource) : [];
-  const mounts = spec.mounts.filter((mount) => !made.includes(mount)).map(mountSettings);
-  const fileMounts = files.map(({ source, target }) => ({
+  const Binds: string[] = [];
+  const tmpfs = new Map<string, string>();
+  const mounts: MountSettings[] = [];
+  for (const mount of spec.mounts) {
+    const relabel = relabelOf(spec, mount, relabels);
+    const options = mountLabel(spec.labels, 'tmpfs', mount.target);
+    // Only the legacy `Binds` relabel a source, and on older engines only they create one.
+    if (relabel !== undefined || (api < MAKES_SOURCES && makesSource(mount)))
+      Binds.push(bindText(mount, relabel));
+    else if (mount.type === MountType.TMPFS && options !== undefined)
+      tmpfs.set(mount.target, tmpfsText(mount, options));
+    else mounts.push(mountSettings(mount));
+  }
+  const fileMounts = files.map(({ source, target, isWritable = false }) => ({
     Type: 'bind' as const,
     Source: source,
     Target: target,
-    ReadOnly: true,
+    ReadOnly: !isWritable,
   }));
-  return { Binds: made.map(bindText), Mounts: [...mounts, ...fileMounts] };
+  const Mounts = [...mounts, ...fileMounts];
+  return { Binds, Mounts, ...(tmpfs.size > 0 && { Tmpfs: Object.fromEntries(tmpfs) }) };
+}
+
+/** `Binds` would create a missing source, so that one is left for the engine to refuse. */
+function relabelOf(spec: ContainerSpec, mount: Mount, relabels: () => boolean): string | undefined {
+  const { type, source, target, bindOptions } = mount;
+  const option = mountLabel(spec.labels, 'relabel', target);
+  if (type !== MountType.BIND || (option !== 'z' && option !== 'Z') || !relabels())
+    return undefined;
+  if (`${source}${target}`.includes(':') || bindOptions?.nonrecursive === true)
+    throw new FatalError(
+      `cannot mount ${target}: ":${option}" needs a recursive bind mount, and paths without a colon`,
+    );
+  return makesSource(mount) || existsSync(source) ? option : undefined;
+}
+
+function tmpfsText({ target, readonly, tmpfsOptions }: Mount, label: string): string {
+  const unknown = label.split(',').find((option) => !isTmpfsOption(option));
+  if (unknown !== undefined)
+    throw new FatalError(
+      `cannot mount ${target}: ${JSON.stringify(unknown)} is not a supported tmpfs option`,
+    );
+  const { sizeBytes = 0, mode = 0 } = tmpfsOptions ?? {};
+  return [
+    label,
+    ...(readonly ? ['ro'] : []),
+    ...(sizeBytes > 0 ? [`size=${sizeBytes}`] : []),
+    ...(mode > 0 ? [`mode=${mode.toString(8)}`] : []),
+  ].join(',');
 }
 
 /** The engine's error for a missing bind source names neither the node nor a remedy. */
 export function withBindHint(error: unknown, hostname: string): unknown {
   if (!(error instanceof Error) || !error.message.includes('bind source path does not exist'))
     return error;
+  if (looksLikeFile(error.message))
+    return new FatalError(
+      `${error.message} on node ${hostname}. Create it there, or remove the mount`,
+      { cause: error },
+    );
   return new FatalError(
     `${error.message} on node ${hostname}. For data, use a named volume instead, which Skein can move and ` +
       'back up. Otherwise create the path on that node, or set create_host_path on the mount',
@@ -96,8 +151,8 @@ function propagation(mount: Mount): Docker.MountPropagation {
   return PROPAGATIONS[mount.bindOptions?.propagation ?? 0] ?? 'rprivate';
 }
 
-function bindText(mount: Mount): string {
-  const options = [mount.readonly ? 'ro' : 'rw', propagation(mount)];
+function bindText(mount: Mount, relabel: string | undefined): string {
+  const options = [mount.readonly ? 'ro' : 'rw', propagation(mount), ...(relabel ? [relabel] : [])];
   return `${mount.source}:${mount.target}:${options.join(',')}`;
 }
 

@@ -8,6 +8,7 @@ import type { EngineClient } from '../../../../shared/host/docker/client.ts';
 import type { EngineEvents } from './events.ts';
 import type { EngineImages } from '../../../../shared/host/docker/images.ts';
 import type { Fences } from './fences.ts';
+import type { KeptFiles } from './kept-files.ts';
 import type { LogLimit } from './log-limit.ts';
 import type { EngineNetworks } from './networks.ts';
 
@@ -22,11 +23,13 @@ export type DockerParts = {
   readonly networks: EngineNetworks;
   readonly fences: Fences | undefined;
   readonly files: TaskFiles;
+  /** Without it, sent files are read-only. */
+  readonly keptFiles: KeptFiles | undefined;
   readonly rebootedTaskIds: ReadonlySet<string> | undefined;
   readonly askForSocket: AskForSocket | undefined;
   /** Called when a task's container is first seen running, which is before it is healthy. */
   readonly onRunning: ((taskId: string, container: RunningContainer) => void) | undefined;
-  /** Called once a task's container has started, if it has anonymous volumes or writable bind mounts. */
+  /** Called once a task's container has started, if it has anonymous volumes or writable bind mounts, and again when it has changed a kept file. */
   readonly onMounts: ((taskId: string, facts: MountFacts) => void) | undefined;
   readonly log: ExecutorLog;
 };

@@ -3,15 +3,25 @@
  * `Binds`, which cannot have a colon in a target, and which mount an empty directory if it cannot see the source.
  */
 import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import type Docker from 'dockerode';
 import { call } from '../../../../shared/host/docker/calls.ts';
 import { run } from '../../../../shared/host/run.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
+import type { HostInfo } from './host-inventory.ts';
 import type { FileMount } from './mounts.ts';
 
-export const hasSelinux = (): boolean => existsSync('/sys/fs/selinux/enforce');
+const ENFORCE = '/sys/fs/selinux/enforce';
+
+export const hasSelinux = (): boolean => existsSync(ENFORCE);
+
+/** An engine confines containers only if it runs with `--selinux-enabled`. */
+export const enforcesSelinux = async ({ SecurityOptions }: HostInfo): Promise<boolean> =>
+  (SecurityOptions ?? []).includes('name=selinux') &&
+  hasSelinux() &&
+  (await readFile(ENFORCE, 'utf8')).trim() === '1';
 
 /** A failure is only logged: a permissive host, or a container with copies of the files, needs no label. */
 export async function labelFiles(
@@ -22,8 +32,11 @@ export async function labelFiles(
 ): Promise<void> {
   const { MountLabel: label } = await call(() => container.inspect(), cancellation);
   if (label === '') return;
+  // Without its categories, the label lets other containers use a file too.
+  const shared = label.split(':').slice(0, 4).join(':');
   try {
-    await run('chcon', ['--', label, ...files.map(({ source }) => source)], { timeoutMs: 30_000 });
+    for (const [each, some] of Map.groupBy(files, ({ isShared }) => (isShared ? shared : label)))
+      await run('chcon', ['--', each, ...some.map(({ source }) => source)], { timeoutMs: 30_000 });
   } catch (error) {
     log.warn(
       { container: container.id, problem: whyOf(error) },

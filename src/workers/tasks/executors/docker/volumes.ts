@@ -22,6 +22,7 @@ import { NODE_ID_LABEL } from './settings.ts';
 import { exists, type VolumeMarkers } from './volume-markers.ts';
 import { hasBridgesHere } from '../../../../shared/host/docker/reach.ts';
 import type { DataUse } from '../../../../shared/model/data.ts';
+import { mountLabel } from '../../../../shared/model/mount-labels.ts';
 import { BIND_LABEL } from '../../../../shared/model/node-data.ts';
 import { isRun } from '../../../../shared/model/runs.ts';
 import { composeWaitText, foreignWriterText } from '../../../../shared/stack/foreign-data.ts';
@@ -130,8 +131,11 @@ export class VolumeChecks {
   /** @throws FatalError if starting the task's container again would create a directory that it has written to */
   async requireDirectories({ task, uses, hostname }: TaskVolumes): Promise<void> {
     if (task.serviceAnnotations.labels[BIND_LABEL] === 'unpinned') return;
-    for (const { key, writes, mount } of uses) {
-      if (!writes || mount?.bindOptions?.createmountpoint !== true) continue;
+    for (const { key, target, writes, mount } of uses) {
+      // The container may be from when the leader still allowed that.
+      const wasAllowed =
+        mountLabel(task.serviceAnnotations.labels, 'createPath', target) === 'true';
+      if (!wasAllowed && !(writes && mount?.bindOptions?.createmountpoint === true)) continue;
       if ((await exists(key)) === false && (await hasBridgesHere(this.#options.docker)))
         throw new FatalError(missingDirectoryText(key, hostname));
     }

@@ -1,0 +1,63 @@
+/** The nodes' copies of sent files that tasks have changed (BIND12 to BIND14). */
+import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
+import { containerLabelsOf } from '../../../shared/model/host-access.ts';
+import { type KeptFile, keptFileAt } from '../../../shared/model/mount-labels.ts';
+import { printable } from '../../../shared/restic/output.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
+import type { FileCopy } from '../../../shared/wire/gen/mounts.ts';
+import type { ServiceSpec, TaskSpec } from '../../../shared/wire/gen/specs.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import type { View } from '../../store/view.ts';
+import { serviceMountsRecords } from './stored.ts';
+
+/** A secret is one version of a sent file, for all services of its stack. */
+export type KeptVersion = KeptFile & { readonly secretId: string; readonly target: string };
+
+const NONE: readonly KeptVersion[] = [];
+
+export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
+  if (spec.runtime?.case !== 'container' || spec.runtime.value.secrets.length === 0) return NONE;
+  return spec.runtime.value.secrets.flatMap(({ secretId, target: reference }) => {
+    const target = reference?.value.name ?? '';
+    const kept = keptFileAt(containerLabelsOf(spec), target);
+    return kept === undefined ? [] : { ...kept, secretId, target };
+  });
+}
+
+/** On nodes that still exist, the oldest first. */
+export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly FileCopy[] =>
+  serviceMountsRecords
+    .all(view)
+    .flatMap(({ value }) => value.changedFiles)
+    .filter((copy) => copy.secretId === secretId && view.nodes.get(copy.nodeId) !== undefined)
+    .toSorted((a, b) => millisOf(a.since) - millisOf(b.since));
+
+export const copyText = (view: View, { nodeId, path }: FileCopy): string =>
+  `${printable(path)} on node ${view.nodes.get(nodeId)?.description?.hostname ?? nodeId}`;
+
+/** Warns of a change after which a service no longer has what was written to a sent file. */
+export function replacedFiles(view: View, { specs, actions, stack }: PlannedChange): Finding[] {
+  const changes = [
+    ...specs.map((after) => ({ stored: view.services.byName(after.annotations.name), after })),
+    ...actions.flatMap(({ service, verb }) => {
+      const stored = view.services.get(service) ?? view.services.byName(service);
+      const after: ServiceSpec | undefined = verb === 'rollback' ? stored?.previousSpec : undefined;
+      return verb === 'remove' || after !== undefined ? { stored, after } : [];
+    }),
+  ];
+  return changes.flatMap(({ stored, after }) => {
+    if (stored === undefined || (stack !== '' && stackOf(stored) !== stack)) return [];
+    const { name } = stored.spec.annotations;
+    const remaining = new Set(after && keptVersionsOf(after.task).map(({ secretId }) => secretId));
+    return keptVersionsOf(stored.spec.task).flatMap((file) => {
+      const [copy] =
+        file.writes && !remaining.has(file.secretId) ? changedCopiesOf(view, file) : [];
+      if (copy === undefined) return [];
+      const text =
+        `service ${name} has changed ${printable(file.name)}, and will no longer get those changes. ` +
+        `The changed file stays at ${copyText(view, copy)}`;
+      return { ...warning('replaced', name, file.target, text), dangerous: file.isState };
+    });
+  });
+}

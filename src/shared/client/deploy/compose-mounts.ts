@@ -1,0 +1,161 @@
+/** Gives a service's mounts Compose's meaning, and says where a node or an older service cannot have it (MNG50 to MNG53). */
+import { posix } from 'node:path';
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
+import { constraintTest } from '../../model/constraints.ts';
+import { volumeSourcesOf } from '../../model/data-groups.ts';
+import { concurrencyOf } from '../../model/data-sharing.ts';
+import { dataKindOf } from '../../model/data.ts';
+import { cleanPath } from '../../model/docker-socket.ts';
+import { looksLikeFile, runsContainers } from '../../model/host-paths.ts';
+import {
+  hasMountAbility,
+  hasMountLabel,
+  type KeptFile,
+  keptFileAt,
+  keptFileText,
+  type MountLabel,
+  mountLabelKey,
+  OWNED,
+} from '../../model/mount-labels.ts';
+import { containerOf, withContainer } from '../../spec/edit.ts';
+import type { MountOptions } from '../../stack/compose/mount-options.ts';
+import type { Node } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import {
+  type ConfigReference,
+  type Mount,
+  MountBindOptions,
+  MountType,
+  type SecretReference,
+} from '../../wire/gen/types.ts';
+import type { Draft } from './draft.ts';
+
+/** Its own first, then those that come with `volumes_from`. @param seen ends a circle */
+function optionsOf(
+  spec: ServiceSpec,
+  draft: Draft,
+  seen = new Set<string>(),
+): readonly MountOptions[] {
+  const { mountOptions = [], services } = draft.desired;
+  const { name } = spec.annotations;
+  if (seen.has(name)) return [];
+  seen.add(name);
+  const borrowed = volumeSourcesOf(spec).flatMap(({ service, readonly }) => {
+    const lender = services.find(({ annotations }) => annotations.name === service);
+    const options = lender === undefined ? [] : optionsOf(lender, draft, seen);
+    return options.map(({ target, needsSource, file }): MountOptions => {
+      const kept = file?.kept && { ...file.kept, writes: file.kept.writes && !readonly };
+      return {
+        service: name,
+        target,
+        ...(needsSource && { needsSource }),
+        ...(file && { file: { ...file, ...(kept && { kept }) } }),
+      };
+    });
+  });
+  return [...mountOptions.filter(({ service }) => service === name), ...borrowed];
+}
+
+const mountAt = (spec: ServiceSpec, target: string): Mount | undefined =>
+  containerOf(spec).mounts.find((mount) => cleanPath(mount.target) === cleanPath(target));
+
+/** A reboot empties it, so it holds no data and must be created again. */
+const RUNTIME_DIRECTORY = /^\/(?:var\/)?run\/(?!media\/|user\/)/;
+
+export function withComposeMounts(spec: ServiceSpec, draft: Draft): ServiceSpec {
+  const options = optionsOf(spec, draft);
+  const container = containerOf(spec);
+  const labels: Record<string, string> = {};
+  const put = (kind: MountLabel, target: string, value: string): void => {
+    labels[mountLabelKey(kind, target)] = value;
+  };
+  for (const { target, relabel, tmpfs } of options) {
+    const type = mountAt(spec, target)?.type;
+    if (relabel !== undefined && type === MountType.BIND) put('relabel', target, relabel);
+    if (tmpfs !== undefined && type === MountType.TMPFS) put('tmpfs', target, tmpfs.join(','));
+  }
+  const withFile = <T extends SecretReference | ConfigReference>(each: T, directory: string): T => {
+    const { target } = each;
+    if (target?.case !== 'file') return each;
+    const path = posix.resolve(directory, target.value.name);
+    const file = options.find((other) => other.file && other.target === path)?.file;
+    if (file === undefined) return each;
+    const { mode = target.value.mode, kept } = file;
+    if (kept !== undefined) put('file', path, keptFileText(kept));
+    else if ((mode & 0o004) === 0) put('file', path, OWNED);
+    return { ...each, target: { ...target, value: { ...target.value, mode } } };
+  };
+  const secrets = container.secrets.map((each) => withFile(each, '/run/secrets'));
+  const configs = container.configs.map((each) => withFile(each, '/'));
+  const created = container.mounts.filter(
+    ({ type, source, target }) =>
+      type === MountType.BIND &&
+      !source.includes('{{') &&
+      !looksLikeFile(cleanPath(source)) &&
+      !options.some((each) => each.needsSource && cleanPath(each.target) === cleanPath(target)),
+  );
+  const mounts = container.mounts.map((mount) =>
+    created.includes(mount) && RUNTIME_DIRECTORY.test(mount.source)
+      ? {
+          ...mount,
+          bindOptions: MountBindOptions.create({ ...mount.bindOptions, createmountpoint: true }),
+        }
+      : mount,
+  );
+  const ofService = created
+    .filter((mount) => dataKindOf(mount) === 'directory')
+    .map(({ target }) => [mountLabelKey('createPath', target), 'true'] as const);
+  const annotations = {
+    ...spec.annotations,
+    labels: { ...Object.fromEntries(ofService), ...spec.annotations.labels },
+  };
+  return withContainer(
+    { ...spec, annotations },
+    { mounts, secrets, configs, labels: { ...labels, ...container.labels } },
+  );
+}
+
+const nodesOf = ({ task }: ServiceSpec, { current }: Draft): readonly Node[] =>
+  current.nodes.filter(runsContainers).filter(constraintTest(task.placement?.constraints ?? []));
+
+/** Whether the service could get a node that ignores the label. */
+export function mayIgnore(spec: ServiceSpec, draft: Draft, kind: 'tmpfs' | 'file'): boolean {
+  const ability = kind === 'file' ? 'files' : 'options';
+  return (
+    hasMountLabel(containerOf(spec).labels, kind) &&
+    nodesOf(spec, draft).some((node) => !hasMountAbility(node, ability))
+  );
+}
+
+function keptFilesOf(spec: ServiceSpec): readonly KeptFile[] {
+  const { labels, secrets } = containerOf(spec);
+  return secrets.flatMap(({ target }) => keptFileAt(labels, target?.value.name ?? '') ?? []);
+}
+
+/** Whether tasks on several nodes may mount a file that the service can write to. */
+export function splitsFile(spec: ServiceSpec, draft: Draft): boolean {
+  const isShared = ({ name }: KeptFile): boolean =>
+    concurrencyOf(spec) > 1 ||
+    (draft.desired.mountOptions ?? []).some(
+      ({ service, file }) => service !== spec.annotations.name && file?.kept?.name === name,
+    );
+  return (
+    draft.current.nodes.length > 1 &&
+    keptFilesOf(spec).some((file) => file.writes && !file.isState && isShared(file))
+  );
+}
+
+/** For a service with Swarm's defaults, whose spec must stay as it is. */
+export function ignoredMountOptions(spec: ServiceSpec, draft: Draft): readonly string[] {
+  if (hasComposeDefaults(spec.annotations)) return [];
+  const enforces = nodesOf(spec, draft).some((node) => hasMountAbility(node, 'selinux'));
+  return optionsOf(spec, draft).flatMap(({ target, relabel, tmpfs = [] }) => {
+    const isBind = mountAt(spec, target)?.type === MountType.BIND;
+    const ignored = relabel !== undefined && isBind && enforces ? [relabel] : tmpfs;
+    if (ignored.length === 0) return [];
+    return (
+      `service ${spec.annotations.name} has Swarm's defaults, so "${ignored.join(',')}" is ignored at ${target}; ` +
+      'to apply it, set the service label com.skein.defaults=compose'
+    );
+  });
+}

@@ -1,0 +1,106 @@
+/**
+ * The sent files that containers can write to (DOC150). Each version of a file has a directory in the node's state,
+ * which all tasks of the stack share. It outlives them if they have changed the file.
+ */
+import { hash } from 'node:crypto';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import type { KeptFile } from '../../../../shared/model/mount-labels.ts';
+import type { TaskFile } from '../task-files.ts';
+
+/** Only this entry is mounted, so a container can neither replace it nor reach the others. */
+const FILE = 'file';
+/** The size and digest of the sent content. */
+const SENT = 'sent';
+/** The mode and the user that were last applied. A container's own chmod or chown lasts until these change. */
+const APPLIED = 'applied';
+const USER_PREFIX = 'task-';
+
+const fingerprint = (data: Uint8Array): string => `${data.length} ${hash('sha256', data)}`;
+
+const isCode = (error: unknown, code: string): boolean =>
+  error instanceof Error && 'code' in error && error.code === code;
+
+export class KeptFiles {
+  readonly #root: string;
+
+  constructor(root: string) {
+    this.#root = root;
+  }
+
+  pathOf(stack: string, { name }: KeptFile, { data }: TaskFile): string {
+    const key = hash('sha256', JSON.stringify([stack, name, fingerprint(data)]));
+    return join(this.#root, key.slice(0, 24), FILE);
+  }
+
+  /** Creates the file unless it exists, and keeps it for as long as the task does. */
+  use(taskId: string, path: string, { data }: TaskFile): void {
+    const directory = dirname(path);
+    mkdirSync(directory, { recursive: true, mode: 0o700 });
+    writeFileSync(join(directory, USER_PREFIX + taskId), '');
+    if (existsSync(path)) return;
+    writeFileSync(join(directory, SENT), fingerprint(data), { flush: true });
+    // Another thread may create it for another task. A link never replaces a file.
+    const draft = join(directory, `new-${taskId}`);
+    writeFileSync(draft, data, { mode: 0o600, flush: true });
+    try {
+      linkSync(draft, path);
+    } catch (error) {
+      if (!isCode(error, 'EEXIST')) throw error;
+    } finally {
+      rmSync(draft);
+    }
+  }
+
+  /** Root can use any file, so it takes none from another user. Nor does a reader. */
+  permit(path: string, { writes }: KeptFile, { mode, uid, gid }: TaskFile): void {
+    const record = join(dirname(path), APPLIED);
+    const [lastMode, lastUid = 0] = existsSync(record)
+      ? readFileSync(record, 'utf8').split(' ').map(Number)
+      : [];
+    const takes = uid !== 0 && uid !== lastUid && (writes || lastUid === 0);
+    if (!takes && mode === lastMode) return;
+    if (takes && process.getuid?.() === 0) chownSync(path, uid, gid);
+    if (mode !== lastMode) chmodSync(path, mode);
+    writeFileSync(record, `${mode} ${takes ? uid : lastUid}`);
+  }
+
+  /** Removes the files that only this task used, unless they were changed. */
+  release(taskId: string): void {
+    for (const name of existsSync(this.#root) ? readdirSync(this.#root) : []) {
+      const directory = join(this.#root, name);
+      const mark = join(directory, USER_PREFIX + taskId);
+      if (!existsSync(mark)) continue;
+      rmSync(mark, { force: true });
+      const isUnused =
+        !isChanged(join(directory, FILE)) &&
+        existsSync(directory) &&
+        !readdirSync(directory).some((entry) => entry.startsWith(USER_PREFIX));
+      if (isUnused) rmSync(directory, { recursive: true, force: true });
+    }
+  }
+}
+
+/** Whether a kept file differs from what was sent. One that a container has made unreadable counts as changed. */
+export function isChanged(path: string): boolean {
+  try {
+    const sent = readFileSync(join(dirname(path), SENT), 'utf8');
+    // The size first, because a container can make the file as large as it likes.
+    return !sent.startsWith(`${statSync(path).size} `) || fingerprint(readFileSync(path)) !== sent;
+  } catch (error) {
+    if (isCode(error, 'ENOENT')) return false;
+    if (isCode(error, 'EACCES')) return true;
+    throw error;
+  }
+}
