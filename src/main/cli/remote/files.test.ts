@@ -143,7 +143,7 @@ test('[REM4] [REM6] WordPress with MariaDB deploys unchanged, and a changed file
     `Note: unlike Compose (shop_wordpress, shop_db): ${DIFFERENCES['files-copied'].text}`,
     'create mount ./uploads.ini',
     '    send 1 file (6B)',
-    '    read-only at /usr/local/etc/php/conf.d/uploads.ini in shop_wordpress, although it has no ":ro"',
+    '    writable at /usr/local/etc/php/conf.d/uploads.ini in shop_wordpress',
     'create mount ./db_data',
     '    use volume shop_dir-db_data: the directory is missing on this machine',
     '    writable at /var/lib/mysql in shop_db',
@@ -170,7 +170,7 @@ test('[REM4] [REM6] WordPress with MariaDB deploys unchanged, and a changed file
     'update service shop_wordpress',
   ]);
   assert.deepEqual(files('wordpress'), {
-    '/usr/local/etc/php/conf.d/uploads.ini': '0 444 plain size=2',
+    '/usr/local/etc/php/conf.d/uploads.ini': '0 644 plain size=2',
   });
 });
 
@@ -259,13 +259,46 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
   assert.equal(secretCount(), 0);
 });
 
-test('[REM6] a writable file that looks like data gets a warning', async (t) => {
+test('[REM6] with the defaults of Swarm, a writable file that looks like data gets a warning', async (t) => {
   const { deploy, write } = await open(t);
   write('acme.json', '');
+  const labels = { 'com.skein.defaults': 'swarm' };
+  const web = { image: 'a', volumes: ['./acme.json:/a'], deploy: { labels } };
   assert.match(
-    await deploy(stackWith({ web: ['./acme.json:/a'] })),
+    await deploy(JSON.stringify({ services: { web } })),
     /^Warning: \.\/acme\.json is sent as a read-only/,
   );
+});
+
+test('[MNG52] [MNG53] a single file keeps its mode, and is kept if a service can write to it', async (t) => {
+  const { deploy, write, files, store } = await open(t);
+  await store.update((tx) => ['a', 'b'].forEach((id) => tx.nodes.create(Node.create({ id }))));
+  write('acme.json', '{}', 0o600);
+  write('key', 'k', 0o640);
+  write('a.conf', 'a', 0o664);
+  const web = ['./acme.json:/acme', './key:/key:ro', './a.conf:/conf'];
+  const labels = (service: string) =>
+    Object.entries(
+      containerOf(store.view((view) => view.services.byName(`shop_${service}`))!.spec).labels,
+    )
+      .filter(([key]) => key.startsWith('com.skein.file.'))
+      .map(([, value]) => value)
+      .toSorted();
+  const unshared = new RegExp(RegExp.escape(DIFFERENCES['file-writes'].text));
+  const first = await deploy(stackWith({ web, dump: ['./acme.json:/acme:ro'] }));
+  assert.doesNotMatch(first, unshared);
+  assert.doesNotMatch(first, /Warning|private files/);
+  assert.deepEqual(files('web'), {
+    '/acme': '0 600 plain {}',
+    '/key': '0 640 plain k',
+    '/conf': '0 644 plain a',
+  });
+  assert.deepEqual(labels('web'), ['owned', 'rw,state:./acme.json', 'rw:./a.conf']);
+  assert.deepEqual(labels('dump'), ['ro,state:./acme.json']);
+  assert.match(await deploy(stackWith({ web, other: ['./a.conf:/conf'] })), unshared);
+  const backup = { image: 'a', volumes_from: ['web:ro'] };
+  await deploy(JSON.stringify({ services: { web: { image: 'a', volumes: web }, backup } }));
+  assert.deepEqual(labels('backup'), ['owned', 'ro,state:./acme.json', 'ro:./a.conf']);
 });
 
 test('[REM7] services share the volume of a directory, and the file can protect it', async (t) => {

@@ -22,8 +22,6 @@ const desiredOf = (stack: UsualStack): DesiredCluster => read(stack, Buffer.from
 /** Keys that a cluster cannot honour, and other warnings, by stack. */
 const REPORTED: Readonly<Record<string, readonly string[]>> = {
   queue: ['variable c is not set'],
-  'git-server': [':Z'],
-  'cloud-files': [':z'],
   shop: ['build', 'restart'],
 };
 

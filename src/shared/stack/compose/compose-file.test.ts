@@ -165,8 +165,8 @@ test('no key of volumes, networks and mounts falls silently', () => {
       /"aux_addresses" is ignored/,
     ],
     [
-      'services: { a: { image: a, tmpfs: "/run:size=1m,exec,uid=5" } }',
-      /"exec" is ignored[^]*"uid=5" is ignored/,
+      'services: { a: { image: a, tmpfs: "/run:size=1m,rbind,uid=app" } }',
+      /"rbind" is ignored[^]*"uid=app" is ignored/,
     ],
     [
       'services: { a: { image: a, volumes: [{ type: tmpfs, target: /a, tmpfs: { uid: 5 } }] } }',
