@@ -2,7 +2,10 @@
 x-writer: &writer
   image: local/base
   pull_policy: never
-  command: [sh, -c, 'touch /data/$$(hostname); sync /data; exec sleep 9999']
+  command:
+    - sh
+    - -c
+    - touch /data/$$(grep -o '[0-9a-f]*/hostname ' /proc/self/mountinfo | cut -c1-12); sync /data; exec sleep 9999
   stop_grace_period: 0s
   volumes: ['${RUNTIME}/usr:/usr:ro', 'data:/data']
 
