@@ -4,6 +4,7 @@
  */
 import { hasDefaultRestart } from '../../../shared/model/default-restart.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
+import { isUp } from '../../../shared/model/task-condition.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
@@ -28,7 +29,7 @@ export function withDoubtedExit(
   if (!node || !service || !isEngineNode(node) || !hasDefaultRestart(service.spec)) return status;
   const [check = 'NONE'] = containerOf(service.spec).healthcheck?.test ?? [];
   const mayBeServer =
-    row.state === TaskState.RUNNING && (check !== 'NONE' || nowMs - row.appliedAtMs > TRUSTED_MS);
+    isUp(row, undefined) && (check !== 'NONE' || nowMs - row.appliedAtMs > TRUSTED_MS);
   // An engine registers again after each restart.
   return mayBeServer || row.createdAtMs < registeredMs
     ? { ...status, state: TaskState.FAILED, err: DOUBTED }

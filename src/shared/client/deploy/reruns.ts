@@ -1,5 +1,6 @@
 /** The services that run once, and that a rollback would run again (MNG17). */
 import { replacesRunningTasks } from '../../model/dirty.ts';
+import { isUp } from '../../model/task-condition.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -27,10 +28,10 @@ export async function readReruns(
       : await control.ListTasks({ filters: { serviceIds } }, { metadata: BRIEF });
   const tasksOf = Map.groupBy(tasks, ({ serviceId }) => serviceId);
   return started.flatMap(({ spec, before }) => {
-    const states = (tasksOf.get(before?.id ?? '') ?? []).map(({ status }) => status.state);
+    const own = tasksOf.get(before?.id ?? '') ?? [];
+    const hasCompleted = own.some(({ status }) => status.state === TaskState.COMPLETE);
     const isNone = spec.task.restart?.condition === RestartPolicyRestartCondition.NONE;
-    if (!states.includes(TaskState.COMPLETE) && (!isNone || states.includes(TaskState.RUNNING)))
-      return [];
+    if (!hasCompleted && (!isNone || own.some((task) => isUp(task, undefined)))) return [];
     const { name } = spec.annotations;
     const text = `service ${name} runs once, and this runs its earlier version again. A rollback skips it if another service awaits it with service_completed_successfully`;
     return warning('rerun', name, '', text);
