@@ -499,3 +499,11 @@ test('[VIP15] a virtual IP leads to starting tasks only while none is healthy', 
   await receive(fromLeader([], [task(21)]));
   assert.match(kernel.batches.at(-1) ?? '', /flush chain \S+ \S+ waiting\n$/);
 });
+
+test('[VIP15] a task that was reported before its container started can still reach its own virtual IP', async (t) => {
+  const { kernel, receive } = await serving(t);
+  await receive(fromLeader([task(10), starting(11)], []));
+  const hairpin = t.mock.method(kernel, 'enableHairpin');
+  await receive(fromLeader([task(10), task(11)], []));
+  assert.equal(hairpin.mock.callCount(), 1);
+});

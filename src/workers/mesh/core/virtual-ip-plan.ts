@@ -58,7 +58,7 @@ export type VirtualIpPlan = {
   readonly backends: ReadonlyMap<string, readonly string[]>;
   /** By virtual IP, for those without backends: the addresses of its starting tasks, if it has any. */
   readonly starting: ReadonlyMap<string, readonly string[]>;
-  /** The healthy and the starting tasks of this host, by ID. */
+  /** The healthy tasks of this host, by ID. */
   readonly localTasks: ReadonlySet<string>;
   /** Addresses of tasks and of other hosts. */
   readonly taken: ReadonlySet<string>;
@@ -143,9 +143,7 @@ export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
   }
   // An outdated table can list a virtual IP that now belongs to a task.
   const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
-  const localTasks = new Set(
-    local.filter((one) => one.isHealthy || one.isStarting).map(({ taskId }) => taskId),
-  );
+  const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
   const virtualIpOf = virtualIpFinder(services);
   const backends = backendsOf(services, members, virtualIpOf);
   // Connections that wait for a last resort move when it is replaced.
