@@ -3,7 +3,7 @@ import { nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { groupNameOf, needsOneHost } from '../../shared/model/data-groups.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../shared/wire/gen/types.ts';
+import { isServing } from '../../shared/model/task-condition.ts';
 import type { View } from '../store/view.ts';
 import { machineOf } from '../volumes/machines.ts';
 import type { ProblemsContext } from './context.ts';
@@ -13,7 +13,7 @@ function ofGroup(view: View, members: readonly Service[]): Found[] {
   const places = members.flatMap(({ id, spec }) => {
     const nodes = view.tasks
       .byService(id)
-      .filter((row) => row.state === TaskState.RUNNING && row.desiredState === TaskState.RUNNING)
+      .filter((row) => isServing(row, view.nodes.get(row.nodeId)))
       .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
     return nodes.length === 0 ? [] : { name: spec.annotations.name, nodes };
   });

@@ -5,7 +5,9 @@
 import { constraintTest } from './constraints.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
-import type { DataUse } from './data.ts';
+import { type DataUse, specDataUses } from './data.ts';
+import { mountsSocket } from './docker-socket.ts';
+import { containerLabelsOf, joinsOf } from './host-access.ts';
 
 /** The name of one of the group's services. */
 export const GROUP_LABEL = 'com.skein.data-group';
@@ -27,6 +29,17 @@ export const volumeSourcesOf = ({
     service: text.replace(/:ro$/, ''),
     readonly: text.endsWith(':ro'),
   }));
+
+export const isTmpfsVolume = ({ kind, scope, mount }: DataUse): boolean =>
+  kind === 'volume' &&
+  scope === 'service' &&
+  mount?.volumeOptions?.driverConfig?.options['type'] === 'tmpfs';
+
+/** Whether a plan for this service may depend on the nodes and on where tasks run. */
+export const mayBeLinked = (spec: ServiceSpec): boolean =>
+  mountsSocket(spec.task) ||
+  joinsOf(containerLabelsOf(spec.task)).length + volumeSourcesOf(spec).length > 0 ||
+  specDataUses(spec).some(isTmpfsVolume);
 
 export const groupNameOf = ({ annotations }: ServiceSpec): string | undefined =>
   annotations.labels[GROUP_LABEL];

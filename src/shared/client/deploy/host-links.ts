@@ -2,10 +2,9 @@
 import { WeakCache } from '../../kit/weak-cache.ts';
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { constraintTest } from '../../model/constraints.ts';
-import { volumeSourcesOf } from '../../model/data-groups.ts';
+import { isTmpfsVolume, volumeSourcesOf } from '../../model/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../model/data-sharing.ts';
 import { type DataUse, isOnNode, specDataUses } from '../../model/data.ts';
-import { mountsSocket } from '../../model/docker-socket.ts';
 import { joinsOf } from '../../model/host-access.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
@@ -25,18 +24,7 @@ const nameIn = ({ annotations }: ServiceSpec): string => annotations.name;
 const constraintsOf = ({ task }: ServiceSpec): readonly string[] =>
   task.placement?.constraints ?? [];
 
-const isTmpfs = ({ kind, scope, mount }: DataUse): boolean =>
-  kind === 'volume' &&
-  scope === 'service' &&
-  mount?.volumeOptions?.driverConfig?.options['type'] === 'tmpfs';
-
-const holdsOnNode = (use: DataUse): boolean => use.writes && isOnNode(use) && !isTmpfs(use);
-
-/** Whether a plan for this service may depend on the nodes and on where tasks run. */
-export const mayBeLinked = (spec: ServiceSpec): boolean =>
-  mountsSocket(spec.task) ||
-  joinsOf(containerOf(spec).labels).length + volumeSourcesOf(spec).length > 0 ||
-  specDataUses(spec).some(isTmpfs);
+const holdsOnNode = (use: DataUse): boolean => use.writes && isOnNode(use) && !isTmpfsVolume(use);
 
 /** The services of the files that may be placed with others. */
 export function groupable({ desired, current }: Draft): readonly ServiceSpec[] {
@@ -71,7 +59,7 @@ function* linksAmong(specs: readonly ServiceSpec[]): Iterable<HostLink> {
   }
   const mounts = specs.flatMap((spec) =>
     specDataUses(spec)
-      .filter(isTmpfs)
+      .filter(isTmpfsVolume)
       .map(({ name }) => ({ name, spec })),
   );
   // A single service counts too, because it may be scaled.

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { VOLUMES_OF_LABEL, volumeSourcesOf } from '../../model/data-groups.ts';
 import { concurrencyOf } from '../../model/data-sharing.ts';
-import { dataKindOf, isWithin } from '../../model/data.ts';
+import { dataKindOf, hostPathOf, isVolume, isWithin } from '../../model/data.ts';
 import { needsOf, withNeeds } from '../../model/depends-on.ts';
 import { cleanPath } from '../../model/docker-socket.ts';
 import { hostSetting, type Join, JOIN_CONSTRAINT, joinsOf } from '../../model/host-access.ts';
@@ -11,7 +11,7 @@ import { containerOf, withContainer, withPlacement } from '../../spec/edit.ts';
 import { HOST_VALUES } from '../../spec/host-access.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { type Mount, MountType, MountVolumeOptions } from '../../wire/gen/types.ts';
+import { type Mount, MountVolumeOptions } from '../../wire/gen/types.ts';
 import { getsComposeDefaults } from './compose-defaults.ts';
 import { nameOf } from './draft.ts';
 import type { ClusterState } from './state.ts';
@@ -164,7 +164,8 @@ export class SharedParts {
   #borrowing(spec: ServiceSpec, name: string, readonly: boolean): ServiceSpec {
     const written = this.#written.get(name);
     const lender = written && containerOf(this.#withMounts(written));
-    const mounts = lender?.mounts.filter(({ type }) => type !== MountType.TMPFS) ?? [];
+    const mounts =
+      lender?.mounts.filter((mount) => isVolume(mount) || hostPathOf(mount) !== undefined) ?? [];
     // These were bind mounts in the file.
     const sent = (lender?.secrets ?? []).filter(({ secretName }) =>
       secretName.startsWith(secretPrefixOf(this.#stack)),
@@ -189,9 +190,7 @@ export class SharedParts {
       .filter(({ target }) => !taken.has(cleanPath(target)))
       .map((mount) => ({ ...mount, readonly: readonly || mount.readonly }))
       // Only the lender's image fills a new volume.
-      .map((mount) =>
-        mount.type === MountType.VOLUME ? withVolumeOptions(mount, { nocopy: true }) : mount,
-      );
+      .map((mount) => (isVolume(mount) ? withVolumeOptions(mount, { nocopy: true }) : mount));
     const files = sent.filter(
       (secret) => ![...taken].some((path) => isWithin(sentPathOf(secret), path)),
     );

@@ -24,7 +24,7 @@ import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
 import { isRun } from '../../model/runs.ts';
 import { type LastRun, readJobs } from './last-runs.ts';
-import { mayBeLinked } from './host-links.ts';
+import { mayBeLinked } from '../../model/data-groups.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
