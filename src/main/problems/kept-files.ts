@@ -1,14 +1,15 @@
 /** Tasks that run without what was written to a sent file on another node (BIND14). */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { concurrencyOf } from '../../shared/model/data-sharing.ts';
+import { keptVersionsOf } from '../../shared/model/mount-labels.ts';
+import { isServing } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { printable } from '../../shared/restic/output.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../shared/wire/gen/types.ts';
 import { lastReportMs } from '../leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../store/view.ts';
-import { changedCopiesOf, copyText, keptVersionsOf } from '../volumes/node-data/file-copies.ts';
+import { changedCopiesOf, copyText } from '../volumes/node-data/file-copies.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
 
@@ -31,7 +32,10 @@ function missedBy(view: View, service: Service, nowMs: number): Found[] {
     };
     const row = view.tasks
       .byService(service.id)
-      .filter((each) => each.state === TaskState.RUNNING && nowMs - lastReportMs(each) > SETTLE_MS)
+      .filter(
+        (each) =>
+          isServing(each, view.nodes.get(each.nodeId)) && nowMs - lastReportMs(each) > SETTLE_MS,
+      )
       .find(misses);
     if (row === undefined) return [];
     const hostname = view.nodes.get(row.nodeId)?.description?.hostname ?? row.nodeId;

@@ -68,6 +68,10 @@ export function hostPathOf(mount: Mount): string | undefined {
   return device?.startsWith('/') === true ? device : undefined;
 }
 
+export const isBind = ({ type }: Mount): boolean => type === MountType.BIND;
+
+export const isTmpfs = ({ type }: Mount): boolean => type === MountType.TMPFS;
+
 /** Whether the engine provides it, with or without a name. */
 export const isVolume = ({ type }: Mount): boolean =>
   type === MountType.VOLUME || type === MountType.CLUSTER;

@@ -1,5 +1,6 @@
 /** Settings of mounts for which SwarmKit's spec has no field. Each label's key ends with the mount's target. */
 import type { Node } from '../wire/gen/objects.ts';
+import type { TaskSpec } from '../wire/gen/specs.ts';
 import { cleanPath } from './docker-socket.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -54,6 +55,21 @@ export function keptFileAt(labels: Labels, target: string): KeptFile | undefined
   return name === undefined
     ? undefined
     : { name, writes: access === 'rw', isState: state !== undefined };
+}
+
+/** A secret is one version of a sent file, for all services of its stack. */
+export type KeptVersion = KeptFile & { readonly secretId: string; readonly target: string };
+
+const NONE: readonly KeptVersion[] = [];
+
+export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
+  if (spec.runtime?.case !== 'container' || spec.runtime.value.secrets.length === 0) return NONE;
+  const { secrets, labels } = spec.runtime.value;
+  return secrets.flatMap(({ secretId, target: reference }) => {
+    const target = reference?.value.name ?? '';
+    const kept = keptFileAt(labels, target);
+    return kept === undefined ? [] : { ...kept, secretId, target };
+  });
 }
 
 /** The type of the plugins with which a worker describes what it does with mounts. */

@@ -157,9 +157,14 @@ test('[REB3] services that cannot move are listed with the reason', async () => 
   };
   const perNode = { labels: { 'com.skein.volume.mode': 'per-node' } };
   const startFirst = { update: { order: UpdateConfigUpdateOrder.START_FIRST } };
+  const withState = {
+    labels: { 'com.skein.file./f': 'rw,state:./acme.json' },
+    secrets: [{ target: { case: 'file', value: { name: '/f' } } as const }],
+  };
   const cases: readonly (readonly [Spec, string | undefined])[] = [
     [mounts({ type: MountType.VOLUME, source: 'data', volumeOptions: perNode }), 'local-volume'],
     [mounts({ type: MountType.BIND, source: '/srv', readonly: true }), 'bind-mount'],
+    [{ task: { runtime: { case: 'container', value: withState } } }, 'bind-mount'],
     [mounts(nfs), 'shared-volume'],
     [mounts({ ...nfs, readonly: true }), undefined],
     [{ ...mounts(nfs), ...startFirst }, undefined],

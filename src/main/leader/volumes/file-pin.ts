@@ -1,17 +1,14 @@
 /** Keeps a task on the node that has what was written to its sent files (BIND12). */
 import { keepsReplicasApart } from '../../../shared/model/data-sharing.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import { type KeptVersion, keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { BIND_LABEL, bindModeOf } from '../../../shared/model/node-data.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import {
-  changedCopiesOf,
-  type KeptVersion,
-  keptVersionsOf,
-} from '../../volumes/node-data/file-copies.ts';
+import { changedCopiesOf } from '../../volumes/node-data/file-copies.ts';
 import { nodesText } from '../../volumes/node-data/find-sources.ts';
 import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
 import { nowhere, type Pin } from './pin.ts';

@@ -8,7 +8,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, Store, TaskChange, Transaction } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { claimantOf } from '../../volumes/bindings.ts';
-import { keptVersionsOf } from '../../volumes/node-data/file-copies.ts';
+import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';

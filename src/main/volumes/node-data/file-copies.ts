@@ -1,29 +1,14 @@
 /** The nodes' copies of sent files that tasks have changed (BIND12 to BIND14). */
 import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
-import { containerLabelsOf } from '../../../shared/model/host-access.ts';
-import { type KeptFile, keptFileAt } from '../../../shared/model/mount-labels.ts';
+import { type KeptVersion, keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import type { FileCopy } from '../../../shared/wire/gen/mounts.ts';
-import type { ServiceSpec, TaskSpec } from '../../../shared/wire/gen/specs.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { View } from '../../store/view.ts';
 import { serviceMountsRecords } from './stored.ts';
-
-/** A secret is one version of a sent file, for all services of its stack. */
-export type KeptVersion = KeptFile & { readonly secretId: string; readonly target: string };
-
-const NONE: readonly KeptVersion[] = [];
-
-export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
-  if (spec.runtime?.case !== 'container' || spec.runtime.value.secrets.length === 0) return NONE;
-  return spec.runtime.value.secrets.flatMap(({ secretId, target: reference }) => {
-    const target = reference?.value.name ?? '';
-    const kept = keptFileAt(containerLabelsOf(spec), target);
-    return kept === undefined ? [] : { ...kept, secretId, target };
-  });
-}
 
 /** On nodes that still exist, the oldest first. */
 export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly FileCopy[] =>

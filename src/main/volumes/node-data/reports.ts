@@ -18,7 +18,7 @@ import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
 import { noteKeptFiles } from './kept-files.ts';
-import { keptVersionsOf } from './file-copies.ts';
+import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { mountsRecordOf, updateMountsRecord } from './stored.ts';
 

@@ -4,15 +4,15 @@ import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { constraintTest } from '../../model/constraints.ts';
 import { volumeSourcesOf } from '../../model/data-groups.ts';
 import { concurrencyOf } from '../../model/data-sharing.ts';
-import { dataKindOf } from '../../model/data.ts';
+import { dataKindOf, isBind, isTmpfs } from '../../model/data.ts';
 import { cleanPath } from '../../model/docker-socket.ts';
 import { looksLikeFile, runsContainers } from '../../model/host-paths.ts';
 import {
   hasMountAbility,
   hasMountLabel,
   type KeptFile,
-  keptFileAt,
   keptFileText,
+  keptVersionsOf,
   type MountLabel,
   mountLabelKey,
   OWNED,
@@ -25,7 +25,6 @@ import {
   type ConfigReference,
   type Mount,
   MountBindOptions,
-  MountType,
   type SecretReference,
 } from '../../wire/gen/types.ts';
 import type { Draft } from './draft.ts';
@@ -56,8 +55,10 @@ function optionsOf(
   return [...mountOptions.filter(({ service }) => service === name), ...borrowed];
 }
 
-const mountAt = (spec: ServiceSpec, target: string): Mount | undefined =>
-  containerOf(spec).mounts.find((mount) => cleanPath(mount.target) === cleanPath(target));
+const hasAt = (spec: ServiceSpec, target: string, isOfType: (mount: Mount) => boolean): boolean =>
+  containerOf(spec).mounts.some(
+    (mount) => isOfType(mount) && cleanPath(mount.target) === cleanPath(target),
+  );
 
 /** A reboot empties it, so it holds no data and must be created again. */
 const RUNTIME_DIRECTORY = /^\/(?:var\/)?run\/(?!media\/|user\/)/;
@@ -70,9 +71,8 @@ export function withComposeMounts(spec: ServiceSpec, draft: Draft): ServiceSpec 
     labels[mountLabelKey(kind, target)] = value;
   };
   for (const { target, relabel, tmpfs } of options) {
-    const type = mountAt(spec, target)?.type;
-    if (relabel !== undefined && type === MountType.BIND) put('relabel', target, relabel);
-    if (tmpfs !== undefined && type === MountType.TMPFS) put('tmpfs', target, tmpfs.join(','));
+    if (relabel !== undefined && hasAt(spec, target, isBind)) put('relabel', target, relabel);
+    if (tmpfs !== undefined && hasAt(spec, target, isTmpfs)) put('tmpfs', target, tmpfs.join(','));
   }
   const withFile = <T extends SecretReference | ConfigReference>(each: T, directory: string): T => {
     const { target } = each;
@@ -87,13 +87,14 @@ export function withComposeMounts(spec: ServiceSpec, draft: Draft): ServiceSpec 
   };
   const secrets = container.secrets.map((each) => withFile(each, '/run/secrets'));
   const configs = container.configs.map((each) => withFile(each, '/'));
-  const created = container.mounts.filter(
-    ({ type, source, target }) =>
-      type === MountType.BIND &&
-      !source.includes('{{') &&
-      !looksLikeFile(cleanPath(source)) &&
-      !options.some((each) => each.needsSource && cleanPath(each.target) === cleanPath(target)),
-  );
+  const created = container.mounts
+    .filter(isBind)
+    .filter(
+      ({ source, target }) =>
+        !source.includes('{{') &&
+        !looksLikeFile(cleanPath(source)) &&
+        !options.some((each) => each.needsSource && cleanPath(each.target) === cleanPath(target)),
+    );
   const mounts = container.mounts.map((mount) =>
     created.includes(mount) && RUNTIME_DIRECTORY.test(mount.source)
       ? {
@@ -127,11 +128,6 @@ export function mayIgnore(spec: ServiceSpec, draft: Draft, kind: 'tmpfs' | 'file
   );
 }
 
-function keptFilesOf(spec: ServiceSpec): readonly KeptFile[] {
-  const { labels, secrets } = containerOf(spec);
-  return secrets.flatMap(({ target }) => keptFileAt(labels, target?.value.name ?? '') ?? []);
-}
-
 /** Whether tasks on several nodes may mount a file that the service can write to. */
 export function splitsFile(spec: ServiceSpec, draft: Draft): boolean {
   const isShared = ({ name }: KeptFile): boolean =>
@@ -141,7 +137,7 @@ export function splitsFile(spec: ServiceSpec, draft: Draft): boolean {
     );
   return (
     draft.current.nodes.length > 1 &&
-    keptFilesOf(spec).some((file) => file.writes && !file.isState && isShared(file))
+    keptVersionsOf(spec.task).some((file) => file.writes && !file.isState && isShared(file))
   );
 }
 
@@ -150,8 +146,8 @@ export function ignoredMountOptions(spec: ServiceSpec, draft: Draft): readonly s
   if (hasComposeDefaults(spec.annotations)) return [];
   const enforces = nodesOf(spec, draft).some((node) => hasMountAbility(node, 'selinux'));
   return optionsOf(spec, draft).flatMap(({ target, relabel, tmpfs = [] }) => {
-    const isBind = mountAt(spec, target)?.type === MountType.BIND;
-    const ignored = relabel !== undefined && isBind && enforces ? [relabel] : tmpfs;
+    const ignored =
+      relabel !== undefined && enforces && hasAt(spec, target, isBind) ? [relabel] : tmpfs;
     if (ignored.length === 0) return [];
     return (
       `service ${spec.annotations.name} has Swarm's defaults, so "${ignored.join(',')}" is ignored at ${target}; ` +

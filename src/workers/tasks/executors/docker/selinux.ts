@@ -11,7 +11,6 @@ import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import type { HostInfo } from './host-inventory.ts';
-import type { FileMount } from './mounts.ts';
 
 const ENFORCE = '/sys/fs/selinux/enforce';
 
@@ -26,7 +25,7 @@ export const enforcesSelinux = async ({ SecurityOptions }: HostInfo): Promise<bo
 /** A failure is only logged: a permissive host, or a container with copies of the files, needs no label. */
 export async function labelFiles(
   container: Docker.Container,
-  files: readonly FileMount[],
+  files: readonly { readonly source: string; readonly isShared?: boolean }[],
   log: ExecutorLog,
   cancellation: Cancellation,
 ): Promise<void> {
