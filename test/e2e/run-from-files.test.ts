@@ -13,12 +13,12 @@ services:
     build: { context: web }
     image: localhost:1/app_web
     command: sleep 999
-    init: true
+    stop_signal: SIGKILL
     environment: { WORD: ${word} }
     secrets: [key]
     volumes: ["uploads:/uploads"]
     depends_on: [cache]
-  backup: { image: redis:7-alpine, init: true, entrypoint: sleep 999, volumes: ["uploads:/a:ro", "rows:/b:ro"] }
+  backup: { image: redis:7-alpine, stop_signal: SIGKILL, entrypoint: sleep 999, volumes: ["uploads:/a:ro", "rows:/b:ro"] }
   tools: { image: redis:7-alpine, profiles: [tools], entrypoint: redis-cli -h cache }
 secrets: { key: { content: "key of ${word}" } }
 volumes: { uploads: {}, rows: {} }

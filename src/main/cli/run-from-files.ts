@@ -6,6 +6,7 @@ import { limitedTo, withOnly } from '../../shared/client/deploy/selection.ts';
 import { decodeSpec, type DesiredStack, type Plan } from '../../shared/client/deploy/steps.ts';
 import { managerFeatures, requireFeature } from '../../shared/client/features.ts';
 import { printedLines } from '../../shared/kit/message-lines.ts';
+import { volumeSourcesOf } from '../../shared/model/data-groups.ts';
 import { needsOf, withNeeds } from '../../shared/model/depends-on.ts';
 import { featureRefusal } from '../../shared/model/features.ts';
 import { specReferences } from '../../shared/model/spec-references.ts';
@@ -130,8 +131,10 @@ export class FileRun {
     const written = files.services.find(({ annotations }) => annotations.name === name);
     if (written === undefined) throw new CommandError('the Compose files do not have the service');
     if (!this.#flags['no-deps']) await this.#deployDependencies(files, written);
-    const limited = await withOnly(cluster, files, [name]);
-    const own = stored === undefined ? { ...limited, services: [alone(written)] } : limited;
+    const sources = volumeSourcesOf(written).map(({ service }) => service);
+    const limited = await withOnly(cluster, files, [name, ...sources]);
+    const services = limited.services.map((spec) => (stored === undefined ? alone(spec) : spec));
+    const own = { ...limited, services };
     const { desired } = await preparedStack(
       cluster,
       own,

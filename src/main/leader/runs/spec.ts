@@ -1,5 +1,7 @@
 /** Derives the job of a one-off command from a service (RUN1). */
 import { constraintTest } from '../../../shared/model/constraints.ts';
+import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../../shared/model/data-groups.ts';
+import { DATA_LABEL } from '../../../shared/model/data-sharing.ts';
 import { SOCKET_LABEL } from '../../../shared/model/docker-socket.ts';
 import { isHostLabel } from '../../../shared/model/host-access.ts';
 import { LOG_STORE_LABEL } from '../../../shared/model/log-store.ts';
@@ -70,6 +72,8 @@ type RunPlace = {
   /** Random, for the name. */
   readonly id: string;
   readonly mounts: readonly Mount[];
+  /** Labels that place new data. */
+  readonly placing?: Annotations['labels'];
   /** In addition to the service's. */
   readonly constraints: readonly string[];
 };
@@ -77,7 +81,7 @@ type RunPlace = {
 function annotationsOf(
   { name, labels }: Annotations,
   request: CreateRunRequest,
-  { kind, id }: RunPlace,
+  { kind, id, placing }: RunPlace,
 ): Init<Annotations> {
   const suffix = `-${kind}-${id.slice(-NAME.random)}`;
   return {
@@ -85,6 +89,7 @@ function annotationsOf(
     labels: {
       ...kept(labels),
       ...mountLabels(labels, kind),
+      ...placing,
       [RUN_LABEL]: name,
       // Output that a client receives may be a dump or a shell session.
       ...(request.detach ? { [DETACHED_LABEL]: 'true' } : { [LOG_STORE_LABEL]: 'false' }),
@@ -122,6 +127,14 @@ function containerFor(
     healthcheck: { test: ['NONE'] },
   };
 }
+
+/** A run of a service that is not deployed creates its volumes, which must be where the service's group will need them. */
+const groupLabels = ({ spec }: Service): Annotations['labels'] =>
+  Object.fromEntries(
+    Object.entries(spec.annotations.labels).filter(([key]) =>
+      [DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL].includes(key),
+    ),
+  );
 
 /** The stored service, or the request's spec in its place (RUN6). */
 function serviceOf(view: View, { serviceId, spec }: CreateRunRequest): Service {
@@ -163,7 +176,13 @@ export function planRun(
     spec: runSpecOf(
       service,
       { ...request, writeVolumes },
-      { kind: 'run', id, mounts, constraints },
+      {
+        kind: 'run',
+        id,
+        mounts,
+        constraints,
+        ...(service.id === '' && { placing: groupLabels(service) }),
+      },
     ),
     readOnly,
   };

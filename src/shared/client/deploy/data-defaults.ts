@@ -75,8 +75,9 @@ export class DataDefaults {
       ...(current.writtenModes ?? []),
       ...desired.volumes.map(({ name, mode }) => [name, mode] as const),
     ]);
-    // A limited deploy must keep its services in the groups that they share with the others.
-    const services = [...desired.services, ...(desired.selection?.others ?? [])];
+    // A limited deploy must keep its services in the groups that they share with the others, also with later ones.
+    const { others = [], pending = [] } = desired.selection ?? {};
+    const services = [...desired.services, ...others, ...pending];
     const uses = services.flatMap((spec) => specDataUses(spec));
     this.#written = new Set(uses.filter(writesOnNode).map(({ key }) => key));
     if (desired.owner.label !== DOCKER_LABEL) return;

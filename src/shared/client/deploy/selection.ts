@@ -91,6 +91,12 @@ function selected<T extends DesiredStack>(files: T, { named, chosen, stored }: C
     configs: files.configs.filter(inUse('config')),
     volumes: files.volumes.filter(inUse('volume')),
     volumeProtections: (files.volumeProtections ?? []).filter(inUse('volume')),
-    selection: { named, others },
+    selection: {
+      named,
+      others,
+      pending: files.services.filter(
+        ({ annotations: { name } }) => !chosen.has(name) && !stored.has(name),
+      ),
+    },
   };
 }

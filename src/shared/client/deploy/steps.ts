@@ -29,6 +29,8 @@ export type DesiredStack = Pick<
     readonly named: readonly string[];
     /** The stored specs of the files' other services, which stay as they are. */
     readonly others: readonly ServiceSpec[];
+    /** The files' other services that are not deployed yet. */
+    readonly pending?: readonly ServiceSpec[];
   };
 };
 
