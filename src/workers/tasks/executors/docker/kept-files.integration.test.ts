@@ -1,9 +1,10 @@
 /** Sent files and tmpfs options, on a real engine. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { until } from '../../../../../test/support/until.ts';
+import { tar } from '../../../../shared/host/docker/tar.ts';
 import { PathExaminer } from '../../../../shared/host/host-paths.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import type { MountFacts } from '../../../../shared/model/node-data.ts';
@@ -16,14 +17,18 @@ const LOG = { info: () => undefined, warn: () => undefined };
 const skip = (await whyNoEngine()) ?? false;
 
 test(
-  '[DOC150] [DOC151] [DOC152] a named user reads and writes its files, and the node keeps the changes',
+  "[DOC150] [DOC151] [DOC152] the image's user reads and writes its files, and the node keeps the changes",
   { skip },
   async () => {
     await using engine = await OwnEngine.start();
     const keptDir = join(engine.directory, 'kept');
-    const passwd = join(engine.directory, 'passwd');
     const created = join(engine.directory, 'created');
-    writeFileSync(passwd, 'app:x:1234:77::/:/bin/sh\n');
+    const base = await engine.docker.createContainer({ Image: IMAGE, Cmd: ['true'] });
+    const data = Buffer.from('app:x:1234:77::/:/bin/sh\n');
+    await base.putArchive(tar([{ kind: 'file', path: 'etc/passwd', mode: 0o644, data }]), {
+      path: '/',
+    });
+    await base.commit({ repo: 'with-user', tag: 'latest', changes: 'USER app' });
     const facts = new Map<string, MountFacts>();
     const onMounts = (id: string, found: MountFacts) => void facts.set(id, found);
     const options = {
@@ -39,8 +44,7 @@ test(
     /** Fails unless the script succeeds. @param content of the file /settings, as it was sent */
     async function run(id: string, content: string, script: string): Promise<void> {
       const value = {
-        image: IMAGE,
-        user: 'app',
+        image: 'with-user:latest',
         command: ['sh', '-ec', script],
         labels: {
           'com.skein.file./key': 'owned',
@@ -48,7 +52,6 @@ test(
           'com.skein.tmpfs./t': 'uid=1234,exec',
         },
         mounts: [
-          { type: MountType.BIND, source: passwd, target: '/etc/passwd', readonly: true },
           {
             type: MountType.BIND,
             source: created,
@@ -98,7 +101,7 @@ test(
     assert.equal(readdirSync(keptDir).length, 1);
 
     mkdirSync(join(created, 'lost+found'));
-    assert.deepEqual(await new PathExaminer().examine([created, keptDir, passwd, `${created}/x`]), [
+    assert.deepEqual(await new PathExaminer().examine([created, keptDir, path, `${created}/x`]), [
       'empty',
       'content',
       'portable',
