@@ -205,6 +205,11 @@ test('[BIND9] content wins over an empty directory, also for the rest of a group
   );
 });
 
+test('[BIND8] a directory is created on the node that has its parent', async () => {
+  await using lab = await open({ 'a /mnt': 'empty', 'c /mnt': 'content', 'c /mnt/disk': 'empty' });
+  assert.equal((await lab.deploy(specOf('db', ['/mnt/disk/a/db']))).outcome, 'c /mnt/disk/a/db');
+});
+
 test('[BIND9] nothing is created while a node that may have the directory is down', async () => {
   await using lab = await open();
   await lab.down('c');

@@ -16,6 +16,7 @@ import {
   hasContent,
   hasStartedWith,
   isAsked,
+  nodeOfParent,
   nodesText,
   type Search,
   stateOn,
@@ -80,16 +81,18 @@ export function withSources(
   const asked = surveyed(view, survey, row, pin.homes);
   if (asked === undefined) return pin;
   if (asked === 'asking') return nowhere('asking the nodes for the sources of its bind mounts');
-  const { homes, obstacle } = findSources(asked.search, asked.sources);
+  const found = findSources(asked.search, asked.sources);
+  const { homes, obstacle } = found;
   if (obstacle !== undefined)
     return nowhere(`${CAUSE_WORDS.directory}${obstacle.source.path}, which ${obstacle.text}`);
   const ids = homes.map(({ id }) => id).toSorted();
   const isNarrowed = candidatesOf(asked.search).some(
     ({ id }) => !ids.includes(id) && pin.homes?.includes(id) !== false,
   );
-  if (ids.length === 0 || !isNarrowed) return pin;
+  const preferred = pin.preferred ?? nodeOfParent(asked.search, found)?.id;
+  if (ids.length === 0 || !isNarrowed) return preferred === undefined ? pin : { ...pin, preferred };
   const paths = asked.sources.map(({ path }) => path).join(', ');
-  return { ...pin, homes: ids, lead: `it needs ${nodesText(homes)} for ${paths}` };
+  return { ...pin, homes: ids, preferred, lead: `it needs ${nodesText(homes)} for ${paths}` };
 }
 
 /** Records the node in the transaction that assigns the task, and with that its permission to create directories. */

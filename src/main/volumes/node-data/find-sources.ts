@@ -13,7 +13,7 @@ import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { machineOf } from '../machines.ts';
 import type { PathFindings } from './path-survey.ts';
-import type { Source } from './sources.ts';
+import { parentsOf, type Source } from './sources.ts';
 
 export type Search = {
   readonly spec: ServiceSpec;
@@ -228,4 +228,18 @@ export function findSources(search: Search, sources: readonly Source[]): Found {
       return { homes: [], created: [], obstacle: { source, text } };
   }
   return { homes: narrowing.homes, created: narrowing.created };
+}
+
+/** A new directory belongs beside its neighbours: in the project's directory, or on a disk that only one node has. */
+export function nodeOfParent(search: Search, { homes, created }: Found): Node | undefined {
+  const nearest = created
+    .filter(({ isPerNode }) => !isPerNode)
+    .flatMap(parentsOf)
+    .map((path) =>
+      homes.filter((node) => !['missing', 'unknown'].includes(stateOn(search, path, node))),
+    )
+    .find(({ length }) => length > 0);
+  return nearest !== undefined && countMachines(nearest) === 1 && nearest.length < homes.length
+    ? nearest[0]
+    : undefined;
 }

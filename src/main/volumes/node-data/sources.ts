@@ -16,6 +16,8 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { View } from '../../store/view.ts';
 import { guardedDirectories, mountsRecordOf } from './stored.ts';
 
+const PARENTS_MAX = 4;
+
 /** A stored service, or one that a plan would create. */
 export type Owner = Pick<Service, 'id' | 'spec'>;
 
@@ -94,7 +96,22 @@ export function sourcesOf(
   return [...own, ...others.map((source) => ({ ...source, isOwn: false }))];
 }
 
+/** The directories that contain a source which may yet be created, the nearest first. */
+export function parentsOf({ path, isCreatable, uses }: Source): readonly string[] {
+  if (!isCreatable || uses.some(({ isStarted }) => isStarted)) return [];
+  const names = path.split('/');
+  return Array.from({ length: Math.min(names.length - 2, PARENTS_MAX) }, (_, up) =>
+    names.slice(0, -1 - up).join('/'),
+  );
+}
+
 /** The paths to ask the nodes about. */
 export const pathsOf = (sources: readonly Source[]): readonly string[] => [
-  ...new Set(sources.flatMap(({ path, guards }) => [path, ...guards.map((each) => each.path)])),
+  ...new Set(
+    sources.flatMap((source) => [
+      source.path,
+      ...source.guards.map(({ path }) => path),
+      ...parentsOf(source),
+    ]),
+  ),
 ];
