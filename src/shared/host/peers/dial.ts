@@ -2,6 +2,7 @@
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import type { Endpoint } from '../conntrack.ts';
+import { reset } from '../socket-options.ts';
 import { connectAs, natProblem, repliesReturn, type Visit } from './client-address.ts';
 import { CompanionPaths } from './companion-paths.ts';
 import { choose, Suspects } from './core/choose.ts';
@@ -27,7 +28,7 @@ function reach(socket: TaskSocket, to?: Endpoint): Promise<Duplex | undefined> {
   return new Promise((resolve) => {
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEPALIVE_MS);
-    const timer = setTimeout(() => socket.destroy(), CONNECT_MS);
+    const timer = setTimeout(() => (to ? socket.destroy() : reset(socket)), CONNECT_MS);
     const finish = (error?: Error | null): void => {
       clearTimeout(timer);
       resolve(error || socket.destroyed ? undefined : socket);
@@ -216,7 +217,8 @@ export class Dialler {
       try {
         isUsable = isOpen && handshake.isTranslated();
       } finally {
-        if (!isUsable) socket.destroy();
+        // After a FIN the task would answer, and its answer would find no entry.
+        if (!isUsable) reset(socket);
       }
       if (isUsable) return socket;
       handshake.undo();
