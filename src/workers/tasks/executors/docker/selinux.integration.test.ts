@@ -25,7 +25,7 @@ test('[DOC102] files get the mount label of their container, if it has one', { s
     warn: (_: unknown, text: string) => void warnings.push(text),
   };
   const labelled = async (): Promise<boolean> => {
-    await labelFiles(container, [{ source, target: '/a' }], log, new Cancellation());
+    await labelFiles(container, [{ source }], log, new Cancellation());
     return (await tryRun('getfattr', '-n', 'security.selinux', source)).stdout.includes(LABEL);
   };
   writeFileSync(source, 'secret');
