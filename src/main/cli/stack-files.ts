@@ -13,7 +13,7 @@ import type { Source } from '../../shared/stack/compose/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
 import { machine } from './machine.ts';
 import { Outside, type RelativeBinds } from '../../shared/stack/outside.ts';
-import { ConfigError, problemLines } from '../../shared/stack/problems.ts';
+import { ConfigError, noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { printFileNotes } from './brief-plan.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
@@ -129,7 +129,7 @@ export async function desiredStack(
   if (flags.strict && notes.length > 0) {
     throw new CommandError(['--strict: the files contain keys that have no effect', ...notes]);
   }
-  printFileNotes(terminal, notes);
+  printFileNotes(terminal, noteLines(desired.notes));
   return desired;
 }
 

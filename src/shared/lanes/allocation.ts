@@ -71,6 +71,8 @@ export type ToAllocator =
       readonly wantsVips: boolean;
       readonly networks: readonly number[];
       readonly ports: readonly PublishedPort[];
+      /** Reserved addresses that it wants as its virtual IPs. */
+      readonly fixedVips?: readonly AddressOn[];
       readonly heldVips: readonly AddressOn[];
       /** Its published ingress ports, with their numbers. */
       readonly heldPorts: readonly PublishedPort[];

@@ -121,6 +121,10 @@ export type ComposeOnly = {
   /** The linked services, by their names in the cluster. */
   readonly links: readonly string[];
   readonly domainName: string | undefined;
+  /** Its `ipv4_address` on each network that has one. */
+  readonly addresses: readonly string[];
+  /** Unless Skein builds the image for it. */
+  readonly platform: string | undefined;
 };
 
 /**

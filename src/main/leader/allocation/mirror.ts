@@ -12,6 +12,7 @@ import {
   publishesIngress,
 } from '../../../shared/model/allocation.ts';
 import { grownUint8 } from '../../../shared/kit/columns.ts';
+import { fixedAddressesOf, reservedIn } from '../../../shared/model/fixed-addresses.ts';
 import { isIngressNetwork } from '../../../shared/model/networks.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { ToAllocator } from '../../../shared/lanes/allocation.ts';
@@ -246,11 +247,11 @@ export class AllocationMirror {
       if (known.spec === service.spec) return;
       known.revision += 1;
       known.spec = service.spec;
-      this.#syncService(service, known);
+      this.#syncService(view, service, known);
     } else if (this.#needsUs(service)) {
       const { spec } = service;
       const fresh = this.services.add(id, (made) => ({ ...made, revision: 1, spec }));
-      this.#syncService(service, fresh);
+      this.#syncService(view, service, fresh);
     } else {
       this.#settleService(service);
     }
@@ -270,8 +271,16 @@ export class AllocationMirror {
     return refs.flatMap(({ target }) => this.networks.get(target)?.number ?? []);
   }
 
-  #syncService(service: Service, known: KnownService): void {
+  #syncService(view: View, service: Service, known: KnownService): void {
     const { spec, endpoint } = service;
+    const fixedVips = networkRefs(spec.task, service).flatMap(({ target }) => {
+      const [network, stored] = [this.networks.get(target)?.number, view.networks.get(target)];
+      if (network === undefined || stored === undefined) return [];
+      const [address] = fixedAddressesOf(spec).flatMap(
+        (each) => reservedIn(stored.spec, each) ?? [],
+      );
+      return address === undefined ? [] : { network, address };
+    });
     this.#send({
       t: 'service',
       service: known.number,
@@ -280,6 +289,7 @@ export class AllocationMirror {
       wantsVips: wantsVips(spec),
       networks: this.#networksOf(service),
       ports: portsOf(spec.endpoint?.ports ?? []),
+      ...(fixedVips.length > 0 && { fixedVips }),
       heldVips: (endpoint?.virtualIps ?? []).flatMap(({ networkId, addr: address }) => {
         const network = this.networks.get(networkId)?.number;
         return network === undefined || address === '' ? [] : [{ network, address }];

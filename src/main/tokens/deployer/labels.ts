@@ -38,6 +38,7 @@ const ALLOWED = {
     'com.skein.stopped-job',
     'com.skein.stopped-replicas',
     'com.skein.update-defaults',
+    'com.skein.virtual-ips',
     'com.skein.volumes-of',
   ],
   container: [

@@ -13,6 +13,7 @@ import { withDefaultRestart } from './default-restart.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from './draft.ts';
 import { withProxyNetwork } from './socket-readers.ts';
+import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
 
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
@@ -24,6 +25,7 @@ const DEFAULTS: readonly Default[] = [
   withStableHostname,
   withDomainName,
   withLinkedNeeds,
+  withFixedAddresses,
   withProxyNetwork,
   withComposeMounts,
 ];

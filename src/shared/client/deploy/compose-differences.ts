@@ -1,6 +1,7 @@
 /** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
 import { isEngineNode } from '../../model/engines.ts';
+import { fixedAddressesOf } from '../../model/fixed-addresses.ts';
 import { hasHealthCheck } from '../../model/readiness.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
@@ -64,6 +65,10 @@ export const DIFFERENCES = {
   'reader-elsewhere': {
     text: 'the proxy or tool that its labels address misses it on another node; give both the same constraint, such as node.hostname == NAME',
     applies: mayBeMissed,
+  },
+  'fixed-address': {
+    text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',
+    applies: (spec) => fixedAddressesOf(spec).length > 0,
   },
   'image-volumes': {
     text: 'volumes_from leaves out volumes that only an image declares; list those under "volumes" of the other service',

@@ -6,6 +6,7 @@ import { withoutOwner } from '../../stack/labels.ts';
 import { Network } from '../../wire/gen/objects.ts';
 import { NetworkSpec } from '../../wire/gen/specs.ts';
 import { byLowerName, type Draft } from './draft.ts';
+import { withoutReservations, withReservations } from './fixed-addresses.ts';
 import { encodeSpec, type Step } from './steps.ts';
 import { isEncryptedByDefault, withDefaultEncryption } from '../../model/network-encryption.ts';
 
@@ -15,7 +16,9 @@ export function planNetworks(draft: Draft): readonly Network[] {
   const byName = byLowerName(networks);
   const withoutSubnet: Step[] = [];
   for (const desired of draft.desired.networks) {
-    const spec = NetworkSpec.decode(NetworkSpec.encode(draft.labelled(desired)));
+    const spec = NetworkSpec.decode(
+      NetworkSpec.encode(withReservations(draft.labelled(desired), draft)),
+    );
     const subject = { kind: 'network', name: spec.annotations.name } as const;
     const stored = byName.get(subject.name.toLowerCase());
     if (stored === undefined) {
@@ -30,7 +33,8 @@ export function planNetworks(draft: Draft): readonly Network[] {
       steps.push({ op: 'create', ...subject, id, spec: encodeSpec(NetworkSpec, spec) });
       draft.record('created', subject);
     } else if (!draft.claim(subject, stored)) continue;
-    else if (isSameNetwork(stored.spec, spec)) draft.record('unchanged', subject);
+    else if (isSameNetwork(withoutReservations(stored.spec), withoutReservations(spec)))
+      draft.record('unchanged', subject);
     else {
       draft.refuseThat(
         'immutable',

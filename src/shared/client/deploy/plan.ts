@@ -5,10 +5,12 @@
 import type { Cluster } from '../cluster.ts';
 import { Draft } from './draft.ts';
 import { fileDangers } from './file-dangers.ts';
+import { lostAddressWarnings } from './fixed-addresses.ts';
 import { networkWarnings } from './network-warnings.ts';
 import { planNetworks } from './networks.ts';
 import { newVolumeWarnings } from './new-volumes.ts';
 import { planConfigs, planSecrets } from './payloads.ts';
+import { platformWarnings } from './platform-warnings.ts';
 import { planPruning } from './pruning.ts';
 import { readReruns } from './reruns.ts';
 import { planServices } from './services.ts';
@@ -55,7 +57,11 @@ function draftOf(
     configs: planConfigs(draft),
   };
   const { planned, remaining } = planServices(draft, objects, isRollback);
-  draft.warnings.push(...networkWarnings(draft, objects.networks, remaining));
+  draft.warnings.push(
+    ...networkWarnings(draft, objects.networks, remaining),
+    ...lostAddressWarnings(draft, objects.networks, remaining),
+    ...platformWarnings(draft),
+  );
   if (prune !== 'services') planPruning(draft, objects, remaining);
   const deploy = { ...(draft.change.deploy ?? PlannedDeploy.create()), rollback: isRollback };
   draft.change = { ...draft.change, deploy };

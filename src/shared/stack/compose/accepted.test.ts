@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { portOptionsOf } from '../../model/port-options.ts';
 import { containerOf } from '../../spec/edit.ts';
-import { problemLines } from '../problems.ts';
+import { noteLines, problemLines } from '../problems.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';
 
 const TWO = 'services: { a: { image: a, user: u } }\n---\nservices: { a: { image: b } }\n---\n';
@@ -64,4 +64,11 @@ networks: { default: { driver: bridge, driver_opts: { com.docker.network.enable_
   assert.deepEqual(problemLines(desired.notes), []);
   assert.equal(desired.networks[0]?.driverConfig?.name, 'overlay');
   assert.deepEqual(one(desired).task.logDriver?.options, { tag: '' });
+});
+
+test('a warning that applies to several lines is printed once', () => {
+  const { notes } = read('services:\n  a: { image: a, uts: host }\n  b: { image: a, uts: host }');
+  assert.deepEqual(noteLines(notes), [
+    '/srv/shop/1.yaml:2:18: "uts" is ignored; use hostname (and 1 more like it)',
+  ]);
 });

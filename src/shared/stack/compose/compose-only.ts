@@ -1,8 +1,8 @@
-/** The keys that apply only to a service with Compose's defaults, which the plan decides (MNG20, MNG23). */
+/** The keys that apply only to a service with Compose's defaults, which the plan decides (MNG20, MNG23, MNG73). */
 import { scopedName } from '../../model/stack-names.ts';
 import type { ComposeOnly } from '../cluster-file.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
-import { itemsOf, textOf, wordOf } from './trees.ts';
+import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
 
 /** @param services by their names in the cluster */
 export function composeOnlyIn(
@@ -15,7 +15,13 @@ export function composeOnlyIn(
       scopedName(stack, wordOf(item)?.split(':', 1)[0] ?? ''),
     );
     const domainName = textOf(service, 'domainname') || undefined;
-    if (links.length > 0 || domainName !== undefined) found.set(name, { links, domainName });
+    const addresses = [...entriesOf(treeAt(service, ['networks'])).values()].flatMap(
+      ({ value }) => textOf(value, 'ipv4_address') || [],
+    );
+    const isBuilt = entriesOf(service).has('build') && !entriesOf(service).has('image');
+    const platform = (!isBuilt && textOf(service, 'platform')) || undefined;
+    if (links.length + addresses.length > 0 || (domainName ?? platform) !== undefined)
+      found.set(name, { links, domainName, addresses, platform });
   }
   return Object.fromEntries(found);
 }

@@ -93,8 +93,6 @@ const LOST: Readonly<Record<string, string>> = {
   mac_address: 'each task gets its own address',
   models: 'run the model as a service',
   oom_kill_disable: USE_RESOURCES,
-  platform:
-    'use constraints such as node.platform.os == linux and node.platform.arch == x86_64, unless Skein builds the image',
   post_start: "run it from the container's command",
   pre_stop: 'handle the stop signal in the container',
   provider: 'run it as a service',
@@ -123,6 +121,11 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
     note: 'May contain [templates](secrets.md#templates). See [the default](networks.md#names)',
   }),
   domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
+  platform: rule(
+    differs(
+      'Applies to an image that Skein builds. Otherwise it is ignored, with a warning if a node has another platform',
+    ),
+  ),
   healthcheck: same(
     'healthcheck',
     differs(
@@ -157,7 +160,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   networks: rule(
     differs(
-      'Only `aliases` and `driver_opts`. Other options, such as `ipv4_address`, are ignored with a warning',
+      '`aliases`, `driver_opts` and [`ipv4_address`](networks.md#virtual-ips). Other options are ignored with a warning',
     ),
   ),
   network_mode: rule(differs(`\`host\`, \`bridge\`, \`none\` or ${JOIN}`)),

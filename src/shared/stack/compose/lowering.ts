@@ -330,11 +330,11 @@ class Lowering {
         if (PREDEFINED.includes(real)) return [real, entry];
         const parts = [...entriesOf(entry.value)].filter(([part, { place: where }]) => {
           const isKept = ['aliases', 'driver_opts'].includes(part);
-          if (!isKept)
+          if (!isKept && part !== 'ipv4_address')
             this.#diagnostics.lost(
               where,
               part,
-              'each task is assigned its own address when it is created',
+              'a network takes aliases, driver_opts and ipv4_address',
             );
           return isKept;
         });

@@ -92,8 +92,8 @@ export class Allocator {
   }
 
   #takeService(message: Of<'service'>): void {
-    const { service: handle, revision, name, wantsVips, networks, ports } = message;
-    const wants = { revision, name, wantsVips, networks, ports };
+    const { service: handle, revision, name, wantsVips, networks, ports, fixedVips = [] } = message;
+    const wants = { revision, name, wantsVips, networks, ports, fixedVips };
     const known = this.#services.get(handle);
     if (known === undefined) {
       this.#services.add(handle, wants, { vips: message.heldVips, ports: message.heldPorts });

@@ -20,6 +20,7 @@ export type ServiceWants = {
   readonly wantsVips: boolean;
   readonly networks: readonly number[];
   readonly ports: readonly PublishedPort[];
+  readonly fixedVips: readonly AddressOn[];
 };
 
 export class ServiceEntry extends Waiter {
@@ -58,6 +59,8 @@ export class ServiceTable {
   readonly #services = new Map<number, ServiceEntry>();
   /** Services that wait for a port; at most one list for each port there is. */
   readonly #portLists = new Map<PortKey, WaitList>();
+  /** The fixed virtual IPs in use. Their networks reserve them, so they come from no pool. */
+  readonly #fixed = new Set<string>();
 
   constructor(agenda: Agenda, networks: NetworkTable) {
     this.#agenda = agenda;
@@ -80,7 +83,11 @@ export class ServiceTable {
     for (const { network: networkHandle, address } of has.vips) {
       const network = this.#networks.get(networkHandle);
       if (network === undefined || service.vips.has(network)) continue;
-      service.vips.set(network, this.#networks.hold(network, address));
+      const isFixed = fixedOn(network, wants) === address;
+      service.vips.set(
+        network,
+        isFixed ? this.#takeFixed(address) : this.#networks.hold(network, address),
+      );
     }
     service.heldPorts = distinctPorts(has.ports);
     for (const port of service.heldPorts) {
@@ -101,7 +108,7 @@ export class ServiceTable {
   remove(service: ServiceEntry): void {
     service.leave();
     this.#services.delete(service.handle);
-    for (const holding of service.vips.values()) release(holding);
+    for (const holding of service.vips.values()) this.#release(holding);
     for (const port of service.heldPorts) this.#releasePort(port);
     this.#agenda.wakeAll(service.tasks.drain());
   }
@@ -109,7 +116,11 @@ export class ServiceTable {
   /** Drops the virtual IPs on a removed network. */
   networkGone(network: NetworkEntry): void {
     for (const service of this.#services.values()) {
-      if (service.vips.delete(network)) this.change(service, service.wants);
+      const holding = service.vips.get(network);
+      if (holding === undefined) continue;
+      this.#fixed.delete(holding.text);
+      service.vips.delete(network);
+      this.change(service, service.wants);
     }
   }
 
@@ -162,28 +173,61 @@ export class ServiceTable {
     return [...networks];
   }
 
+  /** The service's fixed address there, unless another service has it. It then gets any address, so two can swap. */
+  #availableFixed(service: ServiceEntry, network: NetworkEntry): string | undefined {
+    const address = fixedOn(network, service.wants);
+    if (address === undefined) return undefined;
+    return !this.#fixed.has(address) || service.vips.get(network)?.text === address
+      ? address
+      : undefined;
+  }
+
+  #keepsVip(service: ServiceEntry, network: NetworkEntry): boolean {
+    const text = service.vips.get(network)?.text;
+    const fixed = this.#availableFixed(service, network);
+    return text !== undefined && (fixed === undefined ? !this.#fixed.has(text) : text === fixed);
+  }
+
+  #takeFixed(address: string): Holding {
+    this.#fixed.add(address);
+    return { text: address, held: undefined };
+  }
+
+  #release({ text, held }: Holding): void {
+    if (held !== undefined) return held.space.release(held);
+    if (!this.#fixed.delete(text)) return;
+    for (const other of this.#services.values()) {
+      if (other.wants.fixedVips.some(({ address }) => address === text)) this.#agenda.wake(other);
+    }
+  }
+
   #waitForVip(service: ServiceEntry, network: NetworkEntry): string {
-    if (service.vips.has(network)) return '';
+    if (this.#keepsVip(service, network)) return '';
     if (network.grant === undefined) {
       network.queue.join(service);
       return network.describePending();
     }
     const [space] = network.spaces;
     if (space === undefined || space.hasFree) return '';
+    if (this.#availableFixed(service, network) !== undefined) return '';
     space.queue.join(service);
     return `could not find an available IP while allocating VIP: ${space.describeFull()}`;
   }
 
   #takeVips(service: ServiceEntry, networks: readonly NetworkEntry[]): void {
     for (const [network, holding] of service.vips) {
-      if (networks.includes(network)) continue;
+      if (networks.includes(network) && this.#keepsVip(service, network)) continue;
       service.vips.delete(network);
-      release(holding);
+      this.#release(holding);
     }
     for (const network of networks) {
       const [space] = network.spaces;
       if (space === undefined || service.vips.has(network)) continue;
-      service.vips.set(network, holdingOf(space.take()));
+      const fixed = this.#availableFixed(service, network);
+      service.vips.set(
+        network,
+        fixed === undefined ? holdingOf(space.take()) : this.#takeFixed(fixed),
+      );
     }
   }
 
@@ -223,9 +267,8 @@ export class ServiceTable {
   }
 }
 
-function release(holding: Holding): void {
-  if (holding.held !== undefined) holding.held.space.release(holding.held);
-}
+const fixedOn = ({ handle }: NetworkEntry, { fixedVips }: ServiceWants): string | undefined =>
+  fixedVips.find(({ network }) => network === handle)?.address;
 
 /** Ports in ingress mode that have a number, each number once. */
 function distinctPorts(ports: readonly PublishedPort[]): PublishedPort[] {
