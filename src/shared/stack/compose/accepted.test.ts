@@ -72,3 +72,9 @@ test('a warning that applies to several lines is printed once', () => {
     '/srv/shop/1.yaml:2:18: "uts" is ignored; use hostname (and 1 more like it)',
   ]);
 });
+
+test('an unknown option of a mount is ignored, as by Compose, but with a warning', () => {
+  const desired = service('volumes: ["/a:/x:roz"]');
+  assert.equal(containerOf(one(desired)).mounts[0]?.readonly, false);
+  assert.match(problemLines(desired.notes).join(), /":roz" is ignored; did you mean ro, rw or z/);
+});

@@ -36,7 +36,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
 };
 
 export function mountOf(item: Tree, around: Around): Tree {
-  const long = item.kind === 'text' ? fromShort(item.text, item) : fromLong(item, around);
+  const long = item.kind === 'text' ? fromShort(item.text, item, around) : fromLong(item, around);
   const source = textOf(long, 'source');
   const type = textOf(long, 'type') ?? 'volume';
   return source === undefined || type !== 'volume'
@@ -45,7 +45,7 @@ export function mountOf(item: Tree, around: Around): Tree {
 }
 
 /** `SOURCE:TARGET:OPTIONS`. */
-function fromShort(text: string, item: Tree): Tree {
+function fromShort(text: string, item: Tree, { diagnostics }: Around): Tree {
   const { place } = item;
   const parts = text.split(':');
   if (parts.length > 3) return item;
@@ -58,7 +58,9 @@ function fromShort(text: string, item: Tree): Tree {
     else if (option === 'rw') delete keys['read_only'];
     else if (option === 'nocopy') keys['nocopy'] = 'true';
     else if (PROPAGATION.test(option)) keys['propagation'] = option;
-    else if (!IDLE.test(option)) return item;
+    else if (IDLE.test(option)) continue;
+    else if (!/^[a-z]+$/i.test(option)) return item;
+    else diagnostics.push(problemAt(place, `":${option}" is ignored; did you mean ro, rw or z?`));
   }
   return textsAt(place, keys);
 }
