@@ -47,8 +47,6 @@ export type App = {
   readonly features: readonly string[];
 };
 
-export const SHARED_NETWORK = 'network_mode: service';
-
 export const isServer = ({ exitCode }: Service): boolean => exitCode === undefined;
 
 export const isWritable = (mount: Mount): boolean => mount.kind === 'tmpfs' || !mount.isReadOnly;
@@ -177,7 +175,7 @@ class Generator {
   #sidecar(db: Service): void {
     const sidecar = this.#server('sidecar');
     if (this.#has('volumes_from', 0.5)) sidecar.volumesFrom = db.name;
-    if (this.#has(SHARED_NETWORK, 0.4)) sidecar.networkOf = db.name;
+    if (this.#has('network_mode: service', 0.4)) sidecar.networkOf = db.name;
     else this.#names(sidecar);
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
-import { type App, generatedApp, type Service, SHARED_NETWORK } from './app.ts';
+import { type App, generatedApp, type Service } from './app.ts';
 import {
   announcements,
   type Difference,
@@ -147,6 +147,9 @@ test('a note excuses only its own kind of difference', () => {
   assert.equal(excuse('client-address', { ...address, skein: 'no answer' }), undefined);
 
   const source = { service: 'web', phase: 'first deploy' } as const;
+  const ofOther = mark('/etc/settings.ini', { ...source, service: 'db' });
+  assert.equal(excuse('file-writes', ofOther), 'file-writes');
+  assert.equal(excuse('file-writes', { ...ofOther, source }), undefined);
   assert.equal(excuse('new-container', mark('/tmp', source)), 'new-container');
   for (const each of ['new-container', 'file-writes', 'files-copied', 'not-run-again'])
     assert.equal(excuse(each, mark('/data', source)), undefined);
@@ -162,7 +165,7 @@ test('a report names the writer of a mark, and an unexpected line is an error', 
 test('a seed always gives the same application, and can leave a feature out', () => {
   const apps = Array.from({ length: 100 }, (_, seed) => generatedApp(seed));
   assert.deepEqual(generatedApp(7), apps[7]);
-  const seed = apps.findIndex(({ features }) => features.includes(SHARED_NETWORK));
-  assert.ok(apps[seed]?.services.some(({ networkOf }) => networkOf !== undefined));
-  assert.ok(generatedApp(seed, SHARED_NETWORK).services.every((each) => !each.networkOf));
+  const seed = apps.findIndex(({ features }) => features.includes('volumes_from'));
+  assert.ok(apps[seed]?.services.some(({ volumesFrom }) => volumesFrom !== undefined));
+  assert.ok(generatedApp(seed, 'volumes_from').services.every((each) => !each.volumesFrom));
 });

@@ -127,7 +127,10 @@ export const EXCUSES: Readonly<Record<string, Excuse>> = {
     each.phase !== 'first deploy',
   'client-address': (each) =>
     each.kind === 'address' && each.subject === ENTRIES.remote && each.skein === OTHER_ADDRESS,
-  'file-writes': (each) => each.kind === 'data' && each.subject === TARGETS.file,
+  'file-writes': (each, _, { name, replicas }) =>
+    each.kind === 'data' &&
+    each.subject === TARGETS.file &&
+    (each.source?.service !== name || replicas > 1),
   'files-copied': (each, app, service) =>
     each.phase === 'second deploy' &&
     app.edit.kind !== 'variable' &&

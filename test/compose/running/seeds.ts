@@ -6,18 +6,20 @@ import { whyNoLaptop } from '../../support/laptop.ts';
 import { missingCommands } from '../../support/run.ts';
 import { Undo } from '../../support/undo.ts';
 import { COMPOSE_VERSION, hasCompose, NO_COMPOSE } from '../docker-compose.ts';
-import { type App, generatedApp, SHARED_NETWORK } from './app.ts';
+import { type App, generatedApp } from './app.ts';
 import { announcements, differenceLine, differences, excuseOf } from './compare.ts';
 import { writeProject } from './files.ts';
 import { type Platform, RunLab } from './platforms.ts';
 import { type Run, runScenario } from './scenario.ts';
 
-/** The features that a deploy may refuse before any change, with what its error has to name. */
-const REFUSALS: Readonly<Record<string, RegExp>> = { [SHARED_NETWORK]: /^Error: .*network_mode/m };
+/** The features that a deploy may refuse before any change, with the error that it has to give. */
+const REFUSALS: Readonly<Record<string, RegExp>> = {
+  volumes_from: /^Error: .* \(volumes_from\): the file gives it none/m,
+};
 
 export type Options = {
   readonly seeds: readonly number[];
-  /** How many projects run at a time. An engine's address pools have room for 30. */
+  /** How many projects run at a time. sshd allows 10 sessions on one connection. */
   readonly jobs: number;
   /** A directory in which each project and its two runs stay, under the seed. */
   readonly keep?: string | undefined;
