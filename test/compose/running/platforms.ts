@@ -3,8 +3,8 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { removeStack } from '../../../src/shared/client/deploy/remove.ts';
 import { ofStack } from '../../../src/shared/stack/labels.ts';
-import type { Task } from '../../../src/shared/wire/gen/objects.ts';
-import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import type { Service, Task } from '../../../src/shared/wire/gen/objects.ts';
+import { TaskState, UpdateStatusUpdateState } from '../../../src/shared/wire/gen/types.ts';
 import { WAIT_MS } from '../../support/hosts.ts';
 import { LabNetwork } from '../../support/lab-network.ts';
 import { bootLaptop, type Laptop, SETUP } from '../../support/laptop.ts';
@@ -34,6 +34,9 @@ export type Platform = {
   /** The body of the response to the visitor; empty if there is none. */
   readonly visit: (url: string) => Promise<string>;
 };
+
+const isUpdating = ({ updateStatus }: Service): boolean =>
+  updateStatus?.state === UpdateStatusUpdateState.UPDATING;
 
 const isSettled = ({ desiredState, status: { state } }: Task): boolean =>
   state > TaskState.RUNNING
@@ -145,7 +148,9 @@ export class RunLab {
       hosts,
       deploy: (project) => command(project, 'stack', 'deploy', ...flags),
       async settled(project) {
-        const serviceIds = (await servicesOf(project)).map(({ id }) => id);
+        const services = await servicesOf(project);
+        if (services.some(isUpdating)) return undefined;
+        const serviceIds = services.map(({ id }) => id);
         const { tasks } = await control.ListTasks({ filters: { serviceIds } });
         if (!tasks.every(isSettled)) return undefined;
         return tasks.filter(({ status }) => status.state === TaskState.RUNNING).map(containerOf);

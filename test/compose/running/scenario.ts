@@ -71,12 +71,18 @@ class Scenario {
   /** Returns whether the application can be observed. */
   async deploy(phase: Phase): Promise<boolean> {
     this.#begin(phase);
-    const { name, services } = this.#app;
+    const { name, services, crash } = this.#app;
+    const running = new Set(this.#platform.engines.running(name).map(({ service }) => service));
+    // `up --detach` does not wait for a service, but a deploy has to report one that fails or stays down.
+    const mayFail = services.filter(
+      (each) =>
+        (each.exitCode ?? 0) !== 0 ||
+        (phase === 'second deploy' && each.name === crash.service && !running.has(each.name)),
+    );
     const { code, stdout, stderr } = await this.#platform.deploy(name);
     this.outputs.push({ phase, text: stderr + stdout });
-    // `up --detach` does not wait for the failure, and a deploy has to report it.
-    const mayFail = services.some(({ exitCode = 0 }) => exitCode !== 0);
-    const isDone = code === 0 || (mayFail && (await this.#platform.exists(name)));
+    const error = /^Error: .*/m.exec(stderr)?.[0] ?? '';
+    const isDone = code === 0 || mayFail.some((each) => error.includes(` ${name}_${each.name}`));
     this.#note(name, 'deploy', isDone ? 'done' : 'failed');
     return isDone;
   }
