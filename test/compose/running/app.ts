@@ -199,6 +199,10 @@ class Generator {
     if (this.#has('one-shot', 0.35)) this.#oneShot(db, web);
     else if (this.#has('third server', 0.4)) this.#sidecar(db);
     this.#storage();
+    const lendsNothing =
+      this.#features.has('volumes_from') && db.mounts.every(({ kind }) => kind === 'tmpfs');
+    if (lendsNothing && !this.#has('volumes_from without volumes', 0.25))
+      db.mounts.push({ kind: 'volume', isReadOnly: false });
     const services = this.#services;
     const hasFile = this.#features.has('mount: file');
     // Under Compose, a container loses its network permanently when the network's owner restarts.

@@ -14,7 +14,7 @@ import { type Run, runScenario } from './scenario.ts';
 
 /** The features that a deploy may refuse before any change, with the error that it has to give. */
 const REFUSALS: Readonly<Record<string, RegExp>> = {
-  volumes_from: /^Error: .* \(volumes_from\): the file gives it none/m,
+  'volumes_from without volumes': /^Error: .* \(volumes_from\): the file gives it none/m,
 };
 
 export type Options = {
