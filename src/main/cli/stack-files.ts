@@ -105,7 +105,7 @@ export async function desiredStack(
   name: string | undefined,
   flags: FileFlags & BuildFlags & { readonly strict: boolean },
   terminal: Terminal,
-): Promise<DesiredCluster & { readonly relativeBinds: RelativeBinds }> {
+): Promise<DesiredCluster & Record<'relativeBinds' | 'pwdBinds', RelativeBinds>> {
   const sources = await projectSources(composeFiles(flags), flags, terminal);
   for (const { path, bytes } of sources) {
     // Detect the kind by content alone, not by the file's name.
@@ -123,7 +123,8 @@ export async function desiredStack(
       builds: scopeOf(flags),
     };
     const loaded = loadComposeFiles(sources, projectContext(flags), options);
-    return { ...stackOf(loaded), relativeBinds: loaded.outside.relativeBinds };
+    const { relativeBinds, pwdBinds } = loaded.outside;
+    return { ...stackOf(loaded), relativeBinds, pwdBinds };
   });
   const notes = problemLines(desired.notes);
   if (flags.strict && notes.length > 0) {

@@ -11,6 +11,7 @@ import { servicesAhead } from './git-state.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
 import { planBinds } from './remote/files.ts';
+import { withPwdBinds } from './remote/pwd-binds.ts';
 import { type Resolving, withDigests } from './service/image-digests.ts';
 import type { Terminal } from './terminal.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
@@ -29,6 +30,7 @@ type PlanFlags = BuildFlags & {
 type Files = DesiredStack & {
   readonly builds?: readonly Build[];
   readonly relativeBinds: RelativeBinds;
+  readonly pwdBinds?: RelativeBinds;
 };
 
 /** Replaces relative bind mounts, and builds and pins the images. */
@@ -39,7 +41,11 @@ export async function preparedStack(
   terminal: Terminal,
 ) {
   const { control } = cluster;
-  const { stack: written, warnings, describe } = await planBinds(cluster, files, flags.isRemote);
+  const {
+    stack: written,
+    warnings,
+    describe,
+  } = await planBinds(cluster, await withPwdBinds(cluster, files), flags.isRemote);
   const options = {
     which: flags['resolve-image'],
     registries: cluster.registries,

@@ -55,6 +55,9 @@ export class Outside {
   readonly budget = new Budget();
   readonly unset = new UnsetPlaces();
   readonly relativeBinds = new Map<string, string>();
+  /** The same for sources that start with `$PWD`. */
+  readonly pwdBinds = new Map<string, string>();
+  #usedPwd: string | undefined;
 
   /**
    * @param path the file from which relative paths are resolved
@@ -85,6 +88,7 @@ export class Outside {
       onOmitted: (name) => this.unset.add(place, name),
       valueOf: (name) => {
         const value = lookup(name);
+        if (name === 'PWD') this.#usedPwd = this.#ofProcess(name);
         for (const other of this.unset.behind(name, value)) this.unset.add(place, other);
         this.budget.spend(place, { text: value?.length ?? 0 });
         return value;
@@ -150,10 +154,23 @@ export class Outside {
   bind(written: Mount): Mount {
     const mount = { ...written, source: this.pathOf(written.source) };
     const start = written.source.startsWith('~') ? '~' : '.';
-    const path = relative(this.pathOf(start), mount.source);
-    const isAbove = start === '.' && path.split(sep)[0] === '..';
-    this.relativeBinds.set(bindKey(mount), isAbove ? path : `${start}/${path}`.replace(/\/$/, ''));
+    this.relativeBinds.set(bindKey(mount), this.#nameOf(mount.source, start));
     return mount;
+  }
+
+  /** Notes an absolute source in `pwdBinds` if the files use `$PWD` and it lies there. */
+  noteAbsolute(mount: Mount): void {
+    const pwd = this.#usedPwd;
+    if (!pwd || !`${mount.source}/`.startsWith(`${pwd}/`)) return;
+    // `$PWD` may lead through a symbolic link, which must not become part of the name.
+    const path = resolve(`.${mount.source.slice(pwd.length)}`);
+    this.pwdBinds.set(bindKey(mount), this.#nameOf(path, '.'));
+  }
+
+  #nameOf(source: string, start: '.' | '~'): string {
+    const path = relative(this.pathOf(start), source);
+    const isAbove = start === '.' && path.split(sep)[0] === '..';
+    return isAbove ? path : `${start}/${path}`.replace(/\/$/, '');
   }
 
   /** Resolves a path from the file's directory, or with `~` from the home directory. */

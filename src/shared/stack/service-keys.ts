@@ -141,7 +141,9 @@ function writeAttachments(writer: SpecWriter, shape: ServiceShape, outside: Outs
 function mountIn(form: string | MountKeys, outside: Outside): Mount {
   const mount = typeof form === 'string' ? shortMountOf(form) : mountFrom(form);
   const isHere = mount.type === MountType.BIND && !/^(?:\/|[A-Za-z]:|\\|\{\{)/.test(mount.source);
-  return isHere ? outside.bind(mount) : mount;
+  if (isHere) return outside.bind(mount);
+  if (mount.type === MountType.BIND) outside.noteAbsolute(mount);
+  return mount;
 }
 
 function writePrivileges(

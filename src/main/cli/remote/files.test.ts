@@ -492,3 +492,17 @@ test('[REM8] a file that another machine lacks does not become a volume', async 
     /does not exist/,
   );
 });
+
+test('[REM15] a path below $PWD is sent, unless the service already binds a path there', async (t) => {
+  const { write, pathOf, deploy, files, mounts } = await open(t);
+  const { PWD = '' } = process.env;
+  t.after(() => void (process.env['PWD'] = PWD));
+  process.env['PWD'] = pathOf('');
+  write('new.conf', 'a');
+  write('old.conf', 'b');
+  const old = ['$PWD/old.conf:/old.conf:ro'];
+  await deploy(stackWith({ old }), false);
+  await deploy(stackWith({ old, web: ['$PWD/new.conf:/new.conf:ro'] }));
+  assert.deepEqual([Object.keys(files('web')), mounts('web')], [['/new.conf'], []]);
+  assert.deepEqual(mounts('old'), [`${pathOf('old.conf')}:/old.conf:ro`]);
+});
