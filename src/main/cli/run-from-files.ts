@@ -174,6 +174,7 @@ export class FileRun {
     if (missing.length === 0) return;
     this.#note(`deploying ${namesText(missing)} first; --no-deps skips that`);
     const flags = {
+      ...PLAN_FLAGS,
       detach: false,
       quiet: true,
       verbose: false,

@@ -18,6 +18,8 @@ export const SEARCH_DOMAIN = 'skein.internal';
 
 /** A container label: Compose's `domainname`. */
 export const DOMAIN_NAME_LABEL = 'com.skein.domainname';
+/** A container label: the TCP ports that the engine lists as exposed, separated by commas. */
+export const EXPOSE_LABEL = 'com.skein.expose';
 
 const MAX_NAME_LENGTH = 253;
 const SHORT_ID_LENGTH = 12;

@@ -40,6 +40,8 @@ type Port = { readonly publishedPort: number; readonly protocol: PortConfigProto
 /** Only the characters are checked here; the listener reports an invalid address. */
 const ADDRESS = /^[0-9a-f:.]+$/i;
 
+export const ALL_IPV4 = '0.0.0.0';
+
 const LOOPBACK = '127.0.0.1';
 
 const PROTOCOL_WORDS = ['tcp', 'udp', 'sctp'] as const;
@@ -81,6 +83,16 @@ export const addressesOf = ({
 }: Pick<PortOptions, 'address' | 'otherAddresses'>): readonly string[] =>
   address === '' ? [] : [...otherAddresses, address];
 
+/** Where a node with these publish addresses listens for a port. `0.0.0.0` means their IPv4 part, and never more. */
+export function listenAddresses(
+  options: Pick<PortOptions, 'address' | 'otherAddresses'>,
+  publish: readonly string[],
+): readonly string[] {
+  if (options.address === '') return publish;
+  if (options.address !== ALL_IPV4) return addressesOf(options);
+  return publish.includes('::') ? [ALL_IPV4] : publish.filter((each) => !each.includes(':'));
+}
+
 /** A wildcard cannot be combined with other addresses: it applies only if it comes last, and then alone. */
 export function withAddresses(options: PortOptions, addresses: readonly string[]): PortOptions {
   const address = addresses.at(-1) ?? '';
@@ -88,7 +100,7 @@ export function withAddresses(options: PortOptions, addresses: readonly string[]
   return { ...options, address, otherAddresses: isWildcard(address) ? [] : [...new Set(others)] };
 }
 
-const isWildcard = (address: string): boolean => ['', '0.0.0.0', '::'].includes(address);
+export const isWildcard = (address: string): boolean => ['', ALL_IPV4, '::'].includes(address);
 
 /** The options as a label holds them. */
 export function portOptionsText(options: PortOptions): string {

@@ -123,6 +123,10 @@ export type ComposeOnly = {
   readonly domainName: string | undefined;
   /** Its `ipv4_address` on each network that has one. */
   readonly addresses: readonly string[];
+  /** The ranges of published ports whose address is `0.0.0.0`, unless the service also names an IPv6 address. */
+  readonly ipv4Ports: readonly (readonly [first: number, last: number])[];
+  /** The items of `expose`. */
+  readonly exposed: readonly string[];
   /** Unless Skein builds the image for it. */
   readonly platform: string | undefined;
 };

@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net';
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
-import { addressesOf, protocolWord } from '../../shared/model/port-options.ts';
+import { addressesOf, listenAddresses, protocolWord } from '../../shared/model/port-options.ts';
 import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
 import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
 import { lacksFamily, listenProblem, reservedProblem } from './port-problems.ts';
@@ -73,8 +73,7 @@ export class PublishedPort {
     const { published, protocol } = this.#served;
     const generation = this.#generation;
     const reserved = reservedProblem(protocol, published);
-    const named = addressesOf(this.#served);
-    const addresses = named.length === 0 ? this.#host.publish : named;
+    const addresses = listenAddresses(this.#served, this.#host.publish);
     const problem = reserved === '' ? await this.#listen(addresses, generation) : reserved;
     if (generation !== this.#generation) return;
     if (problem !== '' && reserved === '') {

@@ -43,6 +43,7 @@ const ALLOWED = {
   ],
   container: [
     'com.skein.domainname',
+    'com.skein.expose',
     'com.skein.host.ipc=none',
     'com.skein.host.ipc=private',
     'com.skein.host.network=none',

@@ -1,6 +1,6 @@
 /** Warnings about services that would be more exposed, or more powerful, than their author may expect. */
 import { mountsSocket, SOCKET_LABEL } from '../../model/docker-socket.ts';
-import { portOptionsOf } from '../../model/port-options.ts';
+import { isWildcard, portOptionsOf } from '../../model/port-options.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { ClientError } from '../errors.ts';
 import type { Cluster } from '../cluster.ts';
@@ -19,7 +19,7 @@ export async function openPorts(
   const bound = specs.flatMap(({ annotations, endpoint }) =>
     (endpoint?.ports ?? []).flatMap((port) => {
       const { address } = portOptionsOf(annotations.labels, port);
-      return address === '' ? [] : [`${annotations.name} (${portText(port, address)})`];
+      return isWildcard(address) ? [] : [`${annotations.name} (${portText(port, address)})`];
     }),
   );
   if (bound.length === 0) return [];

@@ -6,10 +6,11 @@ import { clientAddressPlugins } from '../../../main/mesh/client-address.ts';
 import { CLIENT_ADDRESS_LABEL } from '../../model/client-address.ts';
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
 import type { Plugin } from '../../model/plugins.ts';
-import { portOptionsOf } from '../../model/port-options.ts';
+import { listenAddresses, NO_PORT_OPTIONS, portOptionsOf } from '../../model/port-options.ts';
+import { PUBLIC_ADDRESS_PLUGIN } from '../../model/public-addresses.ts';
 import { Node } from '../../wire/gen/objects.ts';
 import { NodeStatusState } from '../../wire/gen/types.ts';
-import { deployFile } from './testing/compose-project.ts';
+import { deployFile, storedSpec } from './testing/compose-project.ts';
 
 const node = (
   id: string,
@@ -85,4 +86,41 @@ test('[MNG31] it says nothing of a service that has no visitors, or does not nee
     { deploy: { labels: { [CLIENT_ADDRESS_LABEL]: 'hide' } } },
   ])
     assert.equal(await isAnnounced([UNABLE], web), false, JSON.stringify(web));
+});
+
+test('[MNG31] IPv6 visitors are announced if a node has such an address and the port listens on it', async () => {
+  const plugins = ABLE.description?.engine?.plugins ?? [];
+  const dual = node('dual', [...plugins, { type: PUBLIC_ADDRESS_PLUGIN, name: '2001:db8::1' }]);
+  for (const [host, port, expected] of [
+    [dual, '80:80', true],
+    [dual, '0.0.0.0:80:80', false],
+    [ABLE, '80:80', false],
+  ] as const) {
+    await using socket = await openControlSocket({ nodes: [host] });
+    const file = { services: { web: { image: 'a', ports: [port] } } };
+    const { differences = [] } = await withCluster(socket.path, (one) => deployFile(one, file));
+    const isNamed = differences.some(({ code }) => code === 'ipv6-address');
+    assert.equal(isNamed, expected, `${host.id} ${port}`);
+  }
+});
+
+test('[MNG33] the address 0.0.0.0 means IPv4 alone', async () => {
+  await using socket = await openControlSocket();
+  const ports = ['0.0.0.0:80-81:80-81', '82:82', { target: 83, published: 83, host_ip: '0.0.0.0' }];
+  const both = { image: 'a', ports: ['0.0.0.0:90:90', '[::]:90:90'] };
+  await withCluster(socket.path, async (cluster) => {
+    await deployFile(cluster, { services: { web: { image: 'a', ports }, both } });
+    const addresses = async (key: string) => {
+      const { annotations, endpoint } = await storedSpec(cluster, key);
+      return endpoint?.ports.map((port) => portOptionsOf(annotations.labels, port).address);
+    };
+    assert.deepEqual(await addresses('web'), ['0.0.0.0', '0.0.0.0', '', '0.0.0.0']);
+    assert.deepEqual(await addresses('both'), ['']);
+  });
+});
+
+test("[MNG33] that address never opens more than a node's publish addresses", () => {
+  const ipv4 = { ...NO_PORT_OPTIONS, address: '0.0.0.0' };
+  assert.deepEqual(listenAddresses(ipv4, ['::']), ['0.0.0.0']);
+  assert.deepEqual(listenAddresses(ipv4, ['127.0.0.1', '::1']), ['127.0.0.1']);
 });

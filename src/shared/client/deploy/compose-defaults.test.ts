@@ -3,6 +3,8 @@ import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from '../../model/compose-defaults.ts';
+import { EXPOSE_LABEL } from '../../model/named-places.ts';
+import { containerOf } from '../../spec/edit.ts';
 import type { Cluster } from '../cluster.ts';
 import { deployFile, storedSpec } from './testing/compose-project.ts';
 
@@ -47,4 +49,17 @@ test('[MNG3] a difference is named by the deploy that brings it about', () =>
     };
     assert.deepEqual(await named('a'), ['s_web']);
     assert.equal(await named('b'), undefined);
+  }));
+
+test("[MNG65] a proxy's site exposes its ports", () =>
+  inCluster(async (cluster) => {
+    const plain = { image: 'a', expose: [3000, '53/udp', '4000-4010'], ports: [9000] };
+    const site = { ...plain, labels: ['traefik.enable=true'] };
+    await deployFile(cluster, { services: { plain, site } });
+    const exposed = async (key: string) =>
+      containerOf(await storedSpec(cluster, key)).labels[EXPOSE_LABEL];
+    assert.deepEqual(
+      [await exposed('plain'), await exposed('site')],
+      [undefined, '3000,4000,9000'],
+    );
   }));

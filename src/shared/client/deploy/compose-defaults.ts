@@ -8,11 +8,12 @@ import { featureRefusal } from '../../model/features.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { withIpv4Ports } from './client-address.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart } from './default-restart.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from './draft.ts';
-import { withProxyNetwork } from './socket-readers.ts';
+import { withExposedPorts, withProxyNetwork } from './socket-readers.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
 
@@ -27,6 +28,8 @@ const DEFAULTS: readonly Default[] = [
   withLinkedNeeds,
   withFixedAddresses,
   withProxyNetwork,
+  withExposedPorts,
+  withIpv4Ports,
   withComposeMounts,
 ];
 

@@ -8,7 +8,7 @@ import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
-import { losesClientAddress } from './client-address.ts';
+import { losesClientAddress, losesIpv6Address } from './client-address.ts';
 import { mayIgnore, splitsFile } from './compose-mounts.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
@@ -30,6 +30,10 @@ export const DIFFERENCES = {
   'client-address': {
     text: 'visitors of published ports can appear with a private address; use "mode: host", or fix the cause that "skein doctor --production" names',
     applies: losesClientAddress,
+  },
+  'ipv6-address': {
+    text: 'visitors over IPv6 appear with a private address; to accept only IPv4, publish ports as "0.0.0.0:80:80"',
+    applies: losesIpv6Address,
   },
   'swarm-defaults': {
     text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",

@@ -1,7 +1,7 @@
 /** Routes that will not do what their author expects, and Traefik's labels in a cluster without Traefik. */
 import { isProxyPort } from '../../model/checks/route-checks.ts';
 import { coversHost, labelledRoutes, routeName, routesOf } from '../../model/http-routes.ts';
-import { portOptionsOf } from '../../model/port-options.ts';
+import { isWildcard, portOptionsOf } from '../../model/port-options.ts';
 import { routeAuthTargets } from '../../model/route-access.ts';
 import { isProtected } from '../../model/route-options.ts';
 import { parseRoute, type Route, routeText } from '../../model/route-syntax.ts';
@@ -56,7 +56,7 @@ function bypasses({ annotations: { name, labels }, endpoint }: ServiceSpec): str
     .filter(isProtected)
     .flatMap((route) => {
       const isPublished = endpoint?.ports.some(
-        (port) => port.targetPort === route.port && portOptionsOf(labels, port).address === '',
+        (port) => port.targetPort === route.port && isWildcard(portOptionsOf(labels, port).address),
       );
       return isPublished === true
         ? `service ${name} publishes its port ${route.port}, where auth and allow of route ${routeName(route)} do not apply; stop publishing it`

@@ -1,9 +1,11 @@
 /** Which services find which others through the Docker socket, which shows the containers of one node (MNG62). */
 import { concurrencyOf } from '../../model/data-sharing.ts';
 import { mountsSocket } from '../../model/docker-socket.ts';
+import { EXPOSE_LABEL } from '../../model/named-places.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ContainerSpec, ServiceSpec } from '../../wire/gen/specs.ts';
+import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import type { Draft } from './draft.ts';
 
 type Program = {
@@ -23,13 +25,17 @@ const TRAEFIK: Program = {
     container.labels['traefik.enable'] !== 'false' && byLabel(/^traefik\./i)(container),
 };
 
-const PROGRAMS: readonly Program[] = [
+const PROXIES: readonly Program[] = [
   TRAEFIK,
   {
     image: /(?:nginx-proxy|docker-gen|acme-companion|nginx-proxy-companion)$/,
     serves: ({ env }) => env.some((each) => /^VIRTUAL_HOST(?:_MULTIPORTS)?=./s.test(each)),
   },
   { image: /caddy[^/]*$/, serves: byLabel(/^caddy(?:_\d+)?(?:\.|$)/) },
+];
+
+const PROGRAMS: readonly Program[] = [
+  ...PROXIES,
   { image: /ofelia$/, serves: byLabel(/^ofelia\./) },
   { image: /autoheal$/, serves: byLabel(/^autoheal$/) },
   { image: /watchtower$/, serves: byLabel(/^com\.centurylinklabs\.watchtower\./) },
@@ -133,4 +139,20 @@ export function withProxyNetwork(spec: ServiceSpec, { desired, current }: Draft)
   const network = networks.find((name) => name === named) ?? networks.find(isReached);
   if (network === undefined) return spec;
   return withContainer(spec, { labels: { ...container.labels, [NETWORK_LABEL]: network } });
+}
+
+/** A proxy takes a site's default port from the container's exposed ports, as `expose` and `ports` set them in Compose (MNG65). */
+export function withExposedPorts(spec: ServiceSpec, { desired }: Draft): ServiceSpec {
+  const container = containerOf(spec);
+  if (!PROXIES.some(({ serves }) => serves(container))) return spec;
+  const written = (desired.composeOnly?.[spec.annotations.name]?.exposed ?? []).flatMap(
+    // Proxies choose the lowest port, so a range counts as its start.
+    (text) => /^(\d+)(?:-\d+)?(?:\/tcp)?$/.exec(text)?.[1] ?? [],
+  );
+  const published = (spec.endpoint?.ports ?? []).flatMap(({ protocol, targetPort }) =>
+    protocol === PortConfigProtocol.TCP ? String(targetPort) : [],
+  );
+  const ports = [...new Set([...written, ...published])].join(',');
+  if (ports === '') return spec;
+  return withContainer(spec, { labels: { [EXPOSE_LABEL]: ports, ...container.labels } });
 }

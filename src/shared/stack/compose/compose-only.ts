@@ -4,6 +4,19 @@ import type { ComposeOnly } from '../cluster-file.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
 import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
 
+/** `ADDRESS:PUBLISHED` of a port in either syntax. */
+const hostSideOf = (item: Tree): string =>
+  wordOf(item)?.replace(/:[^:]*$/, '') ?? `${textOf(item, 'host_ip')}:${textOf(item, 'published')}`;
+
+function ipv4PortsOf(service: Tree): ComposeOnly['ipv4Ports'] {
+  const sides = itemsOf(treeAt(service, ['ports'])).map(hostSideOf);
+  if (sides.some((side) => side.split(':').length > 2)) return [];
+  return sides.flatMap((side) => {
+    const [, first, last = first] = /^0\.0\.0\.0:(\d+)(?:-(\d+))?$/.exec(side) ?? [];
+    return first === undefined ? [] : [[Number(first), Number(last)] as const];
+  });
+}
+
 /** @param services by their names in the cluster */
 export function composeOnlyIn(
   services: ReadonlyMap<string, Tree>,
@@ -18,10 +31,15 @@ export function composeOnlyIn(
     const addresses = [...entriesOf(treeAt(service, ['networks'])).values()].flatMap(
       ({ value }) => textOf(value, 'ipv4_address') || [],
     );
+    const exposed = itemsOf(treeAt(service, ['expose'])).flatMap((item) => wordOf(item) ?? []);
+    const ipv4Ports = ipv4PortsOf(service);
     const isBuilt = entriesOf(service).has('build') && !entriesOf(service).has('image');
     const platform = (!isBuilt && textOf(service, 'platform')) || undefined;
-    if (links.length + addresses.length > 0 || (domainName ?? platform) !== undefined)
-      found.set(name, { links, domainName, addresses, platform });
+    if (
+      links.length + addresses.length + exposed.length + ipv4Ports.length > 0 ||
+      (domainName ?? platform) !== undefined
+    )
+      found.set(name, { links, domainName, addresses, exposed, ipv4Ports, platform });
   }
   return Object.fromEntries(found);
 }

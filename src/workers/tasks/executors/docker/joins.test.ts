@@ -35,3 +35,9 @@ test("[JOIN3] a proxy's settings name bridges, in services with Compose's defaul
   assert.deepEqual(env, ['CADDY_INGRESS_NETWORKS=skein-n1,unknown']);
   assert.equal(withBridgeNames(Task.create({ networks }), spec), spec);
 });
+
+test('[MNG65] the engine lists the ports of the label as exposed', () => {
+  const spec = ContainerSpec.create({ labels: { 'com.skein.expose': '3000,9000' } });
+  const { ExposedPorts } = containerSettings(Task.create(), spec, [], 44);
+  assert.deepEqual(ExposedPorts, { '3000/tcp': {}, '9000/tcp': {} });
+});

@@ -3,7 +3,7 @@
  * DOC1, DOC2, DOC4, DOC7).
  */
 import type Docker from 'dockerode';
-import { DOMAIN_NAME_LABEL } from '../../../../shared/model/named-places.ts';
+import { DOMAIN_NAME_LABEL, EXPOSE_LABEL } from '../../../../shared/model/named-places.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { addressesOf, portOptionsOf } from '../../../../shared/model/port-options.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
@@ -70,7 +70,9 @@ export function containerSettings(
     // The end of the client's input reaches the command.
     ...(isRun(task.serviceAnnotations) && { StdinOnce: spec.openStdin }),
     ...(spec.healthcheck && { Healthcheck: healthcheck(spec.healthcheck) }),
-    ExposedPorts: Object.fromEntries(ports.map((port) => [portKey(port), {}])),
+    ExposedPorts: Object.fromEntries(
+      [...ports.map(portKey), ...exposed(spec)].map((key) => [key, {}]),
+    ),
     HostConfig: {
       ...resources(task.spec.resources),
       ...spaces(spec),
@@ -83,6 +85,9 @@ export function containerSettings(
     ...networkingConfig(task, api),
   };
 }
+
+const exposed = ({ labels: own }: ContainerSpec): string[] =>
+  Array.from(own[EXPOSE_LABEL]?.match(/\d+/g) ?? [], (port) => `${port}/tcp`);
 
 function labels(task: Task, spec: ContainerSpec): Record<string, string> {
   return {
