@@ -12,7 +12,7 @@ x-idle: &idle { image: redis:7-alpine, init: true, entrypoint: sleep 999 }
 services:
   web: { <<: *idle, user: redis, volumes: ["./conf:/conf", "./state:/state", "./plugins:/usr/local/share"] }
   reader: { <<: *idle, volumes: ["./conf:/conf:ro", "./conf/uploads:/uploads"] }
-  site: { <<: *idle, volumes: ["./site:/site:ro", "/site/cache", "./large.bin:/large.bin:ro"] }
+  site: { <<: *idle, volumes: ["./site:/site:ro", "/site/cache", "./large.bin:/large.bin:ro", "./conf/key:/site/key:ro"], user: redis }
 `;
 const FILL = `mkdir -p conf/old site plugins; echo 1 | tee conf/a conf/b conf/old/c conf/key; chmod 600 conf/key
   for n in $(seq 300); do echo $n >site/$n; done; head -c 1500000 /dev/urandom >large.bin`;
@@ -47,7 +47,7 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     const sum = (await laptop.sh('md5sum <large.bin')).trim();
     const script =
       'ls -A /site | wc -l; md5sum </large.bin; test ! -e /.skein-archive; ! touch /site/x';
-    assert.equal(await inside('site', script), `301 ${sum}`);
+    assert.equal(await inside('site', script), `302 ${sum}`);
     assert.match(await deploy(), /nothing to change|up to date/);
   });
 

@@ -262,8 +262,9 @@ class Binds {
     ];
     const hidden = entries.find(isPrivate);
     if (hidden !== undefined && plain.length > 0) {
+      const user = archive && kind !== 'file' ? "the container's user" : 'a numeric "user"';
       details.push(
-        `private files, such as ${hidden.path || name}, can be read only by root or a numeric "user"; for others, run "chmod o+r"`,
+        `private files, such as ${hidden.path || name}, can be read only by root or ${user}; for others, run "chmod o+r"`,
       );
     }
     if (plain.some(isWriter) && files.some(({ data }) => holdsState(name, data))) {

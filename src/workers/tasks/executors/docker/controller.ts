@@ -237,6 +237,7 @@ export class DockerController implements Controller {
       await this.#joins.requireRunning(await this.#existing(cancellation), cancellation);
     // By ID, because another container may have taken the name.
     const container = this.#parts.docker.getContainer(this.#containerId);
+    await this.#archives.locate(this.#parts.docker, container.id, cancellation);
     // A reboot empties the tmpfs, and another worker may have removed an unused bridge.
     const files = await this.#creation.writeFiles(this.#task, container, cancellation);
     await this.#parts.networks.ensure(this.#task, cancellation);

@@ -69,6 +69,7 @@ export class TaskArchives {
   readonly #secret: PayloadSources['secret'];
   /** The mounts that stand for a directory of the deploying machine. */
   readonly #directories: readonly Mount[];
+  #places: readonly Place[] = [];
 
   constructor(task: Task, sources: PayloadSources) {
     const { spec } = sources;
@@ -120,8 +121,8 @@ export class TaskArchives {
     return parts && Buffer.concat(parts.map(({ secretId }) => this.#secret(secretId).spec.data));
   }
 
-  /** Call before the container starts, once no predecessor writes to its volumes. */
-  async apply(docker: Docker, containerId: string, cancellation: Cancellation): Promise<void> {
+  /** Finds the volumes and creates their mount points. Until then, the engine may be unable to read the container's files. */
+  async locate(docker: Docker, containerId: string, cancellation: Cancellation): Promise<void> {
     if (this.#directories.length === 0) return;
     const container = docker.getContainer(containerId);
     const found = await call(() => container.inspect(), cancellation);
@@ -135,8 +136,6 @@ export class TaskArchives {
       if (this.#archives.has(place.target) || (await canUnpack(join(place.path, '../../..'))))
         places.push(place);
     }
-    if (places.length === 0) return;
-    // To read the image's users, the engine mounts everything.
     for (const place of places.filter(({ mount }) => mount.readonly)) {
       for (const { below, source } of place.mountPoints) {
         const stats = source === undefined ? undefined : await ifExists(stat(source));
@@ -144,9 +143,15 @@ export class TaskArchives {
         await withVolume(place, cancellation, (volume) => volume.addMountPoint(below, isFile));
       }
     }
-    const user = await containerUser(container, cancellation);
+    this.#places = places;
+  }
+
+  /** Call after `locate` and before the container starts, once no predecessor writes to its volumes. */
+  async apply(docker: Docker, containerId: string, cancellation: Cancellation): Promise<void> {
+    if (this.#places.length === 0) return;
+    const user = await containerUser(docker.getContainer(containerId), cancellation);
     this.keptFiles.length = 0;
-    for (const place of places) {
+    for (const place of this.#places) {
       const archive = this.#archiveAt(place.target);
       const active = () => activeServices(docker, place.name, cancellation);
       await withVolume(place, cancellation, (volume) =>
