@@ -1,6 +1,7 @@
 /** Resolves the user that a container runs as to numeric IDs, as the engine does when it starts the container. */
 import type Docker from 'dockerode';
 import { call } from '../../../../shared/host/docker/calls.ts';
+import { createContainer } from '../../../../shared/host/docker/client.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { readContainerFile } from './container-files.ts';
@@ -17,14 +18,29 @@ const isNumeric = (text: string): boolean => /^\d+$/.test(text);
  * @throws FatalError if the container has no user or group of that name
  */
 export async function containerUser(
+  docker: Docker,
   container: Docker.Container,
   cancellation?: Cancellation,
 ): Promise<Owner> {
-  const { Config } = await call(() => container.inspect(), cancellation);
-  return resolveUser(Config.User, async (path) => {
-    const data = await readContainerFile(container, path, TABLE_BYTES_MAX, cancellation);
-    return data?.toString() ?? '';
-  });
+  const { Config, Image } = await call(() => container.inspect(), cancellation);
+  const resolveIn = (source: Docker.Container): Promise<Owner> =>
+    resolveUser(Config.User, async (path) => {
+      const data = await readContainerFile(source, path, TABLE_BYTES_MAX, cancellation);
+      return data?.toString() ?? '';
+    });
+  try {
+    return await resolveIn(container);
+  } catch (error) {
+    if (!(error instanceof Error) || !error.message.includes('read-only file system')) throw error;
+  }
+  // Some engines read nothing from a container that has a file mounted inside a read-only mount.
+  const options = { Image, Entrypoint: ['never-started'], NetworkDisabled: true };
+  const bare = await call(() => createContainer(docker, options));
+  try {
+    return await resolveIn(bare);
+  } finally {
+    await call(() => bare.remove({ v: true }));
+  }
 }
 
 /**

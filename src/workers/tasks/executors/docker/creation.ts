@@ -124,7 +124,9 @@ export class Creation {
         "the Docker Engine cannot access this worker's files; copying them into the container",
       );
       const container = await create(false);
-      const archive = archiveOf(await withOwners(files, this.#spec, container, cancellation));
+      const archive = archiveOf(
+        await withOwners(this.#parts.docker, files, this.#spec, container, cancellation),
+      );
       await call(() => container.putArchive(archive, { path: '/' }), cancellation);
       id = container.id;
     }
@@ -151,7 +153,7 @@ export class Creation {
     // The engine reads no file of a container while a source of its mounts is missing.
     const mounts = writeFileMounts(this.#parts, task, this.#spec, files);
     if (process.getuid?.() !== 0) return mounts;
-    const owned = await withOwners(files, this.#spec, container, cancellation);
+    const owned = await withOwners(this.#parts.docker, files, this.#spec, container, cancellation);
     return owned === files ? mounts : writeFileMounts(this.#parts, task, this.#spec, owned);
   }
 

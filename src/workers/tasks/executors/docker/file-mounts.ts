@@ -27,6 +27,7 @@ export function targetOf(file: TaskFile): string {
 
 /** The files, of which those with a label belong to the container's user. */
 export async function withOwners(
+  docker: Docker,
   files: readonly TaskFile[],
   { labels }: ContainerSpec,
   container: Docker.Container,
@@ -35,7 +36,7 @@ export async function withOwners(
   const isOwned = (file: TaskFile): boolean =>
     mountLabel(labels, 'file', targetOf(file)) !== undefined;
   if (!files.some(isOwned)) return files;
-  const owner = await containerUser(container, cancellation);
+  const owner = await containerUser(docker, container, cancellation);
   return files.map((file) => (isOwned(file) ? { ...file, ...owner } : file));
 }
 

@@ -149,7 +149,7 @@ export class TaskArchives {
   /** Call after `locate` and before the container starts, once no predecessor writes to its volumes. */
   async apply(docker: Docker, containerId: string, cancellation: Cancellation): Promise<void> {
     if (this.#places.length === 0) return;
-    const user = await containerUser(docker.getContainer(containerId), cancellation);
+    const user = await containerUser(docker, docker.getContainer(containerId), cancellation);
     this.keptFiles.length = 0;
     for (const place of this.#places) {
       const archive = this.#archiveAt(place.target);
