@@ -36,8 +36,11 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     assert.equal(result.code, 0, result.stderr);
     return result.stdout + result.stderr;
   }
-  const inside = async (service: string, script: string): Promise<string> =>
-    (await skein('exec', service, '--', 'sh', '-ec', script)).trim().replaceAll('\n', ' ');
+  async function inside(service: string, script: string): Promise<string> {
+    const result = await laptop.try('./skein', 'exec', service, '--', 'sh', '-ec', script);
+    assert.equal(result.code, 0, result.stderr);
+    return result.stdout.trim().replaceAll('\n', ' ');
+  }
 
   await t.test('[SENT1] [SENT5] a named user can use them', async () => {
     await deploy();
