@@ -125,7 +125,7 @@ export class Creation {
       );
       const container = await create(false);
       const archive = archiveOf(
-        await withOwners(this.#parts.docker, files, this.#spec, container, cancellation),
+        await withOwners(files, this.#spec, { docker, container }, cancellation),
       );
       await call(() => container.putArchive(archive, { path: '/' }), cancellation);
       id = container.id;
@@ -153,7 +153,8 @@ export class Creation {
     // The engine reads no file of a container while a source of its mounts is missing.
     const mounts = writeFileMounts(this.#parts, task, this.#spec, files);
     if (process.getuid?.() !== 0) return mounts;
-    const owned = await withOwners(this.#parts.docker, files, this.#spec, container, cancellation);
+    const { docker } = this.#parts;
+    const owned = await withOwners(files, this.#spec, { docker, container }, cancellation);
     return owned === files ? mounts : writeFileMounts(this.#parts, task, this.#spec, owned);
   }
 

@@ -27,10 +27,9 @@ export function targetOf(file: TaskFile): string {
 
 /** The files, of which those with a label belong to the container's user. */
 export async function withOwners(
-  docker: Docker,
   files: readonly TaskFile[],
   { labels }: ContainerSpec,
-  container: Docker.Container,
+  { docker, container }: { readonly docker: Docker; readonly container: Docker.Container },
   cancellation: Cancellation,
 ): Promise<readonly TaskFile[]> {
   const isOwned = (file: TaskFile): boolean =>
