@@ -11,7 +11,7 @@ import { servicesAhead } from './git-state.ts';
 import type { BuildFlags } from './images/flags.ts';
 import { withBuiltImages } from './images/with-built-images.ts';
 import { planBinds } from './remote/files.ts';
-import { withPwdBinds } from './remote/pwd-binds.ts';
+import { withPwdBinds } from './remote/bind-sources.ts';
 import { type Resolving, withDigests } from './service/image-digests.ts';
 import type { Terminal } from './terminal.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';

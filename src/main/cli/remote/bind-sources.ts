@@ -1,6 +1,8 @@
 /** The relative bind mounts of a stack by their source, and the names of what replaces them. */
 import { createHash } from 'node:crypto';
 import { posix } from 'node:path';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { DesiredStack } from '../../../shared/client/deploy/steps.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { bindKey, type RelativeBinds } from '../../../shared/stack/outside.ts';
 import { secretPrefixOf } from '../../../shared/stack/labels.ts';
@@ -72,3 +74,26 @@ export function volumeKeyOf(name: string): string {
 /** At most 55 characters, which leaves room for the suffix of a version. */
 export const secretNameOf = (stack: string, file: string): string =>
   `${secretPrefixOf(stack)}${slugOf(posix.basename(file), 19)}${hashOf(`${stack}:${file}`)}`;
+
+type Files = DesiredStack & {
+  readonly relativeBinds: RelativeBinds;
+  readonly pwdBinds?: RelativeBinds;
+};
+
+/** Counts `$PWD/data` as relative (REM15). A stored bind mount stays, because its node may have data there. */
+export async function withPwdBinds<T extends Files>(
+  { control }: Pick<Cluster, 'control'>,
+  files: T,
+): Promise<T> {
+  if (files.pwdBinds === undefined || files.pwdBinds.size === 0) return files;
+  const { services } = await control.ListServices({});
+  const stored = new Map(services.map(({ spec }) => [spec.annotations.name, containerOf(spec)]));
+  const isBound = ({ service, target }: BindUse): boolean =>
+    (stored.get(service)?.mounts ?? []).some(
+      (mount) => mount.type === MountType.BIND && normalTarget(mount.target) === target,
+    );
+  const added = bindSources(files.services, files.pwdBinds)
+    .filter(({ uses }) => !uses.some(isBound))
+    .flatMap(({ name, uses }) => uses.map(({ mount }) => [bindKey(mount), name] as const));
+  return { ...files, relativeBinds: new Map([...files.relativeBinds, ...added]) };
+}

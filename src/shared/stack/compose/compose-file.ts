@@ -127,13 +127,7 @@ export function stackOf({
   scope,
 }: Loaded): DesiredCluster {
   const { problems, notes } = diagnostics;
-  const tree = ['secrets', 'configs'].reduce(
-    (file, kind) =>
-      withEach(file, kind, (payload, name) =>
-        withIncludedContent(payload, outside, project.variablesOf(kind, name)),
-      ),
-    merged,
-  );
+  const tree = withIncludedPayloads(merged, outside, project);
   if (!/^[a-z0-9][\w.-]*$/i.test(stack)) {
     const { place } = entriesOf(tree).get('name') ?? tree;
     const text = `"${stack}" is not a valid stack name; use letters, digits, - and _`;
@@ -189,6 +183,15 @@ export function stackOf({
     ...(context !== undefined && { context }),
   };
 }
+
+const withIncludedPayloads = (tree: Tree, outside: Outside, project: Project): Tree =>
+  ['secrets', 'configs'].reduce(
+    (file, kind) =>
+      withEach(file, kind, (payload, name) =>
+        withIncludedContent(payload, outside, project.variablesOf(kind, name)),
+      ),
+    tree,
+  );
 
 export type ProjectSummary = {
   readonly stack: string;

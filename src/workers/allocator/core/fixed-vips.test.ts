@@ -43,7 +43,7 @@ function turn(allocator: Allocator, ...messages: readonly ToAllocator[]) {
   );
 }
 
-test('[AL32] services get their fixed virtual IPs, and can swap them', () => {
+test('[AL33] services get their fixed virtual IPs, and can swap them', () => {
   const allocator = new Allocator();
   assert.deepEqual(turn(allocator, network, service(3), service(1, A), service(2, B)), {
     1: A,
@@ -54,7 +54,7 @@ test('[AL32] services get their fixed virtual IPs, and can swap them', () => {
   assert.deepEqual(turn(allocator, service(2, A)), { 1: B, 2: A });
 });
 
-test('[AL32] a fixed virtual IP survives a restart, and passes on when its service is removed', () => {
+test('[AL33] a fixed virtual IP survives a restart, and passes on when its service is removed', () => {
   const allocator = new Allocator();
   assert.deepEqual(turn(allocator, network, service(2, A), service(1, A, A)), {
     1: A,
