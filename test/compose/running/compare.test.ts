@@ -148,7 +148,9 @@ test('a note excuses only its own kind of difference', () => {
 
   const source = { service: 'web', phase: 'first deploy' } as const;
   const ofOther = mark('/etc/settings.ini', { ...source, service: 'db' });
-  assert.equal(excuse('file-writes', ofOther), 'file-writes');
+  const ofWriter = [{ phase: 'first deploy', code: 'file-writes', services: ['db'] }] as const;
+  assert.equal(excuseOf({ ...ofOther, compose: '', skein: '' }, ofWriter, APP), 'file-writes');
+  assert.equal(excuse('file-writes', ofOther), undefined);
   assert.equal(excuse('file-writes', { ...ofOther, source }), undefined);
   assert.equal(excuse('new-container', mark('/tmp', source)), 'new-container');
   for (const each of ['new-container', 'file-writes', 'files-copied', 'not-run-again'])

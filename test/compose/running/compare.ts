@@ -148,9 +148,12 @@ export function excuseOf(
 ): string | undefined {
   const service = app.services.find(({ name }) => name === difference.service);
   if (service === undefined) return undefined;
+  // The note about a file's writes names the writer, and holds for its readers.
+  const subjectOf = (code: string): string =>
+    (code === 'file-writes' ? difference.source?.service : undefined) ?? service.name;
   return announced.find(
     ({ phase, code, services }) =>
-      (services?.includes(service.name) ?? true) &&
+      (services?.includes(subjectOf(code)) ?? true) &&
       isNotAfter(phase, difference.phase) &&
       EXCUSES[code]?.(difference, app, service),
   )?.code;
