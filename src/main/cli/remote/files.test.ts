@@ -301,6 +301,19 @@ test('[MNG52] [MNG53] a single file keeps its mode, and is kept if a service can
   assert.deepEqual(labels('backup'), ['owned', 'ro,state:./acme.json', 'ro:./a.conf']);
 });
 
+test("[MNG52] a private file in a read-only directory belongs to the container's user", async (t) => {
+  const { deploy, write, store } = await open(t);
+  write('conf/key', 'k', 0o600);
+  write('conf/a.conf', 'a');
+  const web = { image: 'a', user: 'app', volumes: ['./conf:/conf:ro'] };
+  assert.doesNotMatch(await deploy(JSON.stringify({ services: { web } })), /private files/);
+  const { labels } = containerOf(store.view((view) => view.services.byName('shop_web'))!.spec);
+  assert.deepEqual(
+    Object.entries(labels).filter(([key]) => key.startsWith('com.skein.file.')),
+    [['com.skein.file./conf/key', 'owned']],
+  );
+});
+
 test('[REM7] services share the volume of a directory, and the file can protect it', async (t) => {
   const { deploy, write, mounts, store } = await open(t);
   write('data/.gitkeep', '');

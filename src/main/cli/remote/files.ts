@@ -36,7 +36,14 @@ import {
   Unsendable,
 } from './local-files.ts';
 import { withNestedMounts } from './nested-sources.ts';
-import { isCovered, isPrivate, payloadsOf, type Replacement, replacementOf } from './sent-files.ts';
+import {
+  isCovered,
+  isPrivate,
+  payloadsOf,
+  privateFileOptions,
+  type Replacement,
+  replacementOf,
+} from './sent-files.ts';
 import { holdsState, singleFileOptions } from './single-files.ts';
 import { StoredBinds } from './stored-binds.ts';
 
@@ -243,6 +250,7 @@ class Binds {
     const files = entries.flatMap(({ file }) => file ?? []);
     const [single] = kind === 'file' && archive === undefined ? files : [];
     if (single !== undefined) this.mountOptions.push(...singleFileOptions(source, single));
+    else if (archive === undefined) this.mountOptions.push(...privateFileOptions(source, entries));
     // These get the files as plain secrets.
     const plain = uses.filter(
       (use) => single === undefined || !this.#stored.hasComposeDefaults(use),
@@ -261,7 +269,9 @@ class Binds {
       ),
     ];
     const hidden = entries.find(isPrivate);
-    if (hidden !== undefined && plain.length > 0) {
+    const isOwned =
+      archive === undefined && uses.every((use) => this.#stored.hasComposeDefaults(use));
+    if (hidden !== undefined && !isOwned) {
       const user = archive && kind !== 'file' ? "the container's user" : 'a numeric "user"';
       details.push(
         `private files, such as ${hidden.path || name}, can be read only by root or ${user}; for others, run "chmod o+r"`,

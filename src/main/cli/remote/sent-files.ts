@@ -6,6 +6,7 @@ import { posix } from 'node:path';
 import { SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
+import type { MountOptions } from '../../../shared/stack/compose/mount-options.ts';
 import { Mount, MountType, SecretReference } from '../../../shared/wire/gen/types.ts';
 import {
   type BindSource,
@@ -30,6 +31,17 @@ const nameOf = (source: BindSource, { path }: LocalEntry): string =>
 
 export const isPrivate = ({ file }: LocalEntry): boolean =>
   file !== undefined && (file.mode & 0o004) === 0;
+
+/** Only the node knows the ID of a named user or of the image's, so it sets the owner (MNG52). */
+export const privateFileOptions = (
+  { uses }: BindSource,
+  entries: readonly LocalEntry[],
+): readonly MountOptions[] =>
+  uses.flatMap(({ service, target }) =>
+    entries
+      .filter(isPrivate)
+      .map(({ path }) => ({ service, target: posix.join(target, path), file: {} })),
+  );
 
 export function payloadsOf(
   stack: string,
