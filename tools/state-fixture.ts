@@ -90,6 +90,21 @@ services:
     x-skein: { routes: [{ host: site.localhost, port: 80, tls: 'off' }] }
 `;
 
+const SENT_STACK = `
+x-task: &task
+  image: busybox
+  stop_grace_period: 1s
+  deploy: { placement: { constraints: [node.hostname==a] } }
+services:
+  web:
+    <<: *task
+    command: [sleep, '9999']
+    ports: ['18081:80']
+    volumes: ['./settings:/settings', './acme.json:/acme.json', '${HOME}/created:/created']
+  sidecar: { <<: *task, command: [sleep, '9999'], network_mode: 'service:web' }
+  seed: { <<: *task, command: [sh, -c, 'echo run >>/settings/runs'], volumes: ['./settings:/settings'] }
+`;
+
 /** A cluster that was restored stores that its earlier targets are read-only. */
 async function restoreItself(a: StoredHost): Promise<void> {
   await a.until('skein node ls | grep ready');
@@ -223,6 +238,20 @@ async function addCopyAndKill(a: StoredHost): Promise<void> {
   await a.until('skein problems | grep out-of-memory');
 }
 
+/** A sent directory with a conflict, a changed sent file, a created directory, a group, and a service that has finished. */
+async function addSentFiles(a: StoredHost): Promise<void> {
+  mkdirSync(join(HOME, 'sent/settings'), { recursive: true });
+  const files = { 'compose.yaml': SENT_STACK, 'acme.json': '{}', 'settings/site': 'first\n' };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, 'sent', name), text);
+  await a.deploySent();
+  await a.sh(`
+    skein exec sent_web -- sh -c 'for file in /settings/site /acme.json /created/row; do echo written >$file; done'
+    echo second >sent/settings/site`);
+  await a.deploySent();
+  await a.until('skein problems | grep files-replaced');
+  await a.until(`skein exec sent_web -- cat /settings/runs | wc -l | grep -x 2`);
+}
+
 async function write(folder: string, commit: string | undefined): Promise<void> {
   using undo = new Undo();
   const entry = commit === undefined ? join(ROOT, 'bin/skein.ts') : oldVersion(commit, undo);
@@ -234,6 +263,7 @@ async function write(folder: string, commit: string | undefined): Promise<void> 
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a);
+  await addSentFiles(a);
   const joins = [
     `--join-addr=${a.namespace.address}:2377`,
     `--join-token=${await a.sh('skein cluster token -q worker')}`,
@@ -270,7 +300,7 @@ async function write(folder: string, commit: string | undefined): Promise<void> 
   await a.sh(`skein cluster backup ${FILES.backup}`);
   assert.equal((await a.daemon.stop()).code, 0);
   await a.engine.stop();
-  const stackFiles = ['compose.yaml', 'payload', 'staff'];
+  const stackFiles = ['compose.yaml', 'payload', 'staff', 'sent', 'created'];
   const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault', ...stackFiles];
   const local = [join(entry, '../..'), ...(hostname().length > 8 ? [hostname()] : [])];
   for (const part of [...parts, FILES.backup]) {

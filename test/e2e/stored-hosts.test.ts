@@ -136,6 +136,21 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         test $(skein service ps -q failed_job | wc -l) = 1
         skein service ls | grep ' nightly .*stopped'`);
     }
+    if (Number(/\d+/.exec(name)) >= 14) {
+      await host.until('skein exec sent_sidecar -- true');
+      await host.until('skein problems | grep files-replaced');
+      assert.match(await host.deploySent(), /nothing to change/);
+      const paths =
+        '/settings/site /settings/runs /acme.json /created/row /settings/.skein-sent/kept/*/site';
+      assert.deepEqual((await host.sh(`skein exec sent_web -- sh -c 'cat ${paths}'`)).split('\n'), [
+        'second',
+        'run',
+        'run',
+        'written',
+        'written',
+        'written',
+      ]);
+    }
     const warnings = readFileSync(join(HOME, 'a/skein.log'), 'utf8')
       .split('\n')
       .filter((line) => /"level":[456]0/.test(line) && line.includes(join(HOME, 'a/state')));

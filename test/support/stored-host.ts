@@ -1,5 +1,5 @@
 /** The fixtures with a whole host: a manager with Docker, its volumes and a backup target, with one of everything. */
-import { existsSync, globSync, mkdirSync, rmSync } from 'node:fs';
+import { existsSync, globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BackupFile } from '../../src/main/backup/backup-file.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
@@ -161,6 +161,21 @@ export class StoredHost {
     if (code !== 0)
       throw new Error(`${line}: exit code ${code}\n${stdout}${stderr}\n${this.daemon.tail()}`);
     return stdout.trim();
+  }
+
+  /** Deploys the project in `HOME/sent` as from a laptop, with a stand-in for ssh. Returns both outputs. */
+  deploySent(): Promise<string> {
+    const scripts = {
+      ssh: 'case $1 in -G|-O) exit;; esac; for last; do :; done; exec sh -c "$last"',
+      skein: `exec env ${this.#command.map((word) => `'${word}'`).join(' ')} "$@"`,
+    };
+    mkdirSync(join(HOME, 'bin'), { recursive: true });
+    for (const [name, line] of Object.entries(scripts))
+      writeFileSync(join(HOME, 'bin', name), `#!/bin/sh\n${line}\n`, { mode: 0o755 });
+    return this.sh(`PATH=${HOME}/bin:$PATH
+      skein stack deploy --socket ssh://root@a.invalid${HOME}/a/control.sock --resolve-image never \\
+        -c sent/compose.yaml sent >sent.log 2>&1 || { cat sent.log; exit 1; }
+      cat sent.log`);
   }
 
   /** Repeats the line until it succeeds. */
