@@ -284,3 +284,28 @@ test('[MNG64] constraints or data that keep a group apart refuse a namespace, an
     const taskNodes = new Map(state.services.map(({ id }, at) => [id, [`n${at + 1}`]]));
     assert.match(refusals(plan(desired, { ...state, taskNodes })), /their data is on n\d and n\d/);
   }));
+
+test('[MNG66] another reader of the socket keeps its new stack on one node', () =>
+  inCluster(async (cluster) => {
+    const services = {
+      logs: { image, volumes: SOCKET },
+      db: { image },
+      web: { image, scale: 2 },
+      far: { image, ...on('n2') },
+    };
+    assert.equal(groupLines(await deployFile(cluster, { services })).length, 1);
+    assert.deepEqual(await grouped(cluster), ['s_db', 's_logs']);
+    assert.deepEqual(actions(await deployFile(cluster, { services })), []);
+    await deployFile(cluster, {
+      services: { ...services, logs: { ...services.logs, ...on('n1') } },
+    });
+    assert.deepEqual(await grouped(cluster), []);
+  }));
+
+test('[MNG66] a reader that is added later regroups nothing', () =>
+  inCluster(async (cluster) => {
+    await deployFile(cluster, { services: { db: { image } } });
+    const services = { db: { image }, logs: { image, volumes: SOCKET } };
+    assert.deepEqual(actions(await deployFile(cluster, { services })), ['created s_logs']);
+    assert.deepEqual(actions(await deployFile(cluster, { services })), []);
+  }));

@@ -2,7 +2,7 @@
 import { WeakCache } from '../../kit/weak-cache.ts';
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { constraintTest } from '../../model/constraints.ts';
-import { isTmpfsVolume, volumeSourcesOf } from '../../model/data-groups.ts';
+import { isTmpfsVolume, needsOneHost, volumeSourcesOf } from '../../model/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../model/data-sharing.ts';
 import { type DataUse, isOnNode, specDataUses } from '../../model/data.ts';
 import { joinsOf } from '../../model/host-access.ts';
@@ -24,6 +24,9 @@ const nameIn = ({ annotations }: ServiceSpec): string => annotations.name;
 const constraintsOf = ({ task }: ServiceSpec): readonly string[] =>
   task.placement?.constraints ?? [];
 
+/** Skein adds these for a node's abilities. */
+const OWN_CONSTRAINT = /^engine\.labels\.com\.skein\./;
+
 const holdsOnNode = (use: DataUse): boolean => use.writes && isOnNode(use) && !isTmpfsVolume(use);
 
 /** The services of the files that may be placed with others. */
@@ -38,10 +41,26 @@ export function groupable({ desired, current }: Draft): readonly ServiceSpec[] {
   );
 }
 
-function* linksAmong(specs: readonly ServiceSpec[]): Iterable<HostLink> {
+/**
+ * The services that a reader may watch although none addresses it (MNG66). A reader that is added to a running stack
+ * gets none: a new log viewer must not move services, or tie their volumes together.
+ */
+function watchedBy(owner: ServiceSpec, specs: readonly ServiceSpec[], draft: Draft) {
+  const stored = draft.owned(draft.current.services);
+  const wasGrouped = stored.some(
+    ({ spec }) => nameIn(spec) === nameIn(owner) && needsOneHost(spec),
+  );
+  const isFree = (spec: ServiceSpec): boolean =>
+    concurrencyOf(spec) <= 1 && constraintsOf(spec).every((text) => OWN_CONSTRAINT.test(text));
+  if (!isFree(owner) || (stored.length > 0 && !wasGrouped)) return [];
+  return specs.filter((spec) => spec !== owner && isFree(spec));
+}
+
+function* linksAmong(specs: readonly ServiceSpec[], draft: Draft): Iterable<HostLink> {
   const byName = new Map(specs.map((spec) => [nameIn(spec), spec]));
-  for (const { owner, reader, serves } of socketReaders(specs)) {
-    const served = specs.filter(serves);
+  for (const { owner, reader, serves, isProxy } of socketReaders(specs)) {
+    const addressing = specs.filter(serves);
+    const served = addressing.length > 0 || isProxy ? addressing : watchedBy(owner, specs, draft);
     const reason = `${nameIn(reader)} finds containers through the Docker socket`;
     if (served.length > 0) yield { members: [owner, reader, ...served], reason };
   }
@@ -79,7 +98,7 @@ function foundIn(draft: Draft): Found {
   if (known === undefined) {
     const specs = [...draft.current.services.map(({ spec }) => spec), ...draft.desired.services];
     const all = [...new Map(specs.map((spec) => [nameIn(spec), spec])).values()];
-    known = { links: [...linksAmong(groupable(draft))], readers: socketReaders(all), all };
+    known = { links: [...linksAmong(groupable(draft), draft)], readers: socketReaders(all), all };
     found.set(draft, known);
   }
   return known;

@@ -84,6 +84,8 @@ export type SocketReader = {
   readonly reader: ServiceSpec;
   /** Whether the labels or variables of a service ask this reader to serve it. */
   readonly serves: (spec: ServiceSpec) => boolean;
+  /** It is known to ignore every other container. */
+  readonly isProxy: boolean;
 };
 
 /** Leaves out global services, and programs that ask for the swarm's services. */
@@ -109,7 +111,7 @@ export function socketReaders(specs: readonly ServiceSpec[]): readonly SocketRea
       const serves = (spec: ServiceSpec): boolean =>
         spec.annotations.name !== reader.annotations.name &&
         programs.some((each) => each.serves(containerOf(spec)));
-      return { owner, reader, serves };
+      return { owner, reader, serves, isProxy: PROXIES.some((each) => each === own) };
     });
 }
 
