@@ -11,6 +11,7 @@ import type { RelativeBinds } from '../../../shared/stack/outside.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
+import { namesText } from '../present/plan.ts';
 import {
   type BindSource,
   bindSources,
@@ -298,15 +299,13 @@ class Binds {
       isWithin(inner.path, outer.path) &&
       [inner, outer].some((each) => this.#asVolume.has(each)) &&
       !outer.uses.every((use) => isCovered(use, inner.path.slice(outer.path.length)));
-    return sources.flatMap((inner) =>
-      sources
-        .filter((outer) => isSeparate(inner, outer))
-        .map(
-          (outer) =>
-            `${inner.name} and ${outer.name} are separate in the cluster, so a service that mounts one does ` +
-            'not see what is written to the other. To share data, mount the same path in both services',
-        ),
-    );
+    return sources.flatMap((outer) => {
+      const inner = sources.flatMap((each) => (isSeparate(each, outer) ? each.name : []));
+      return inner.length === 0
+        ? []
+        : `${namesText(inner)} and ${outer.name} are separate in the cluster, so a service that mounts one does ` +
+            'not see what is written to the other. To share data, mount the same path in both services';
+    });
   }
 
   replaceIn(spec: ServiceSpec): ServiceSpec {
