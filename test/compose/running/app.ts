@@ -184,7 +184,12 @@ class Generator {
     const sent = (['directory', 'file'] as const).filter((kind) => mounted.has(kind));
     const kind = this.#pick('edit', ['nothing', 'variable', ...sent] as const);
     if (kind !== 'variable') return { kind };
-    return { kind, service: this.#dice.pick(this.#services.filter(isServer)).name };
+    // Compose refers to the lender of volumes by its container's ID, and so needlessly replaces the borrower with it.
+    const lender = this.#services.find(
+      ({ volumesFrom, networkOf }) => volumesFrom !== undefined && networkOf === undefined,
+    )?.volumesFrom;
+    const servers = this.#services.filter((each) => isServer(each) && each.name !== lender);
+    return { kind, service: this.#dice.pick(servers).name };
   }
 
   generate(): App {
