@@ -1,6 +1,7 @@
 /** What is known about one service: the slots that have a problem or may get one, and the problems in words. */
 import { hasDefaultRestart } from '../../../shared/model/default-restart.ts';
 import { isUndone } from '../../../shared/model/job-runs.ts';
+import { hasHealthCheck } from '../../../shared/model/readiness.ts';
 import { isServer } from '../../../shared/model/servers.ts';
 import { scheduleOf } from '../../../shared/model/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -47,6 +48,7 @@ export class ServiceRecord {
     const verdict = judgeSlot({
       isServer: isServer(this.#service.spec),
       hasDefaultRestart: hasDefaultRestart(this.#service.spec),
+      hasHealthCheck: hasHealthCheck(this.#service.spec),
       rows: this.#rowsOf(slot, view),
       rules: this.#rules,
       nodeOf: ({ nodeId }) => view.nodes.get(nodeId),

@@ -486,7 +486,13 @@ test('[MNG15] without "restart", exit code 0 is a problem only for what looks li
   const explicit = { ...replicas(1), task: { restart: { condition: ON_FAILURE } } };
   const plain = { ...explicit, annotations: { labels: { [RESTART_DEFAULT_LABEL]: 'true' } } };
   const endpoint = { ports: [{ targetPort: 80, publishedPort: 80 }] };
+  const checked = (ms: number) => {
+    const value = { image: `done ${ms}`, healthcheck: { test: ['CMD', 'true'] } };
+    return { ...plain, task: { ...plain.task, runtime: { case: 'container', value } } } as const;
+  };
   for (const [spec, ms, isProblem] of [
+    [checked(100), 100, false],
+    [checked(70_000), 70_000, true],
     [plain, 100, false],
     [plain, 1_700_000, false],
     [plain, 1_900_000, true],

@@ -40,6 +40,8 @@ const LOOP = {
 
 /** A task without `restart` that exits with 0 after this long was probably a server (MNG15). */
 const SERVER_MS = 1_800_000;
+/** The same with a health check, which a service that runs once has only by inheritance. */
+const CHECKED_SERVER_MS = 60_000;
 
 export type Finding = {
   readonly code: ProblemCode;
@@ -76,6 +78,7 @@ export type SlotState = {
   readonly isServer: boolean;
   /** Its Compose file has no `restart`, so it may be a server all the same. */
   readonly hasDefaultRestart: boolean;
+  readonly hasHealthCheck: boolean;
   readonly previous: Finding | undefined;
   readonly nowMs: number;
 };
@@ -249,8 +252,9 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
 /** A task that did not fail, and that its restart policy does not replace although the service wants one. */
 function stoppedOf(slot: Attempts): Finding | undefined {
   const { head, attempts, rules } = slot;
+  const serverMs = slot.hasHealthCheck ? CHECKED_SERVER_MS : SERVER_MS;
   const isServer =
-    slot.isServer || (slot.hasDefaultRestart && ranMs(head, attempts[1]) >= SERVER_MS);
+    slot.isServer || (slot.hasDefaultRestart && ranMs(head, attempts[1]) >= serverMs);
   const isDone = rules.isJob ? head.state === TaskState.COMPLETE : hasFinished(head) && !isServer;
   if (isDone || restartOf(attempts, rules).again) return undefined;
   return {
