@@ -28,11 +28,12 @@ test("[MNG1] only a new service gets Compose's defaults, and an older one is lef
     assert.equal(await isCompose(cluster, 'new'), true);
   }));
 
+const file = (value: string) => ({
+  services: { web: { image: 'a', deploy: { labels: { [DEFAULTS_LABEL]: value } } } },
+});
+
 test('[MNG1] [MNG2] the label in the file decides', () =>
   inCluster(async (cluster) => {
-    const file = (value: string) => ({
-      services: { web: { image: 'a', deploy: { labels: { [DEFAULTS_LABEL]: value } } } },
-    });
     assert.equal((await deployFile(cluster, file('swarm'))).differences, undefined);
     assert.equal(await isCompose(cluster, 'web'), false);
     await deployFile(cluster, file('compose'));
@@ -56,6 +57,11 @@ test("[MNG65] a proxy's site exposes its ports", () =>
     const plain = { image: 'a', expose: [3000, '53/udp', '4000-4010'], ports: [9000] };
     const site = { ...plain, labels: ['traefik.enable=true'] };
     await deployFile(cluster, { services: { plain, site } });
+    const { labels } = containerOf(await storedSpec(cluster, 'site'));
+    assert.deepEqual(
+      [labels['com.docker.compose.project'], labels['com.docker.compose.service']],
+      ['s', 'site'],
+    );
     const exposed = async (key: string) =>
       containerOf(await storedSpec(cluster, key)).labels[EXPOSE_LABEL];
     assert.deepEqual(

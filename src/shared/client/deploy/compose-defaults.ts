@@ -13,7 +13,7 @@ import { withDomainName, withLinkedNeeds, withStableHostname } from './default-n
 import { withDefaultRestart } from './default-restart.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from './draft.ts';
-import { withExposedPorts, withProxyNetwork } from './socket-readers.ts';
+import { withProxyDefaults, withProxyNetwork } from './socket-readers.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
 
@@ -28,7 +28,7 @@ const DEFAULTS: readonly Default[] = [
   withLinkedNeeds,
   withFixedAddresses,
   withProxyNetwork,
-  withExposedPorts,
+  withProxyDefaults,
   withIpv4Ports,
   withComposeMounts,
 ];

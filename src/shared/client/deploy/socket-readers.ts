@@ -2,6 +2,7 @@
 import { concurrencyOf } from '../../model/data-sharing.ts';
 import { mountsSocket } from '../../model/docker-socket.ts';
 import { EXPOSE_LABEL } from '../../model/named-places.ts';
+import { serviceKey } from '../../model/stack-names.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ContainerSpec, ServiceSpec } from '../../wire/gen/specs.ts';
@@ -143,8 +144,11 @@ export function withProxyNetwork(spec: ServiceSpec, { desired, current }: Draft)
   return withContainer(spec, { labels: { ...container.labels, [NETWORK_LABEL]: network } });
 }
 
-/** A proxy takes a site's default port from the container's exposed ports, as `expose` and `ports` set them in Compose (MNG65). */
-export function withExposedPorts(spec: ServiceSpec, { desired }: Draft): ServiceSpec {
+/**
+ * What a proxy reads from a container of Compose (MNG65): the exposed ports give a site's default port, and Traefik
+ * joins replicas by their project and service.
+ */
+export function withProxyDefaults(spec: ServiceSpec, { desired }: Draft): ServiceSpec {
   const container = containerOf(spec);
   if (!PROXIES.some(({ serves }) => serves(container))) return spec;
   const written = (desired.composeOnly?.[spec.annotations.name]?.exposed ?? []).flatMap(
@@ -155,6 +159,10 @@ export function withExposedPorts(spec: ServiceSpec, { desired }: Draft): Service
     protocol === PortConfigProtocol.TCP ? String(targetPort) : [],
   );
   const ports = [...new Set([...written, ...published])].join(',');
-  if (ports === '') return spec;
-  return withContainer(spec, { labels: { [EXPOSE_LABEL]: ports, ...container.labels } });
+  const labels = {
+    'com.docker.compose.project': desired.owner.value,
+    'com.docker.compose.service': serviceKey(spec.annotations, spec.task.networks),
+    ...(ports !== '' && { [EXPOSE_LABEL]: ports }),
+  };
+  return withContainer(spec, { labels: { ...labels, ...container.labels } });
 }
