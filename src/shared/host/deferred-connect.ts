@@ -45,8 +45,10 @@ export function deferredConnect(to: Endpoint): DeferredConnection | undefined {
   const fd = libc.socket(AF_INET, SOCKET_TYPE, 0);
   if (fd < 0) throw new Error('cannot open a socket');
   const abandon = (): void => void libc.close(fd);
-  if (OPTIONS.some((option) => libc.setsockopt(fd, IPPROTO_TCP, option, ON, ON.length) !== 0))
-    return void abandon();
+  if (OPTIONS.some((option) => libc.setsockopt(fd, IPPROTO_TCP, option, ON, ON.length) !== 0)) {
+    abandon();
+    return undefined;
+  }
   // A `sockaddr_in`.
   const name = Buffer.concat(
     [Buffer.of(AF_INET, 0), portBytes(to.port), addressBytes(to.address)],

@@ -51,7 +51,7 @@ test('[MNG13] a finished task outlasts drains, lost nodes, leaders and changes b
     },
   ];
   for (let step = 0; step < 40; step += 1) {
-    void faults[random.below(faults.length)]?.();
+    faults[random.below(faults.length)]?.();
     await fleet.pass(10_000);
   }
   await fleet.write((tx) => {

@@ -114,7 +114,10 @@ export type Handshake = {
 /** Starts a TCP handshake in the client's name. Undefined if this host cannot keep the address. */
 export function connectAs({ client, gateway }: Visit, to: Endpoint): Handshake | undefined {
   const connection = deferredConnect(to);
-  if (connection?.from.address !== gateway) return void connection?.abandon();
+  if (connection?.from.address !== gateway) {
+    connection?.abandon();
+    return undefined;
+  }
   const tuple = { protocol: 'tcp', from: connection.from, to } as const;
   try {
     translateSource(tuple, client);

@@ -29,6 +29,8 @@ function fixOf(loss: AddressLoss, name: string): Fix {
       return { advice: 'All its networks are internal; add one that is not' };
     case 'old-nodes':
       return { advice: `Run this version of Skein on ${nodeNames(loss.nodes)}, or ${HOST_MODE}` };
+    case 'unable-node':
+      break;
   }
   return {
     advice: `Node ${nodeName(loss.node)} cannot keep addresses: ${loss.problem}. Fix that, or ${HOST_MODE}`,

@@ -94,7 +94,9 @@ export class ContainerHealth {
     const ofDocker = last && (last.Output.trim() || `exit code ${last.ExitCode}`);
     const output = this.#own?.health.failure ?? ofDocker;
     if (output === undefined) return undefined;
-    const line = [...singleLine(stripVTControlCharacters(output)).replaceAll(/ +/g, ' ').trim()];
+    const line = Array.from(
+      singleLine(stripVTControlCharacters(output)).replaceAll(/ +/g, ' ').trim(),
+    );
     return `"${line.length > OUTPUT_CHARS_MAX ? '...' : ''}${line.slice(-OUTPUT_CHARS_MAX).join('')}"`;
   }
 
