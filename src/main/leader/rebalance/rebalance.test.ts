@@ -227,7 +227,11 @@ test('[SVC52] a move that fails leaves the old task running, with the cause', as
   ];
   for (const [cause, fault] of faults) {
     const fleet = await movingWeb();
+    // The new task must not be placed before its fault.
+    fleet.fullNodes.add('n2');
     const { oldId, newId } = await fleet.move();
+    fleet.fullNodes.clear();
+    fleet.wake();
     fault(fleet, newId);
     await fleet.pass(2 * MINUTE_MS);
     assert.match(fleet.task(oldId)?.status.message ?? '', cause);
