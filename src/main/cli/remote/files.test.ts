@@ -303,6 +303,21 @@ test('[MNG52] [MNG53] a single file keeps its mode, and is kept if a service can
   assert.deepEqual(labels('backup'), ['owned', 'ro,state:./acme.json', 'ro:./a.conf']);
 });
 
+test('[MNG60] a read-only directory stays read-only through volumes_from', async (t) => {
+  const { deploy, write, store } = await open(t);
+  write('conf/a.conf', 'a');
+  const services = {
+    web: { image: 'a', volumes: ['./conf:/conf:ro'] },
+    other: { image: 'a', volumes_from: ['web'] },
+  };
+  await deploy(JSON.stringify({ services }));
+  const { mounts } = containerOf(store.view((view) => view.services.byName('shop_other'))!.spec);
+  assert.deepEqual(
+    mounts.map(({ target, readonly }) => [target, readonly]),
+    [['/conf', true]],
+  );
+});
+
 test("[MNG52] a private file in a read-only directory belongs to the container's user", async (t) => {
   const { deploy, write, store } = await open(t);
   write('conf/key', 'k', 0o600);

@@ -46,6 +46,10 @@ const withVolumeOptions = (mount: Mount, change: Partial<MountVolumeOptions>): M
 
 const isAnonymous = (mount: Mount): boolean => dataKindOf(mount) === 'anonymous';
 
+/** A small read-only directory is sent as secrets inside an empty, read-only tmpfs. */
+const isSentDirectory = ({ readonly, tmpfsOptions }: Mount): boolean =>
+  readonly && tmpfsOptions !== undefined;
+
 export class SharedParts {
   readonly refusals: Refusal[] = [];
   readonly warnings: string[] = [];
@@ -165,7 +169,9 @@ export class SharedParts {
     const written = this.#written.get(name);
     const lender = written && containerOf(this.#withMounts(written));
     const mounts =
-      lender?.mounts.filter((mount) => isVolume(mount) || hostPathOf(mount) !== undefined) ?? [];
+      lender?.mounts.filter(
+        (mount) => isVolume(mount) || hostPathOf(mount) !== undefined || isSentDirectory(mount),
+      ) ?? [];
     // These were bind mounts in the file.
     const sent = (lender?.secrets ?? []).filter(({ secretName }) =>
       secretName.startsWith(secretPrefixOf(this.#stack)),
