@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { DEFAULTS_LABEL } from '../../../shared/model/compose-defaults.ts';
+import { JOIN_LABEL } from '../../../shared/model/host-access.ts';
 import { durationOf } from '../../../shared/model/time.ts';
+import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
@@ -75,6 +78,38 @@ test('[SVC20] a service may wait for others to have started or completed, and fo
   await fleet.pass(6000);
   assert.equal(fleet.running(), 1);
   assert.deepEqual(printed(fleet, 'late'), ['ready: waits for cache to be healthy']);
+});
+
+test("[SVC20] with Compose's defaults, a checked task has started once it has a process", async () => {
+  const fleet = new Fleet(1n, 1);
+  await fleet.pass(100);
+  await fleet.write((tx) => {
+    const node = tx.nodes.get('n1') ?? assert.fail();
+    const { description } = Node.create({
+      description: { engine: { labels: { [JOIN_LABEL]: 'true' } } },
+    });
+    tx.nodes.update({ ...node, description });
+  });
+  const value = { image: 'late 60000', healthcheck: { test: ['CMD', 'true'] } };
+  const annotations = { labels: { [DEFAULTS_LABEL]: 'compose' } };
+  void fleet.apply(
+    '',
+    { ...replicas(1), annotations, task: { runtime: { case: 'container', value } } },
+    'db',
+  );
+  void fleet.apply('a', waiting({ db: 'started' }, 1));
+  await fleet.pass(5000);
+  assert.deepEqual(printed(fleet), ['ready: waits for db to start']);
+  await fleet.write((tx) => {
+    const [row = assert.fail()] = tx.tasks.byService('db');
+    const runtimeStatus = {
+      case: 'container',
+      value: { containerId: 'c', pid: 7, exitCode: 0 },
+    } as const;
+    tx.tasks.patch(row.id, { status: { ...row.status(), runtimeStatus } });
+  });
+  await fleet.pass(5000);
+  assert.equal(fleet.running(), 1);
 });
 
 test('[SVC20] what can never be is said', async () => {

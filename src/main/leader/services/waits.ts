@@ -74,7 +74,7 @@ export class Waits {
     const isStep =
       old === undefined ||
       (row.state !== old.state && row.state >= TaskState.STARTING) ||
-      (row.state === TaskState.STARTING && row.err !== old.err) ||
+      row.state === TaskState.STARTING ||
       isServing(row, undefined) !== isServing(old, undefined);
     if (!isStep && row.desiredState === old.desiredState) return;
     for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));

@@ -1,4 +1,6 @@
 /** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { JOIN_LABEL } from '../../../../shared/model/host-access.ts';
 import { hasHealthCheck } from '../../../../shared/model/readiness.ts';
 import { taskCause } from '../../../../shared/model/task-cause.ts';
 import { isServing } from '../../../../shared/model/task-condition.ts';
@@ -24,9 +26,17 @@ const { ANY } = RestartPolicyRestartCondition;
 export const runsToEnd = ({ spec }: Service, { isJob }: Pick<Rules, 'isJob'>): boolean =>
   isJob || (spec.task.restart?.condition ?? ANY) !== ANY;
 
-/** The first state that counts as started. A task with a health check is STARTING until healthy. */
-const startedFrom = ({ spec }: Service): TaskState =>
-  hasHealthCheck(spec) ? TaskState.STARTING : TaskState.RUNNING;
+/** A task with a health check is STARTING from just before its container starts until it is healthy. */
+function hasStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
+  if (row.state !== TaskState.STARTING) return row.state > TaskState.STARTING;
+  // The image's own check shows only when it keeps failing.
+  if (!hasHealthCheck(spec)) return taskCause(row) === 'health-wait';
+  // The nodes that can join namespaces also report the process of such a task.
+  const isExact =
+    hasComposeDefaults(row.shared().serviceAnnotations) &&
+    node?.description?.engine?.labels[JOIN_LABEL] !== undefined;
+  return !isExact || (row.status().runtimeStatus?.value.pid ?? 0) > 0;
+}
 
 export class Progress {
   /** Whether a task serves. */
@@ -36,13 +46,13 @@ export class Progress {
   /** Whether a wanted task has not ended yet. */
   isBusy = false;
   readonly #rules: Rules;
-  readonly #startedFrom: TaskState;
+  readonly #service: Service;
   readonly #done = new Set<SlotKey>();
   readonly #newest = new Map<SlotKey, TaskRow>();
 
   constructor(service: Service, rules: Rules) {
     this.#rules = rules;
-    this.#startedFrom = startedFrom(service);
+    this.#service = service;
   }
 
   meet(row: TaskRow, node: Node | undefined): void {
@@ -62,8 +72,7 @@ export class Progress {
     this.isBusy = true;
     // Without the node: a task that is kept on an unreachable node still gets traffic.
     if (isServing(row, undefined)) this.runs = true;
-    // The image's own check shows only when it keeps failing.
-    if (row.state >= this.#startedFrom || taskCause(row) === 'health-wait') this.hasStarted = true;
+    this.hasStarted ||= hasStarted(this.#service, row, node);
   }
 
   /** A global job does not wait for a node that is drained, down or removed. A failure with limited retries still counts. */

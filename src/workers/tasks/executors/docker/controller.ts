@@ -40,6 +40,7 @@ import { GRACE_MS, portsOf } from './settings.ts';
 import { containerAddress, containerPorts } from '../../../../shared/host/docker/reach.ts';
 import { socketLinks } from './socket-mounts.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
 import { Interruption, NEVER } from './interruption.ts';
 import { Creation, isNotFound } from './creation.ts';
@@ -84,6 +85,7 @@ export class DockerController implements Controller {
   #readiness: Readiness | undefined;
   #wasSeenRunning = false;
   #hasReportedMounts = false;
+  #hasReportedLaunch = false;
   #hasReportedCheck = false;
   #changes: ChangeWatch | undefined;
   /** From the engine's last `die` event that ended a wait, or 0. */
@@ -183,6 +185,7 @@ export class DockerController implements Controller {
       this.#containerId = createdId;
       await this.#launch(undefined, cancellation);
     }
+    this.#reportLaunch();
     const startTimeoutMs = checkTimeoutMsOf(this.#task.serviceAnnotations.labels);
     const { State: state } = await this.#until(
       ({ Running, Health }) =>
@@ -201,6 +204,14 @@ export class DockerController implements Controller {
     await this.#failIfUnhealthy(state, cancellation, startTimeoutMs > 0 ? late : UNHEALTHY);
     if (state.Running || (state.Health?.Status ?? 'none') === 'none') return;
     throw state.ExitCode === 0 ? new CompletedEarly() : exitError(state);
+  }
+
+  /** A task is STARTING from before its container starts until it is healthy. Dependents need a status in between (SVC20). */
+  #reportLaunch(): void {
+    const isReported = this.#hasReportedLaunch || this.#hasReportedCheck;
+    if (isReported || !hasComposeDefaults(this.#task.serviceAnnotations)) return;
+    this.#hasReportedLaunch = true;
+    if ((this.#spec.healthcheck?.test[0] ?? 'NONE') !== 'NONE') throw new TemporaryError('');
   }
 
   async #awaitPorts(cancellation: Cancellation): Promise<void> {
