@@ -269,7 +269,8 @@ function typed(
   warn: (text: string) => void,
   file = {},
 ): Promise<unknown> {
-  const err = (text: string): void => text.match(/^(?:Warning|Note): .*/gm)?.forEach(warn);
+  const err = (text: string): void =>
+    text.match(/^(?:Warning|Note): (?!unlike Compose: a service without).*/gm)?.forEach(warn);
   return run(name, argv, Object.assign(new FakeTerminal({ input: JSON.stringify(file) }), { err }));
 }
 
@@ -294,6 +295,9 @@ async function throughDocker({ file, query = '' }: Change, cell: Cell): Promise<
   const body = spec ? { ...Object(serviceJson(Service.create({ spec }))['Spec']) } : Spec;
   body.Labels = { ...Spec?.Labels, ...body.Labels };
   body.TaskTemplate.Networks = Spec?.TaskTemplate.Networks;
+  // Without the defaults that Skein's deploy has stored, every change would replace the tasks.
+  body.TaskTemplate.RestartPolicy = Spec?.TaskTemplate.RestartPolicy;
+  body.TaskTemplate.ContainerSpec.Hostname = Spec?.TaskTemplate.ContainerSpec.Hostname;
   if (spec === undefined) body.TaskTemplate.ForceUpdate = 1;
   const { status, json, text } = await call(
     Version ? `POST ${path}/update?version=${Version.Index}${query}` : 'POST /services/create',

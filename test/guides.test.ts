@@ -47,7 +47,7 @@ function notesOf(files: readonly string[]): readonly string[] {
 test('a wrong command, flag, argument or key is noticed', async () => {
   await assert.rejects(parse('skein stack ship'), /unknown command/);
   await assert.rejects(parse('skein logs --last web'), /Nonexistent flag/);
-  await assert.rejects(parse('skein run --rm web -- ls'), /Nonexistent flag/);
+  await assert.rejects(parse('skein run --remove web -- ls'), /Nonexistent flag/);
   await assert.rejects(parse('skein node add'), /Missing 1 required arg/);
   assert.throws(() => notesOf(['services: { web: { build: ., rotes: [] } }']), /unknown key/);
   assert.notDeepEqual(notesOf(['services: { web: { build: ., uts: host } }']), []);

@@ -48,7 +48,13 @@ describe('skein run', () => {
       JSON.stringify({ name: 'shop', services: { web: { ...worker, build }, worker }, secrets }),
     );
     for (const key of ['web', 'worker']) {
-      await run('service:create', ['-d', '--name', `shop_${key}`, 'deployed']);
+      await run('service:create', [
+        '-d',
+        '--label=com.docker.stack.namespace=shop',
+        '--name',
+        `shop_${key}`,
+        'deployed',
+      ]);
       const built = withCluster(socket.path, async (cluster) => {
         const service = await findService(cluster.control, `shop_${key}`);
         return builtImageOf(cluster, service, { 'compose-file': [path] }, new FakeTerminal());
