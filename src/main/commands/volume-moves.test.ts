@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
+import { ABANDONED_LABEL, withServiceLabel } from '../../shared/model/job-runs.ts';
 import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
@@ -13,8 +14,12 @@ import {
   VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
+import { UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
+import { NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
+import { withCluster } from '../cli/connection.ts';
+import { VolumeWatch } from '../cli/volume/follow.ts';
 import { digestOf } from '../volumes/moves/start-checks.ts';
 import { settingsOf, volumeDiscards, volumeRecords } from '../volumes/stored.ts';
 import { fails, lines, run, socket, useCluster } from './testing/typed.ts';
@@ -290,6 +295,35 @@ describe('commands for moves and copies', () => {
   test('backup restore --lost leaves out a volume that is already being restored', async () => {
     await addRecord('busy', { home: DOWN, operation: { id: 'o' } });
     await fails('backup:restore', ['--lost', '--yes'], /busy: it is already being restored/);
+  });
+
+  test('[SVC73] a move does not wait for an abandoned job', async () => {
+    await deploy('{ mode: follow }');
+    await socket.store.update((tx) => {
+      const service = tx.services.byName('set_db') ?? assert.fail();
+      const spec = withServiceLabel(service.spec, ABANDONED_LABEL, 'true');
+      const updateStatus = UpdateStatus.create({ state: UpdateStatusUpdateState.PAUSED });
+      tx.services.update({ ...service, spec, updateStatus });
+    });
+    const volume = NamedVolume.create({
+      usedBy: ['set_db'],
+      record: { users: [{ service: 'set_db' }] },
+    });
+    const wait = () =>
+      withCluster(socket.path, (cluster) =>
+        new VolumeWatch(cluster, new FakeTerminal(), { timeoutMs: 0, quiet: true }).services([
+          volume,
+        ]),
+      );
+    await wait();
+    await socket.store.update((tx) => {
+      const service = tx.services.byName('set_db') ?? assert.fail();
+      tx.services.update({
+        ...service,
+        spec: withServiceLabel(service.spec, ABANDONED_LABEL, undefined),
+      });
+    });
+    await assert.rejects(wait(), /is paused/);
   });
 
   test('[VAPI18] a drain fails with the reason why a volume cannot move', async () => {

@@ -5,6 +5,7 @@ import { ClientError } from '../../../shared/client/errors.ts';
 import { isGone, Outage } from '../../../shared/client/outage.ts';
 import { unlessUnanswered } from '../../../shared/client/unanswered.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
+import { isAbandoned } from '../../../shared/model/job-runs.ts';
 import { operationText, operationVerb } from '../../../shared/model/volume-moves.ts';
 import { SetAsideDataReason } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -87,7 +88,7 @@ export class VolumeWatch {
     return volumes;
   }
 
-  /** Waits until the replicated services of these volumes run. */
+  /** Waits until the replicated services of these volumes run. An abandoned job starts no task (SVC73). */
   async services(volumes: readonly NamedVolume[]): Promise<void> {
     const names = new Set(volumes.flatMap(boundServices));
     if (names.size === 0) return;
@@ -95,7 +96,7 @@ export class VolumeWatch {
       filters: { names: [...names] },
     });
     const waited = services
-      .filter(({ spec }) => spec.mode?.case === 'replicated')
+      .filter(({ spec }) => spec.mode?.case === 'replicated' && !isAbandoned(spec))
       .map(({ id, spec }) => ({ id, name: spec.annotations.name, acceptsRollback: true }));
     const leftMs = Math.max(1, this.#deadlineMs - this.#cluster.clock.nowMs());
     const progress = progressOn(this.#terminal, this.#isQuiet);
