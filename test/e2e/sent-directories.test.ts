@@ -71,4 +71,13 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     assert.equal(await inside('reader', 'cat /conf/a /conf/b /conf/old/c'), '1 mine 1');
     assert.equal(await inside('web', 'ls /usr/local/share'), '');
   });
+
+  await t.test('[SENT6] a failed migration leaves the services their files', async () => {
+    const migrate = `  migrate: { <<: *idle, entrypoint: "sh -c 'cp /conf/a /conf/seen; exit 1'", restart: "no", volumes: ["./conf:/conf"] }\n`;
+    const awaits = '*idle, depends_on: { migrate: { condition: service_completed_successfully } },';
+    await laptop.write('compose.yaml', FILE.replaceAll('*idle,', awaits) + migrate);
+    await laptop.sh('echo 3 >conf/a');
+    await assert.rejects(deploy(), /job app_migrate has failed/);
+    assert.equal(await inside('reader', 'cat /conf/a /conf/seen'), '1 3');
+  });
 });

@@ -4,6 +4,7 @@ import { Flags } from '@oclif/core';
 import { hasClientCode } from '../../shared/client/errors.ts';
 import { findService } from '../../shared/client/lookup.ts';
 import { runCommand, type RunOptions } from '../../shared/client/runs.ts';
+import { deployedFilesNotes } from '../cli/remote/run-files.ts';
 import { printedLines } from '../../shared/kit/message-lines.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
@@ -88,10 +89,11 @@ export class RunCommand extends ProjectCommand {
     return await this.withTargets(flags, [target], (cluster, [name = target], { addresses }) =>
       attempt(`run a command in ${name}`, async () => {
         const isRemote = addresses.length > 0;
-        const { serviceId, ...settings } = await this.#settings(cluster, name, {
-          ...flags,
-          isRemote,
-        });
+        const { stored, settings } = await this.#settings(cluster, name, { ...flags, isRemote });
+        const spec = settings.spec ?? stored?.spec;
+        for (const text of spec ? await deployedFilesNotes(cluster.control, spec) : [])
+          this.terminal.err(printedLines([`Note: ${text}`]));
+        const serviceId = stored?.id ?? '';
         return await attached(this.terminal, mode, (streams) =>
           this.#start(cluster, serviceId, { ...options, ...settings, ...streams }, mode.json),
         );
@@ -108,12 +110,12 @@ export class RunCommand extends ProjectCommand {
       if (hasClientCode(error, 'not-found') && (await keyInFiles()) !== undefined) return undefined;
       throw error;
     });
-    if (stored !== undefined && !flags.build) return { serviceId: stored.id };
+    if (stored !== undefined && !flags.build) return { stored, settings: { spec: undefined } };
     const { FileRun } = await import('../cli/run-from-files.ts');
     const full = stored?.spec.annotations.name ?? name;
     const key = (await keyInFiles()) ?? full.slice(`${stored && stackOf(stored)}_`.length);
     const run = new FileRun(cluster, { name: full, key, stored }, flags, this.terminal);
-    return { serviceId: stored?.id ?? '', ...(await run.settings()) };
+    return { stored, settings: await run.settings() };
   }
 
   #start(

@@ -1,5 +1,6 @@
 /** Relative bind mounts, from a directory on disk to the control service over a store in memory. */
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,6 +11,7 @@ import { DIFFERENCES } from '../../../shared/client/deploy/compose-differences.t
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { unpackArchive } from '../../../shared/host/file-archive.ts';
 import { ARCHIVES_CONSTRAINT, archivesOf } from '../../../shared/model/sent-archives.ts';
+import { ListServicesResponse } from '../../../shared/wire/gen/control.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
@@ -22,6 +24,7 @@ import { desiredStack } from '../stack-files.ts';
 import { planStack } from '../stack-plan.ts';
 import { FakeTerminal, openControlSocket } from '../testing/control-socket.ts';
 import { volumeKeyOf } from './bind-sources.ts';
+import { deployedFilesNotes } from './run-files.ts';
 
 const UP_TO_DATE = 'nothing to change: the cluster is up to date\n';
 
@@ -233,10 +236,6 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
   fs.truncateSync(pathOf('heavy/a'), 101 * 2 ** 20);
   write('many/a', '');
   for (let at = 0; at < 20_000; at += 1) fs.linkSync(pathOf('many/a'), pathOf(`many/${at}`));
-  for (const [name, to] of Object.entries({ out: '../fine', loop: '.', broken: 'none' })) {
-    fs.mkdirSync(pathOf(name));
-    fs.symlinkSync(to, pathOf(`${name}/link`));
-  }
   write('latin/a', 'x');
   fs.writeFileSync(Buffer.concat([Buffer.from(pathOf('latin/')), Buffer.from([0xfc])]), 'x');
   fs.symlinkSync('/dev/null', pathOf('device'));
@@ -244,9 +243,6 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
     large: /limit of 16 MiB of sent files after compression/,
     many: /limit of 20,000 sent files/,
     heavy: /limit of 100 MiB/,
-    out: /\.\/out\/link is a link that leads out/,
-    loop: /forms a loop/,
-    broken: /cannot read \.\/broken\/link/,
     latin: /not UTF-8/,
     device: /a device/,
     'absent.lua': /does not exist/,
@@ -254,7 +250,7 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
   const web = [...Object.keys(causes), 'fine'].map((name) => `./${name}:/${name}:ro`);
   const error = await deploy(stackWith({ web: [...web, './nginx.conf:/n'] })).catch(String);
   const lines = error.match(/cannot send .*/g) ?? [];
-  assert.equal(lines.length, 10, error);
+  assert.equal(lines.length, 7, error);
   for (const [at, cause] of [...Object.values(causes), /nginx.conf .* not exist/].entries()) {
     assert.match(lines[at] ?? '', cause);
   }
@@ -392,6 +388,41 @@ test('[REM12] a large read-only directory or file is an archive without a volume
   assert.deepEqual(archives('web')['/large'], [` file 644 ${large}`]);
   assert.equal(secretCount(), 3);
   assert.equal(await deploy(text), UP_TO_DATE);
+});
+
+test('[REM12] a link that cannot be copied stays a link, and a pipe is left out', async (t) => {
+  const { deploy, write, pathOf, archives } = await open(t);
+  write('private', 'x');
+  const links = { out: '../private', loop: '.', broken: 'none' };
+  for (const [name, to] of Object.entries(links)) {
+    write(`${name}/a`, '1');
+    fs.symlinkSync(to, pathOf(`${name}/link`));
+  }
+  for (const name of ['r', 'w']) write(`${name}/a`, '1');
+  execFileSync('mkfifo', [pathOf('r/queue'), pathOf('w/queue')]);
+  const web = [...Object.keys(links), 'r'].map((name) => `./${name}:/${name}:ro`);
+  const plan = await deploy(stackWith({ web: [...web, './w:/w'] }));
+  assert.equal(plan.match(/send 1 file \(1B\), without the pipe queue/g)?.length, 2, plan);
+  const plain = [' directory 755 ', 'a file 644 1'];
+  for (const [name, to] of Object.entries(links))
+    assert.deepEqual(archives('web')[`/${name}`], [...plain, `link link 777 ${to}`]);
+  assert.deepEqual([archives('web')['/r'], archives('web')['/w']], [plain, plain]);
+});
+
+test('[SENT7] a run is told where it gets the deployed files instead of its own', async (t) => {
+  const { deploy, write, store } = await open(t);
+  const all = () => store.view((view) => [...view.services.all()]);
+  const control = {
+    ListServices: () => Promise.resolve(ListServicesResponse.create({ services: all() })),
+  };
+  const text = stackWith({ web: ['./a:/a', './b:/b'] });
+  for (const path of ['a/x', 'b/x']) write(path, '1');
+  await deploy(text);
+  const spec = all()[0]?.spec ?? assert.fail();
+  assert.deepEqual(await deployedFilesNotes(control, spec), []);
+  write('b/x', '2');
+  await deploy(text);
+  assert.match((await deployedFilesNotes(control, spec)).join('\n'), /^\/b keeps the files.*$/);
 });
 
 test('[REM12] without a node that unpacks archives, files are refused and an empty directory is as before', async (t) => {

@@ -33,7 +33,7 @@ import {
   type LocalEntry,
   LocalFiles,
   type SourceKind,
-  TooLarge,
+  NeedsArchive,
   Unsendable,
 } from './local-files.ts';
 import { withNestedMounts } from './nested-sources.ts';
@@ -204,7 +204,7 @@ class Binds {
       const skipped = this.#stored.skippedNodes(spec);
       if (!this.#stored.canUnpack(spec)) {
         this.refusals.push(
-          `cannot send ${name} to service ${service}: a large or writable source needs ${needs}`,
+          `cannot send ${name} to service ${service}: a large or writable source, or one with links, needs ${needs}`,
           '  Upgrade a node that the service can run on, or mount a few small files with ":ro"',
         );
       } else if (skipped.length > 0) {
@@ -226,7 +226,7 @@ class Binds {
       const isHidden = (below: string): boolean => uses.every((use) => isCovered(use, below));
       return { entries: this.#files.read(path, name, isHidden) };
     } catch (error) {
-      if (!(error instanceof TooLarge)) throw error;
+      if (!(error instanceof NeedsArchive)) throw error;
     }
     const archive = this.#archives.pack(source, uses.some(isWriter));
     this.#requireNodes(source);

@@ -22,9 +22,10 @@ import {
 } from '../../../shared/model/sent-archives.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
 import { SecretReference } from '../../../shared/wire/gen/types.ts';
+import { namesText } from '../present/plan.ts';
 import { type BindSource, type BindUse, secretNameOf } from './bind-sources.ts';
 import { programByContent, programByName } from './local-data.ts';
-import { reading, Unsendable } from './local-files.ts';
+import { isChannel, reading, Unsendable } from './local-files.ts';
 import { isCovered, type Replacement, replacementOf } from './sent-files.ts';
 
 /** Below the limit for a secret. */
@@ -40,7 +41,8 @@ export class LocalData extends Unsendable {}
 export type SentArchive = {
   readonly entries: readonly ArchiveEntry[];
   readonly payloads: readonly DesiredPayload[];
-  readonly skipsGit: boolean;
+  /** The paths that are left out, as far as the user should know. */
+  readonly skipped: readonly string[];
 };
 
 /** Docker Desktop lets any user use a shared directory, so its owner means nothing there. */
@@ -63,10 +65,10 @@ export const partReferences = ({ payloads }: SentArchive, target: string): Secre
     return SecretReference.create({ secretName, target: { case: 'file', value } });
   });
 
-export function sendText({ entries, skipsGit }: SentArchive): string {
+export function sendText({ entries, skipped }: SentArchive): string {
   const files = entries.filter(({ kind }) => kind !== 'directory');
   const size = sizeText(files.reduce((sum, { data }) => sum + data.length, 0));
-  return `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})${skipsGit ? ', without .git' : ''}`;
+  return `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})${skipped.length > 0 ? `, without ${namesText(skipped)}` : ''}`;
 }
 
 /** A node mounts the unpacked directory in the place of the tmpfs, and the file in the place of its first part. */
@@ -94,7 +96,12 @@ type Found = Omit<ArchiveEntry, 'data'>;
 type Used = { entries: number; bytes: number; compressedBytes: number };
 
 /** Lists a source, and stops as soon as it exceeds a limit. Links stay links, as in a bind mount. */
-function list(source: BindSource, isWritable: boolean, used: Used): readonly Found[] {
+function list(
+  source: BindSource,
+  isWritable: boolean,
+  used: Used,
+  skipped: string[],
+): readonly Found[] {
   const found: Found[] = [];
   const namesIn = (path: string, shown: string): readonly string[] => {
     const raw = reading(shown, () => readdirSync(join(source.path, path), { encoding: 'buffer' }));
@@ -114,6 +121,10 @@ function list(source: BindSource, isWritable: boolean, used: Used): readonly Fou
   const walk = (path: string, parent: Stats | undefined): void => {
     const shown = path === '' ? source.name : `${source.name}/${path}`;
     const stats = reading(shown, () => (parent ? lstatSync : statSync)(join(source.path, path)));
+    if (parent !== undefined && isChannel(stats)) {
+      skipped.push(`the ${stats.isFIFO() ? 'pipe' : 'socket'} ${path}`);
+      return;
+    }
     const kind = stats.isDirectory() ? 'directory' : stats.isSymbolicLink() ? 'link' : 'file';
     if (kind === 'file' && !stats.isFile())
       throw new Unsendable(`${shown} is a socket, a pipe or a device`);
@@ -134,8 +145,13 @@ function list(source: BindSource, isWritable: boolean, used: Used): readonly Fou
   return found;
 }
 
-function entriesOf(source: BindSource, isWritable: boolean, used: Used): readonly ArchiveEntry[] {
-  return list(source, isWritable, used).map((found) => {
+function entriesOf(
+  source: BindSource,
+  isWritable: boolean,
+  used: Used,
+  skipped: string[],
+): readonly ArchiveEntry[] {
+  return list(source, isWritable, used, skipped).map((found) => {
     if (found.kind === 'directory') return { ...found, data: NOTHING };
     const shown = found.path === '' ? source.name : `${source.name}/${found.path}`;
     const path = join(source.path, found.path);
@@ -161,9 +177,10 @@ export class LocalArchives {
   pack(source: BindSource, isWritable: boolean): SentArchive {
     // One large directory must not be held against the other sources.
     const used = { ...this.#used };
+    const skipped = existsSync(join(source.path, '.git')) ? ['.git'] : [];
     let entries: readonly ArchiveEntry[];
     try {
-      entries = entriesOf(source, isWritable, used);
+      entries = entriesOf(source, isWritable, used, skipped);
     } catch (error) {
       if (!isWritable || !(error instanceof Unsendable) || codeOf(error.cause) !== 'EACCES')
         throw error;
@@ -184,6 +201,6 @@ export class LocalArchives {
       driver: undefined,
       templateDriver: undefined,
     }));
-    return { entries, payloads, skipsGit: existsSync(join(source.path, '.git')) };
+    return { entries, payloads, skipped };
   }
 }

@@ -1,5 +1,5 @@
 /** Reads the source of a relative bind mount on this machine. */
-import { readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, type Stats, statSync } from 'node:fs';
 import { join, posix, sep } from 'node:path';
 import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 
@@ -21,8 +21,11 @@ export type LocalEntry = {
 /** The source cannot be sent. The message is the cause, without a fix. */
 export class Unsendable extends Error {}
 
-/** The source is too large to be sent as a secret for each file. */
-export class TooLarge extends Error {}
+/** The source is too large to be sent as a secret for each file, or has an entry that no secret can stand for. */
+export class NeedsArchive extends Error {}
+
+/** It has no content, and the program that uses it creates it. */
+export const isChannel = (stats: Stats): boolean => stats.isSocket() || stats.isFIFO();
 
 export function reading<T>(name: string, read: () => T): T {
   try {
@@ -60,23 +63,23 @@ export class LocalFiles {
   #bytes = 0;
 
   /**
-   * A link is read as what it points to. Inside a directory it must not lead out, because a bind mount
+   * A link is read as what it points to. One that leads out of a directory must stay a link, because a bind mount
    * would not expose that file either.
    *
    * @param name the source in messages
    * @param isHidden whether other mounts cover this path below the source
-   * @throws Unsendable, TooLarge
+   * @throws Unsendable, NeedsArchive
    */
   read(source: string, name: string, isHidden: (path: string) => boolean): readonly LocalEntry[] {
     const root = reading(name, () => realpathSync(source));
     const walk = (path: string, parents: readonly string[]): readonly LocalEntry[] => {
       const shown = path === '' ? name : `${name}/${path}`;
+      if (!existsSync(join(root, path))) throw new NeedsArchive();
       const real = reading(shown, () => realpathSync(join(root, path)));
-      if (real !== root && !real.startsWith(root + sep)) {
-        throw new Unsendable(`${shown} is a link that leads out of the directory`);
-      }
-      if (parents.includes(real)) throw new Unsendable(`${shown} is a link that forms a loop`);
+      const leadsOut = real !== root && !real.startsWith(root + sep);
+      if (leadsOut || parents.includes(real)) throw new NeedsArchive();
       const stats = reading(shown, () => statSync(real));
+      if (path !== '' && isChannel(stats)) throw new NeedsArchive();
       if (!stats.isDirectory()) return [{ path, file: this.#file(real, shown, stats) }];
       const names = reading(shown, () => readdirSync(real, { encoding: 'buffer' }));
       if (names.some((each) => !Buffer.from(each.toString()).equals(each))) {
@@ -102,7 +105,7 @@ export class LocalFiles {
 
   #file(path: string, shown: string, stats: Stats): NonNullable<LocalEntry['file']> {
     if (!stats.isFile()) throw new Unsendable(`${shown} is a socket, a pipe or a device`);
-    if (stats.size > LIMITS.fileBytes) throw new TooLarge();
+    if (stats.size > LIMITS.fileBytes) throw new NeedsArchive();
     this.#count(stats.size);
     return { data: reading(shown, () => readFileSync(path)), mode: stats.mode };
   }
@@ -110,6 +113,6 @@ export class LocalFiles {
   #count(bytes: number): void {
     this.#entries += 1;
     this.#bytes += bytes;
-    if (this.#entries > LIMITS.entries || this.#bytes > LIMITS.totalBytes) throw new TooLarge();
+    if (this.#entries > LIMITS.entries || this.#bytes > LIMITS.totalBytes) throw new NeedsArchive();
   }
 }

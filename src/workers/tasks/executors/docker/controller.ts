@@ -48,6 +48,7 @@ import { hasSelinux, labelFiles } from './selinux.ts';
 import { type Inspected, NamedContainer } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
 import { volumesOf } from './volumes.ts';
+import { outcomeOf } from '../outcome.ts';
 import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
@@ -286,6 +287,7 @@ export class DockerController implements Controller {
       if (error instanceof TemporaryError) this.#showsError = error.message !== '';
       throw this.#interruption.explain(error);
     }
+    await this.#leaveVolumes(true);
   }
 
   async #wait(cancellation: Cancellation): Promise<void> {
@@ -312,11 +314,12 @@ export class DockerController implements Controller {
     if (state.ExitCode !== 0) throw exitError(state);
   }
 
-  shutdown(cancellation: Cancellation): Promise<void> {
-    return this.#confirmingEnd(this.#stop(cancellation), cancellation).catch((error: unknown) => {
+  async shutdown(cancellation: Cancellation): Promise<void> {
+    await this.#confirmingEnd(this.#stop(cancellation), cancellation).catch((error: unknown) => {
       // A container that a power cut has damaged cannot be inspected, but has stopped.
       if (!(this.#interruption.explain(error) instanceof InterruptedError)) throw error;
     });
+    await this.#leaveVolumes(false);
   }
 
   async terminate(): Promise<void> {
@@ -338,6 +341,7 @@ export class DockerController implements Controller {
     });
     if (found !== undefined) {
       await this.#confirmingEnd(this.#stop());
+      await this.#leaveVolumes(!found.State.Running && found.State.ExitCode === 0);
       await removeContainer(this.#parts.docker, { ...found, Labels: found.Config.Labels });
     }
     files.wipe(this.#task.id);
@@ -539,7 +543,23 @@ export class DockerController implements Controller {
 
   #confirmingEnd(operation: Promise<void>, cancellation?: Cancellation): Promise<void> {
     const stop = (): Promise<void> => this.#stop(cancellation);
-    return confirmingEnd(operation, { docker: this.#parts.docker, taskId: this.#task.id, stop });
+    const container = { docker: this.#parts.docker, taskId: this.#task.id, stop };
+    return confirmingEnd(operation, container).catch(async (error: unknown) => {
+      const { kind } = outcomeOf(error);
+      if (kind === 'fatal' || kind === 'completed') await this.#leaveVolumes(kind === 'completed');
+      throw error;
+    });
+  }
+
+  /** Precedes the report of the task's end, which a failure here must not prevent. Removing the task tries again (SENT6). */
+  async #leaveVolumes(hasCompleted: boolean): Promise<void> {
+    const { docker, log } = this.#parts;
+    try {
+      await this.#archives.leave(docker, () => this.container.inspect(), hasCompleted);
+    } catch (error) {
+      const fields = { container: this.container.name, error: whyOf(error) };
+      log.warn(fields, 'cannot put back the sent files of the services on a volume; restart them');
+    }
   }
 
   async #failIfUnhealthy(

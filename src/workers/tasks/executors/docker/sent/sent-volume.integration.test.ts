@@ -40,6 +40,9 @@ const runAs = (service: string, uid: number, writes: boolean) => {
   return { service, claim: { ...owner, rank, service } };
 };
 
+/** A container has the name of its service, unless a test says otherwise. */
+const activeOf = (names: readonly string[]) => new Map(names.map((name) => [name, name]));
+
 const file = (path: string, size = 0) => [path, 'file', 0o644, size];
 
 function open(t: TestContext) {
@@ -49,18 +52,19 @@ function open(t: TestContext) {
   fs.mkdirSync(data, { recursive: true });
   const volume = () => SentVolume.open(data, { isReadOnly: false, base: ME }, t.signal);
   let clock = 0;
-  type Start = Partial<Update['task']> & Partial<Pick<Update, 'claim' | 'isRun'>>;
+  type Start = Partial<Update['task']> & Partial<Pick<Update, 'claim' | 'isRun' | 'container'>>;
   /** Resolves with the content of the kept files. @param active services with a running container */
   async function start(files: Files, options: Start = {}, active: readonly string[] = []) {
     clock += 1;
     const { service = 'web', createdMs = clock, specVersion = clock, isRun = false } = options;
     await using opened = await volume();
     await opened.update({
+      container: options.container ?? service,
       archive: archiveOf(files),
       task: { service, createdMs, specVersion },
       isRun,
       claim: options.claim ?? { ...ME, service, rank: 0 },
-      activeServices: () => Promise.resolve(new Set(active)),
+      active: activeOf(active),
     });
     return (await opened.keptPaths(10)).map(read);
   }
@@ -78,6 +82,11 @@ function open(t: TestContext) {
     top,
     volume,
     start,
+    /** @param active undefined for a job that has completed */
+    end: async (container: string, active?: readonly string[]): Promise<void> => {
+      await using opened = await volume();
+      await opened.leave(container, active && (() => Promise.resolve(activeOf(active))));
+    },
     at: (path: string): string => join(data, path),
     files: (): Files => Object.fromEntries(list('').map((path) => [path, read(path)])),
     write: (path: string, text: string): void => {
@@ -192,6 +201,47 @@ test('[SENT4] the files of a failed migration do not outlast the next start of t
   await start({ a: '1' }, {}, ['migrate']);
   assert.deepEqual(files(), { a: '2' });
   await start({ a: '1' });
+  assert.deepEqual(files(), { a: '1' });
+});
+
+test('[SENT6] a failed migration gives the running service its files back, and its writes stay', async (t) => {
+  const { start, end, write, files, top } = open(t);
+  const two = { a: '2', added: '2' };
+  await start({ a: '1', removed: '1' });
+  await start(two, { service: 'migrate' }, ['web']);
+  assert.deepEqual(files(), two);
+  write('log', 'mine');
+  await end('migrate', ['web']);
+  assert.deepEqual(files(), { a: '1', removed: '1', log: 'mine' });
+  assert.deepEqual(await start(two, { service: 'migrate' }, ['web']), []);
+  await end('migrate');
+  await end('migrate', ['web']);
+  assert.deepEqual(files(), { ...two, log: 'mine' });
+  await start(two, { container: 'next' });
+  assert.equal(fs.readdirSync(join(top, 'volume/skein-archives')).length, 1);
+});
+
+test('[SENT6] the files of a failed update stay only while one of its containers is active', async (t) => {
+  const { start, end, files } = open(t);
+  await start({ a: '1' }, { container: 'old' });
+  await start({ a: '2' }, { container: 'first' }, ['old']);
+  await start({ a: '2' }, { container: 'second' }, ['old', 'first']);
+  await end('first', ['old', 'second']);
+  assert.deepEqual(files(), { a: '2' });
+  await end('second', ['old']);
+  assert.deepEqual(files(), { a: '1' });
+});
+
+test('[SENT7] a run brings its own files only to a volume that is not in use', async (t) => {
+  const { start, end, files } = open(t);
+  const run = { service: 'run', isRun: true };
+  await start({ a: '1' });
+  await start({ a: '2', b: '2' }, run, ['web']);
+  assert.deepEqual(files(), { a: '1' });
+  await start({ a: '2', b: '2' }, run);
+  await start({ a: '1' }, {}, ['run']);
+  assert.deepEqual(files(), { a: '2', b: '2' });
+  await end('run', ['web']);
   assert.deepEqual(files(), { a: '1' });
 });
 

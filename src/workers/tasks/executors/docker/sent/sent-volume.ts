@@ -1,9 +1,13 @@
-/** Brings a volume's directory up to date with a task's archive, and gives it an owner (SENT2 to SENT5). */
+/** Brings a volume's directory up to date with a task's archive, and gives it an owner (SENT2 to SENT7). */
 import * as fs from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { loadFfi } from '../../../../../shared/host/ffi.ts';
-import { LIST_BYTES_MAX, unpackArchive } from '../../../../../shared/host/file-archive.ts';
+import {
+  type ArchiveEntry,
+  LIST_BYTES_MAX,
+  unpackArchive,
+} from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { run } from '../../../../../shared/host/run.ts';
 import { codeOf } from '../../../../../shared/kit/why.ts';
@@ -12,6 +16,7 @@ import {
   type Owner,
   STATE_DIRECTORY,
 } from '../../../../../shared/model/sent-archives.ts';
+import { HeldArchives } from './held-archives.ts';
 import {
   type Claim,
   digestOf,
@@ -30,15 +35,18 @@ const SENDERS_MAX = 100;
 const LOCK = { exclusiveWithoutWaiting: 6, retryMs: 100 } as const;
 const SYNC_TIMEOUT_MS = 600_000;
 
+/** The containers on the volume that run or are about to, each with its service. */
+export type Active = ReadonlyMap<string, string>;
+
 export type Update = {
+  readonly container: string;
   readonly archive: Uint8Array;
   readonly task: Omit<Sender, 'archive' | 'serial'>;
   /** A one-off command is a new service each time, which does not make its files new. */
   readonly isRun: boolean;
   /** In the host's IDs. */
   readonly claim: Claim;
-  /** The services that have a container on the volume which runs, or is about to. */
-  readonly activeServices: () => Promise<ReadonlySet<string>>;
+  readonly active: Active;
 };
 
 const openLibc = () =>
@@ -75,6 +83,7 @@ export class SentVolume implements AsyncDisposable {
   readonly #isReadOnly: boolean;
   /** The host's IDs of the containers' root. */
   readonly #base: Owner;
+  readonly #held: HeldArchives;
 
   private constructor(
     path: string,
@@ -87,6 +96,7 @@ export class SentVolume implements AsyncDisposable {
     this.#outside = outside;
     this.#isReadOnly = isReadOnly;
     this.#base = base;
+    this.#held = new HeldArchives(join(dirname(path), 'skein-archives'));
   }
 
   /**
@@ -154,7 +164,44 @@ export class SentVolume implements AsyncDisposable {
     return (await this.#manifest()).senders.some((each) => each.service === service);
   }
 
+  /** Records which files the container needs. Returns false for a run that must use those of other containers (SENT7). */
+  async enter({
+    container,
+    archive,
+    isRun,
+    active,
+  }: Omit<Update, 'task' | 'claim'>): Promise<boolean> {
+    if (this.#isReadOnly) return true;
+    const others = await this.#held.keepOnly(active);
+    const digest = digestOf(archive);
+    if (isRun && others.some((each) => each.archive !== digest)) return false;
+    await this.#held.add(container, archive);
+    return true;
+  }
+
+  /**
+   * Forgets a container that has ended (SENT6).
+   * @param active if given, these get their files back, unless one of them has the same files
+   */
+  async leave(container: string, active: (() => Promise<Active>) | undefined): Promise<void> {
+    const held = await this.#held.list();
+    const own = held.find((each) => each.container === container);
+    if (own === undefined) return;
+    if (active !== undefined && held.some(({ archive }) => archive !== own.archive)) {
+      const [old, containers] = [await this.#manifest(), await active()];
+      const serialOf = ({ archive }: typeof own): number =>
+        old.senders.findLast((each) => each.archive === archive)?.serial ?? 0;
+      const others = held.filter((each) => each !== own && containers.has(each.container));
+      const [newest] = others.toSorted((a, b) => serialOf(b) - serialOf(a));
+      const isNeeded = others.some(({ archive }) => archive === old.archive);
+      if (newest !== undefined && !isNeeded && [own.archive, ''].includes(old.archive))
+        await this.#write(old, newest.archive, unpackArchive(await fs.readFile(newest.path)));
+    }
+    await fs.unlink(own.path);
+  }
+
   async update(update: Update): Promise<void> {
+    if (!(await this.enter(update))) return;
     const old = await this.#manifest();
     const archive = digestOf(update.archive);
     const sender = senderOf(old, update, archive);
@@ -163,14 +210,24 @@ export class SentVolume implements AsyncDisposable {
       .toSorted((a, b) => a.serial - b.serial || (a.service < b.service ? -1 : 1))
       .slice(-SENDERS_MAX);
     const newer = senders.filter((each) => each.serial > sender.serial && each.archive !== archive);
-    const active = newer.length === 0 ? undefined : await update.activeServices();
-    const isSuperseded = newer.some(({ service }) => active?.has(service));
+    const active = new Set(update.active.values());
+    const isSuperseded = newer.some(({ service }) => active.has(service));
     const entries =
       isSuperseded || old.archive === archive ? undefined : unpackArchive(update.archive);
     const paths = [...old.sent.keys(), ...(entries ?? []).map(({ path }) => path)];
     const claim = await this.#claim(old.claim, update.claim, paths);
-    let next: Manifest = { ...old, senders, claim };
-    if (entries === undefined && manifestText(next) === manifestText(old)) return;
+    const next: Manifest = { ...old, senders, claim };
+    if (entries !== undefined || manifestText(next) !== manifestText(old))
+      await this.#write(next, archive, entries);
+  }
+
+  /** Stores the manifest, after applying the archive's entries if there are any. */
+  async #write(
+    manifest: Manifest,
+    archive: string,
+    entries: readonly ArchiveEntry[] | undefined,
+  ): Promise<void> {
+    let next = manifest;
     // SELinux labels a directory of this name like a volume's data, and files keep their label when they move.
     const staging = join(dirname(this.#path), 'skein-staging', '_data');
     await fs.rm(dirname(staging), { recursive: true, force: true });
@@ -179,7 +236,7 @@ export class SentVolume implements AsyncDisposable {
       if (entries !== undefined) {
         const stamp = new Date().toISOString().replaceAll(/[-:]/g, '');
         const keep = (from: string, path: string) => this.#keep(from, `${stamp}/${path}`);
-        const merge = new Merge(old.sent, entries, { staging, onHost: this.onHost, keep });
+        const merge = new Merge(next.sent, entries, { staging, onHost: this.onHost, keep });
         await this.#store({ ...next, archive: '', sent: merge.during }, staging);
         await merge.applyTo(this.#root);
         await run('sync', ['-f', this.#path], { timeoutMs: SYNC_TIMEOUT_MS });

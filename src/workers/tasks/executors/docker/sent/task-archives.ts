@@ -1,4 +1,4 @@
-/** Gives a task's container the directories and large files that a deploy has sent as archives (SENT1, SENT5). */
+/** Gives a task's container the directories and large files that a deploy has sent as archives (SENT1, SENT5, SENT6). */
 import { access, constants, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type Docker from 'dockerode';
@@ -32,10 +32,11 @@ import type { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { Mount, MountType, type SecretReference } from '../../../../../shared/wire/gen/types.ts';
 import { containerUser } from '../container-user.ts';
 import { digestOf } from './manifest.ts';
-import { SentVolume, type Update } from './sent-volume.ts';
+import { type Active, SentVolume } from './sent-volume.ts';
 
 const SERVICE_ID_LABEL = 'com.docker.swarm.service.id';
 const KEPT_SHOWN_MAX = 10;
+const LEAVE_LOCK_MS = 60_000;
 
 /** Whether this process can write to the engine's volumes, and give files to any user. */
 export async function canUnpack(dockerRootDir: string): Promise<boolean> {
@@ -153,39 +154,67 @@ export class TaskArchives {
     this.keptFiles.length = 0;
     for (const place of this.#places) {
       const archive = this.#archiveAt(place.target);
-      const active = () => activeServices(docker, place.name, cancellation);
-      await withVolume(place, cancellation, (volume) =>
-        this.#fill(volume, place, { archive, user, activeServices: active }),
-      );
+      await withVolume(place, cancellation, async (volume) => {
+        const active = await activeOn(docker, place.name, cancellation);
+        await this.#fill(volume, place, { container: containerId, archive, user, active });
+      });
+    }
+  }
+
+  /**
+   * Call once the container has ended. The files of a job that has completed stay for the services that await it.
+   * @param inspect finds the container, also after a restart of the worker
+   */
+  async leave(
+    docker: Docker,
+    inspect: () => Promise<Docker.ContainerInspectInfo | undefined>,
+    hasCompleted: boolean,
+  ): Promise<void> {
+    const shared = this.#directories.filter(
+      ({ source, target }) =>
+        !source.startsWith(UNPACKED_VOLUME_PREFIX) && this.#archives.has(cleanPath(target)),
+    );
+    const found = shared.length === 0 ? undefined : await inspect();
+    if (found === undefined) return;
+    const stays = hasCompleted && !isRun(this.#task.serviceAnnotations);
+    for (const { path, name, base } of shared.map((mount) => placeOf(mount, found))) {
+      const signal = AbortSignal.timeout(LEAVE_LOCK_MS);
+      await using volume = await SentVolume.open(path, { isReadOnly: false, base }, signal);
+      await volume.leave(found.Id, stays ? undefined : () => activeOn(docker, name));
     }
   }
 
   async #fill(
     volume: SentVolume,
     { mount, target, mountPoints }: Place,
-    { archive, user, activeServices: active }: Filling,
+    { container, archive, user, active }: Filling,
   ): Promise<void> {
     const origin = originOf(mount) ?? DEFAULT_ORIGIN;
     const [owner, rank] = claimOf(user, origin, !mount.readonly);
     const { serviceId: service, serviceAnnotations, meta, specVersion } = this.#task;
-    if (archive === undefined && !(await volume.knows(service))) {
-      if (!mount.readonly && (await volume.isUnused(mountPoints.map(({ below }) => below))))
-        await volume.give(volume.onHost(owner), origin.mode);
-      return;
-    }
     const empty = {
       path: '',
       kind: 'directory',
       mode: origin.mode,
       data: Buffer.alloc(0),
     } as const;
-    await volume.update({
-      // A rollback has returned to a release in which the directory was empty.
+    // The directory is empty in this release, to which a rollback may have returned.
+    const needs = {
+      container,
+      active,
       archive: archive ?? packArchive([empty]),
-      task: { service, createdMs: millisOf(meta.createdAt), specVersion: specVersion?.index ?? 0 },
       isRun: isRun(serviceAnnotations),
+    };
+    if (archive === undefined && !(await volume.knows(service))) {
+      await volume.enter(needs);
+      if (!mount.readonly && (await volume.isUnused(mountPoints.map(({ below }) => below))))
+        await volume.give(volume.onHost(owner), origin.mode);
+      return;
+    }
+    await volume.update({
+      ...needs,
+      task: { service, createdMs: millisOf(meta.createdAt), specVersion: specVersion?.index ?? 0 },
       claim: { ...volume.onHost(owner), rank, service: serviceAnnotations.name },
-      activeServices: active,
     });
     for (const path of await volume.keptPaths(KEPT_SHOWN_MAX - this.keptFiles.length))
       this.keptFiles.push(posix.join(target, path).slice(0, MOUNT_REPORT_LIMITS.pathLength));
@@ -201,7 +230,9 @@ export class TaskArchives {
   }
 }
 
-type Filling = Pick<Update, 'activeServices'> & {
+type Filling = {
+  readonly container: string;
+  readonly active: Active;
   readonly archive: Uint8Array | undefined;
   readonly user: Owner;
 };
@@ -254,12 +285,12 @@ async function withVolume(
   }
 }
 
-async function activeServices(
+async function activeOn(
   docker: Docker,
   volume: string,
-  cancellation: Cancellation,
-): Promise<ReadonlySet<string>> {
+  cancellation?: Cancellation,
+): Promise<Active> {
   const filters = { volume: [volume], status: ['created', 'running', 'paused'] };
   const containers = await call(() => docker.listContainers({ all: true, filters }), cancellation);
-  return new Set(containers.flatMap(({ Labels }) => Labels[SERVICE_ID_LABEL] ?? []));
+  return new Map(containers.map(({ Id, Labels }) => [Id, Labels[SERVICE_ID_LABEL] ?? '']));
 }
