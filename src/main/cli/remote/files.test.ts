@@ -1,19 +1,22 @@
 /** Relative bind mounts, from a directory on disk to the control service over a store in memory. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { apply } from '../../../shared/client/deploy/apply.ts';
 import { DIFFERENCES } from '../../../shared/client/deploy/compose-differences.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { unpackArchive } from '../../../shared/host/file-archive.ts';
 import { ARCHIVES_CONSTRAINT, archivesOf } from '../../../shared/model/sent-archives.ts';
 import { ListServicesResponse } from '../../../shared/wire/gen/control.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
+import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
@@ -82,6 +85,7 @@ async function open(t: TestContext) {
     ...laptop('one'),
     laptop,
     store,
+    socketPath: socket.path,
     remove: () => withCluster(socket.path, (cluster) => removeStack(cluster, 'shop')),
     mounts: (service: string): readonly string[] =>
       container(service).mounts.map(({ type, source, target, readonly }) =>
@@ -390,7 +394,7 @@ test('[REM12] a large read-only directory or file is an archive without a volume
   assert.equal(await deploy(text), UP_TO_DATE);
 });
 
-test('[REM12] a link that cannot be copied stays a link, and a pipe is left out', async (t) => {
+test('[REM12] a link that cannot be copied stays a link, and a socket is left out', async (t) => {
   const { deploy, write, pathOf, archives } = await open(t);
   write('private', 'x');
   const links = { out: '../private', loop: '.', broken: 'none' };
@@ -398,11 +402,15 @@ test('[REM12] a link that cannot be copied stays a link, and a pipe is left out'
     write(`${name}/a`, '1');
     fs.symlinkSync(to, pathOf(`${name}/link`));
   }
-  for (const name of ['r', 'w']) write(`${name}/a`, '1');
-  execFileSync('mkfifo', [pathOf('r/queue'), pathOf('w/queue')]);
+  for (const name of ['r', 'w']) {
+    write(`${name}/a`, '1');
+    const server = createServer().listen(pathOf(`${name}/queue`));
+    t.after(() => server.close());
+    await once(server, 'listening');
+  }
   const web = [...Object.keys(links), 'r'].map((name) => `./${name}:/${name}:ro`);
   const plan = await deploy(stackWith({ web: [...web, './w:/w'] }));
-  assert.equal(plan.match(/send 1 file \(1B\), without the pipe queue/g)?.length, 2, plan);
+  assert.equal(plan.match(/send 1 file \(1B\), without the socket queue/g)?.length, 2, plan);
   const plain = [' directory 755 ', 'a file 644 1'];
   for (const [name, to] of Object.entries(links))
     assert.deepEqual(archives('web')[`/${name}`], [...plain, `link link 777 ${to}`]);
@@ -423,6 +431,40 @@ test('[SENT7] a run is told where it gets the deployed files instead of its own'
   write('b/x', '2');
   await deploy(text);
   assert.match((await deployedFilesNotes(control, spec)).join('\n'), /^\/b keeps the files.*$/);
+});
+
+test('[RLS5] a rollback restarts a service whose files a job has replaced', async (t) => {
+  const { deploy, write, store, socketPath } = await open(t);
+  const web = { image: 'a', volumes: ['./src:/src'] };
+  const services = {
+    web,
+    other: { image: 'a' },
+    job: { ...web, deploy: { mode: 'replicated-job' } },
+  };
+  const rollbackPlan = (): Promise<string> =>
+    withCluster(socketPath, async (cluster) => {
+      const specs = store.view((view) => Array.from(view.services.all(), ({ spec }) => spec));
+      const desired = {
+        owner: { label: DOCKER_LABEL, value: 'shop' },
+        networks: [],
+        volumes: [],
+        secrets: [],
+        configs: [],
+        services: specs.filter(({ annotations }) => annotations.name !== 'shop_job'),
+      } as const;
+      return planOf((await planDeploy(cluster, desired, { isRollback: true })).changes);
+    });
+  write('src/a', '1');
+  await deploy(JSON.stringify({ services }));
+  assert.doesNotMatch(await rollbackPlan(), /update service/);
+  write('src/a', '2');
+  const { spec } = store.view((view) => view.services.byName('shop_web')) ?? assert.fail();
+  await deploy(JSON.stringify({ services }));
+  // As if the deploy had ended before it reached the service.
+  await store.update((tx) =>
+    tx.services.update({ ...(tx.services.byName('shop_web') ?? assert.fail()), spec }),
+  );
+  assert.match(await rollbackPlan(), /update service shop_web\n +restart: a job has replaced/);
 });
 
 test('[REM12] without a node that unpacks archives, files are refused and an empty directory is as before', async (t) => {

@@ -3,6 +3,8 @@ import { deepEqual } from '../../kit/deep-equal.ts';
 import { isJob } from '../../model/checks/service-checks.ts';
 import { awaitedJobs } from '../../model/releases.ts';
 import { scheduleOf } from '../../model/schedule.ts';
+import { contestedTargets } from '../../model/sent-directories.ts';
+import { isStopped } from '../../model/stopped.ts';
 import { isServer } from '../../model/servers.ts';
 import { withTask } from '../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
@@ -57,6 +59,8 @@ export class Jobs {
   readonly #awaited: ReadonlySet<string>;
   /** A rollback restores specs as they were, and cluster files have Swarm's meaning. */
   readonly #hasDefaults: boolean;
+  /** For a rollback: the jobs whose sent files may still be in their volumes. Nodes undo those of a failed one. */
+  readonly #leftFiles: readonly ServiceSpec[];
 
   constructor(draft: Draft, isRollback: boolean) {
     const { desired, current } = draft;
@@ -68,6 +72,9 @@ export class Jobs {
       );
     this.#draft = draft;
     this.#hasDefaults = desired.owner.label === DOCKER_LABEL && !isRollback;
+    this.#leftFiles = (isRollback ? draft.owned(current.services) : [])
+      .filter((each) => runsWhenStored(each) && !names.has(nameOf(each)) && !this.hasFailed(each))
+      .map(({ spec }) => spec);
     this.#awaited = new Set(
       [...desired.services, ...kept.map(({ spec }) => spec)].flatMap(awaitedJobs),
     );
@@ -89,16 +96,23 @@ export class Jobs {
     return this.#draft.current.lastRuns?.get(id) === 'failed';
   }
 
+  /** Whether a running service needs a new task to get its own sent files back (RLS5). */
+  hasReplacedFilesOf({ id, spec }: Service): boolean {
+    const isIdle =
+      isJob(spec) || isStopped(spec) || this.#draft.current.idle?.includes(id) === true;
+    return !isIdle && contestedTargets(spec, this.#leftFiles).length > 0;
+  }
+
   /**
    * Forces a new run after one that has failed. A changed service that runs once is forced too: otherwise the
    * completed task of an equal, earlier spec would pass for the new one.
    */
   withRun(transition: Transition): Transition {
     const { before, after } = transition;
-    if (before === undefined || !runsWhenStored(after)) return transition;
+    if (before === undefined) return transition;
     const { task } = after.spec;
     const isForced = deepEqual(task, before.spec.task)
-      ? this.hasFailed(before)
+      ? (runsWhenStored(after) && this.hasFailed(before)) || this.hasReplacedFilesOf(after)
       : this.isAwaited(after) && !isJob(after.spec);
     if (!isForced) return transition;
     const spec = withTask(after.spec, { forceUpdate: task.forceUpdate + 1 });

@@ -1,0 +1,28 @@
+/** Compares the files that specs send into the volumes of their stack's directories. */
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+import { cleanPath, mountsOf } from './docker-socket.ts';
+import { archivesOf, originOf } from './sent-archives.ts';
+
+/** `files` is the same for the same archive. */
+type SentDirectory = { readonly source: string; readonly target: string; readonly files: string };
+
+export function sentDirectoriesOf({ task }: ServiceSpec): readonly SentDirectory[] {
+  const archives = task.runtime?.case === 'container' ? archivesOf(task.runtime.value) : undefined;
+  return mountsOf(task)
+    .filter((mount) => originOf(mount) !== undefined)
+    .map(({ source, target }) => {
+      const parts = archives?.get(cleanPath(target)) ?? [];
+      return { source, target, files: parts.map(({ secretName }) => secretName).join() };
+    });
+}
+
+/** The spec's targets whose volume gets other files from one of the others. */
+export const contestedTargets = (
+  spec: ServiceSpec,
+  others: readonly ServiceSpec[],
+): readonly string[] =>
+  sentDirectoriesOf(spec).flatMap(({ source, target, files }) =>
+    others.flatMap(sentDirectoriesOf).some((each) => each.source === source && each.files !== files)
+      ? target
+      : [],
+  );
