@@ -11,6 +11,10 @@ import { invalidArgument } from '../../shared/rpc/refusals.ts';
 import { usersInSecret } from '../../shared/model/htpasswd.ts';
 import { ANY_ROUTE } from '../../shared/model/http-routes.ts';
 import { routeSecretNames } from '../../shared/model/route-access.ts';
+import { concurrencyOf } from '../../shared/model/data-sharing.ts';
+import { containerLabelsOf, joinsOf } from '../../shared/model/host-access.ts';
+import { isRun } from '../../shared/model/runs.ts';
+import { startedSpec } from '../../shared/model/stopped.ts';
 
 type Named = { readonly spec: { readonly annotations: { readonly name: string } } };
 type Reference = { readonly id: string; readonly name: string };
@@ -105,4 +109,17 @@ export function serviceNames(services: readonly Service[]): readonly string[] {
   return services
     .map((service) => service.spec.annotations.name)
     .toSorted((a, b) => (a < b ? -1 : 1));
+}
+
+/** A task joins the namespaces of one container, so other replicas would get traffic that nothing answers. */
+export function refuseReplicasOfJoined(view: View, spec: ServiceSpec, before: ServiceSpec): void {
+  if (concurrencyOf(startedSpec(spec)) <= Math.max(1, concurrencyOf(startedSpec(before)))) return;
+  const { name } = spec.annotations;
+  for (const { spec: other } of view.services.all()) {
+    const join = joinsOf(containerLabelsOf(other.task)).find(({ service }) => service === name);
+    if (join === undefined || isRun(other.annotations)) continue;
+    throw invalidArgument(
+      `service ${name} can have only one replica while service ${other.annotations.name} shares its ${join.namespace} namespace; first deploy that service without the sharing`,
+    );
+  }
 }

@@ -7,6 +7,11 @@ import { TaskState, UpdateStatus, UpdateStatusUpdateState } from '../../shared/w
 import type { Init } from '../../shared/wire/runtime.ts';
 import { Code } from '../../shared/rpc/errors.ts';
 import { Bench } from './testing/bench.ts';
+import {
+  HOST_ACCESS_CONSTRAINT,
+  HOST_LABEL_PREFIX,
+  JOIN_CONSTRAINT,
+} from '../../shared/model/host-access.ts';
 
 type Spec = Init<ServiceSpec>;
 
@@ -688,4 +693,22 @@ test('[CHK20] negative durations are refused, but a service that has one can be 
     await updatedTo(bench, id, web());
     assert.deepEqual((await updatedTo(bench, id)).spec, ServiceSpec.create(scaled));
   }
+});
+
+test('a service whose namespace another one joins cannot get a second replica', async () => {
+  const bench = new Bench();
+  const one = { mode: { case: 'replicated', value: { replicas: 1n } } } as const;
+  const vpn = await created(bench, named('vpn', one));
+  const { task } = container({ labels: { [`${HOST_LABEL_PREFIX}network`]: 'service:vpn' } });
+  const placement = { constraints: [HOST_ACCESS_CONSTRAINT, JOIN_CONSTRAINT] };
+  const app = await created(bench, named('app', { ...one, task: { ...task, placement } }));
+  const scale = () =>
+    bench.call('UpdateService', {
+      serviceId: vpn.id,
+      serviceVersion: vpn.meta.version,
+      spec: named('vpn'),
+    });
+  await assert.rejects(scale(), /only one replica while service app shares its network namespace/);
+  await bench.call('RemoveService', { serviceId: app.id });
+  await scale();
 });

@@ -40,7 +40,12 @@ import type { Handlers } from '../rpc/service.ts';
 import type { View } from '../store/view.ts';
 import type { ControlContext } from './context.ts';
 import { ANNOTATIONS, isOneOf, listMatching } from './filters.ts';
-import { refuseCircles, refuseMissingReferences, refuseWrongSchedule } from './references.ts';
+import {
+  refuseCircles,
+  refuseMissingReferences,
+  refuseReplicasOfJoined,
+  refuseWrongSchedule,
+} from './references.ts';
 import {
   failedPrecondition,
   found,
@@ -187,6 +192,7 @@ function refuseInCluster(view: View, stored: Service, spec: ServiceSpec): void {
   refuseIngressMisuse(view, spec);
   refuseMissingReferences(view, spec);
   refuseCircles(view, spec, stored.spec);
+  refuseReplicasOfJoined(view, spec, stored.spec);
   if (!deepEqual(stored.spec.task, spec.task)) refuseUnfenceable(view, spec);
 }
 
