@@ -10,6 +10,8 @@ import {
 import type { Init } from '../wire/runtime.ts';
 import { Convergence, type Judgement, type Observation } from './convergence.ts';
 import { taskError } from './diagnose-task.ts';
+import { DEFAULTS_LABEL } from '../model/compose-defaults.ts';
+import { CAUSE_WORDS } from '../model/task-cause.ts';
 
 const { NEW, PENDING, READY, RUNNING, COMPLETE, FAILED, REJECTED, SHUTDOWN } = TaskState;
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
@@ -503,4 +505,29 @@ test('[MNG13] the completed task of an earlier, equal spec does not pass for the
   const second = { ...first, id: 'b', old: true, madeMs: 1000 };
   assert.equal(outcomeOf(first, second), 'waiting');
   assert.equal(outcomeOf(first, second, { ...first, id: 'c', madeMs: 2000 }), 'converged');
+});
+
+test('a task that ended with the container that it joined is not shown as failed', () => {
+  const ended = { id: 'a', state: FAILED, desired: SHUTDOWN, err: CAUSE_WORDS.joinedEnded };
+  assert.equal(blamed(check([ended, { id: 'b', state: READY }], { replicas: 1 })), undefined);
+});
+
+test('a Compose server without restarts left is told how to start again', () => {
+  const cases = [
+    [{ condition: NONE }, FAILED],
+    [{ condition: ON_FAILURE, maxAttempts: 2 }, FAILED],
+    [{ condition: ON_FAILURE }, COMPLETE],
+  ] as const;
+  for (const [restart, state] of cases) {
+    const spec = {
+      annotations: { name: 'web', labels: { [DEFAULTS_LABEL]: 'compose' } },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+      task: { restart },
+      endpoint: { ports: [{ targetPort: 80, publishedPort: 80 }] },
+    } as const;
+    const task = { id: 'a', state, desired: SHUTDOWN, err: state === FAILED ? 'exit 1' : '' };
+    const { outcome, problem } = judged(check([task], { spec, replicas: 1 }));
+    assert.equal(outcome, 'failed');
+    assert.match(problem, /To start it again, run "skein service restart web"$/);
+  }
 });

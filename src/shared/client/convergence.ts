@@ -24,6 +24,7 @@ import { awaitsService, hasStartedLate, taskCause, wasInterrupted } from '../mod
 import { isServing, isUp, taskCondition } from '../model/task-condition.ts';
 import { isAbandoned } from '../model/job-runs.ts';
 import { isStopped } from '../model/stopped.ts';
+import { hasComposeDefaults } from '../model/compose-defaults.ts';
 
 /** A snapshot of a service. */
 export type Observation = {
@@ -224,12 +225,18 @@ export class Convergence {
     const last = lastOfSlot(seen, current, count);
     if (last === undefined) return undefined;
     const hasExited = last.status.state === TaskState.COMPLETE;
-    if (hasExited && hasDefaultRestart(seen.service.spec)) return stopped(last, NOT_RESTARTED);
+    const runsToEnd = isJob(seen.service) || this.#options.awaitsCompletion === true;
+    const advised = (cause: Diagnosis): Diagnosis =>
+      runsToEnd ? cause : withRestartAdvice(seen.service, cause);
+    if (hasExited && hasDefaultRestart(seen.service.spec))
+      return advised(stopped(last, NOT_RESTARTED));
     const why = hasExited ? 'exited' : 'was removed from its node';
     return (
       lossOf(seen, last) ??
-      diagnosisOf(seen, [last]) ??
-      stopped(last, `${why}, and its restart policy does not allow a replacement`)
+      advised(
+        diagnosisOf(seen, [last]) ??
+          stopped(last, `${why}, and its restart policy does not allow a replacement`),
+      )
     );
   }
 
@@ -405,6 +412,13 @@ function stopped(task: Task, message: string): Diagnosis {
   return { code: 'task-stopped', object: taskObject(task), message, command };
 }
 
+/** Compose starts an exited container at the next `up`, but an unchanged deploy does not. */
+function withRestartAdvice({ spec: { annotations } }: Service, cause: Diagnosis): Diagnosis {
+  if (!hasComposeDefaults(annotations)) return cause;
+  const command = skeinCommand('service', 'restart', annotations.name);
+  return { ...cause, message: `${cause.message}. To start it again, run "${command}"` };
+}
+
 /** A job that was stopped, or whose run was abandoned. */
 function haltOf(service: Service): Diagnosis {
   const object = serviceObject(service);
@@ -458,7 +472,9 @@ const causeOf = (diagnosis: Diagnosis | undefined): Pick<Judgement, 'problem' | 
 });
 
 const failedTaskOf = (tasks: readonly Task[]): Task | undefined =>
-  newestWithError(tasks.filter(({ status }) => status.state === TaskState.FAILED));
+  newestWithError(
+    tasks.filter(({ status }) => status.state === TaskState.FAILED && !wasInterrupted(status)),
+  );
 
 function isUpdating(service: Service): boolean {
   // SwarmKit and earlier versions leave a rolled-back job in ROLLBACK_STARTED forever.
