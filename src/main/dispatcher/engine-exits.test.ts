@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { RESTART_DEFAULT_LABEL } from '../../shared/model/default-restart.ts';
+import { JOIN_LABEL } from '../../shared/model/host-access.ts';
 import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { Service } from '../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../shared/wire/gen/types.ts';
@@ -11,6 +12,7 @@ const { RUNNING, COMPLETE, FAILED } = TaskState;
 /** The stored state of a task that runs, and then exits with 0. */
 async function endOf({
   isEngine = true,
+  isOlder = false,
   isDefault = true,
   check = 'NONE',
   ranMs = 0,
@@ -18,9 +20,10 @@ async function endOf({
 }): Promise<TaskState | undefined> {
   await using bench = await Bench.open();
   const plugins = isEngine ? [] : [{ type: RUNTIME_PLUGIN, name: 'docker' }];
+  const labels = isEngine || isOlder ? {} : { [JOIN_LABEL]: 'true' };
   const register = async (): Promise<string> => {
     bench.clockMs += 10;
-    const description = { hostname: 'n1', engine: { plugins } };
+    const description = { hostname: 'n1', engine: { plugins, labels } };
     return (await bench.calls.open('n1', 'Session', { description }).next()).sessionId;
   };
   const report = async (sessionId: string, state: TaskState): Promise<void> => {
@@ -66,6 +69,7 @@ test('[MNG12] exit code 0 is a failure where a Docker Engine may have stopped a 
   for (const doubt of [{ restarts: true }, { check: 'CMD' }, { ranMs: 70_000 }]) {
     assert.equal(await endOf(doubt), FAILED, JSON.stringify(doubt));
     assert.equal(await endOf({ ...doubt, isEngine: false }), COMPLETE);
+    assert.equal(await endOf({ ...doubt, isEngine: false, isOlder: true }), FAILED);
     assert.equal(await endOf({ ...doubt, isDefault: false }), COMPLETE);
   }
 });

@@ -1,9 +1,9 @@
 /**
- * A Docker Engine reports exit code 0 as success even if it has stopped the container itself: at its own restart, or
+ * A Docker Engine or an older worker reports exit code 0 as success even if the container was stopped: at a restart, or
  * because of a health check. A server without `restart` would then stay down (MNG12).
  */
 import { hasDefaultRestart } from '../../../shared/model/default-restart.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { supervisesPartly } from '../../../shared/model/container-supervision.ts';
 import { isUp } from '../../../shared/model/task-condition.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
@@ -26,7 +26,8 @@ export function withDoubtedExit(
 ): TaskStatus {
   if (status.state !== TaskState.COMPLETE || row.state > TaskState.RUNNING) return status;
   const [node, service] = [view.nodes.get(row.nodeId), view.services.get(row.serviceId)];
-  if (!node || !service || !isEngineNode(node) || !hasDefaultRestart(service.spec)) return status;
+  if (!node || !service || !supervisesPartly(node) || !hasDefaultRestart(service.spec))
+    return status;
   const [check = 'NONE'] = containerOf(service.spec).healthcheck?.test ?? [];
   const mayBeServer =
     isUp(row, undefined) && (check !== 'NONE' || nowMs - row.appliedAtMs > TRUSTED_MS);

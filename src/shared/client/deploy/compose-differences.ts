@@ -1,6 +1,6 @@
 /** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
-import { isEngineNode } from '../../model/engines.ts';
+import { supervisesPartly } from '../../model/container-supervision.ts';
 import { fixedAddressesOf } from '../../model/fixed-addresses.ts';
 import { hasHealthCheck } from '../../model/readiness.ts';
 import { containerOf } from '../../spec/edit.ts';
@@ -52,8 +52,8 @@ export const DIFFERENCES = {
       ),
   },
   'engine-checks': {
-    text: "on a Docker Engine node, a task has no start_timeout, and its service's name leads to it only once it is healthy",
-    applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(isEngineNode),
+    text: "on a Docker Engine node or an older one, a task has no start_timeout, and its service's name leads to it only once it is healthy",
+    applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(supervisesPartly),
   },
   'files-copied': {
     text: 'mounted project files are copies; an edit arrives with the next deploy, which replaces the containers',

@@ -2,7 +2,7 @@
 import { isJob } from '../../model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { hasDefaultRestart, RESTART_DEFAULT_LABEL } from '../../model/default-restart.ts';
-import { isEngineNode } from '../../model/engines.ts';
+import { supervisesPartly } from '../../model/container-supervision.ts';
 import { withServiceLabel } from '../../model/job-runs.ts';
 import { scheduleOf } from '../../model/schedule.ts';
 import { isServer } from '../../model/servers.ts';
@@ -44,8 +44,8 @@ export const RESTART_DIFFERENCES = {
     isGeneral: true,
   },
   'engine-reruns': {
-    text: 'on a Docker Engine node, exit code 0 is final only in the first minute; set restart: "no" if the service runs once',
+    text: 'on a Docker Engine node or an older one, exit code 0 is final only in the first minute; set restart: "no" if the service runs once',
     applies: (spec: ServiceSpec, { current }: Draft) =>
-      hasDefaultRestart(spec) && !isServer(spec) && current.nodes.some(isEngineNode),
+      hasDefaultRestart(spec) && !isServer(spec) && current.nodes.some(supervisesPartly),
   },
 } as const;

@@ -1,6 +1,6 @@
 /** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { JOIN_LABEL } from '../../../../shared/model/host-access.ts';
+import { supervisesFully } from '../../../../shared/model/container-supervision.ts';
 import { hasHealthCheck } from '../../../../shared/model/readiness.ts';
 import { taskCause } from '../../../../shared/model/task-cause.ts';
 import { isServing } from '../../../../shared/model/task-condition.ts';
@@ -31,10 +31,11 @@ function hasStarted({ spec }: Service, row: TaskRow, node: Node | undefined): bo
   if (row.state !== TaskState.STARTING) return row.state > TaskState.STARTING;
   // The image's own check shows only when it keeps failing.
   if (!hasHealthCheck(spec)) return taskCause(row) === 'health-wait';
-  // The nodes that can join namespaces also report the process of such a task.
+  // Only some nodes report the process of such a task.
   const isExact =
     hasComposeDefaults(row.shared().serviceAnnotations) &&
-    node?.description?.engine?.labels[JOIN_LABEL] !== undefined;
+    node !== undefined &&
+    supervisesFully(node);
   return !isExact || (row.status().runtimeStatus?.value.pid ?? 0) > 0;
 }
 
