@@ -7,7 +7,7 @@ import { isDrained, newestFirst } from '../leader/services/core/tasks.ts';
 import { hasStarted } from '../leader/volumes/evidence.ts';
 import type { View } from '../store/view.ts';
 import { isSameMachine } from '../volumes/machines.ts';
-import { anonymousVolumesOf } from '../volumes/node-data/stored.ts';
+import { anonymousDataOf } from '../volumes/node-data/stored.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
 import { hasLostVolumes } from '../volumes/node-data/reports.ts';
@@ -16,7 +16,7 @@ import { hasLostVolumes } from '../volumes/node-data/reports.ts';
 const LISTED_MS = 3_600_000;
 
 function lostBy(view: View, service: Service, nowMs: number): Found[] {
-  const [path] = anonymousVolumesOf(view, service, { ofAnyImage: false });
+  const [path] = anonymousDataOf(view, service);
   if (path === undefined) return [];
   const row = view.tasks
     .byService(service.id)
@@ -35,7 +35,7 @@ function lostBy(view: View, service: Service, nowMs: number): Found[] {
 function leftBy(view: View, service: Service, nowMs: number): Found[] {
   const { mode, annotations } = service.spec;
   if (mode?.case !== 'replicated' || mode.value.replicas !== 1n) return [];
-  const [path] = anonymousVolumesOf(view, service, { ofAnyImage: false });
+  const [path] = anonymousDataOf(view, service);
   if (path === undefined) return [];
   const rows = newestFirst(view.tasks.byService(service.id)).filter(hasStarted);
   const at = rows.findIndex(({ nodeId }) => !isSameMachine(view, rows[0]?.nodeId ?? '', nodeId));

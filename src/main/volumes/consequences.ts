@@ -15,6 +15,7 @@ import { reportedDataOf } from './locate.ts';
 import { nodesOfMachine } from './machines.ts';
 import { listFormerData, listServiceData } from './node-data/listing.ts';
 import { replacedFiles } from './node-data/file-copies.ts';
+import { leftFiles } from './moves/left-files.ts';
 import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
 import type { VolumesContext } from './service.ts';
 import { placeOf } from './stored.ts';
@@ -97,7 +98,12 @@ export const consequencesService = (context: Context): Implementation =>
         const facts = factsOf(view, context, change.stack);
         const ofCompose = composeRefusals(view, nodes, facts, change);
         return {
-          found: [...ofCompose, ...consequences(facts, change), ...replacedFiles(view, change)],
+          found: [
+            ...ofCompose,
+            ...consequences(facts, change),
+            ...replacedFiles(view, change),
+            ...leftFiles(view, facts, change),
+          ],
           sources: newSourcesOf(view, facts, change),
         };
       });

@@ -26,6 +26,12 @@ import type { Init } from '../../../src/shared/wire/runtime.ts';
 import { alone } from '../leader/alone.ts';
 import { EPOCH_MS, World } from '../world.ts';
 import { VolumeCluster } from './cluster.ts';
+import { whyTiedDown } from '../../../src/main/volumes/moves/bind-ties.ts';
+import { leftFiles } from '../../../src/main/volumes/moves/left-files.ts';
+import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { mountLabelKey } from '../../../src/shared/model/mount-labels.ts';
+import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
+import { Secret } from '../../../src/shared/wire/gen/objects.ts';
 
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
 
@@ -43,13 +49,21 @@ type Options = {
   readonly labels?: Readonly<Record<string, string>>;
   readonly constraints?: readonly string[];
   readonly forceUpdate?: number;
+  /** The label of the sent file /f. */
+  readonly file?: string;
   readonly update?: Init<ServiceSpec>['update'];
 };
 
 function specOf(name: string, options: Options): ServiceSpec {
   const { mounts = [bind('/srv/db')], image = 'db', replicas = 1, labels = {} } = options;
   const { constraints = [], forceUpdate = 0, update } = options;
-  const runtime = { case: 'container', value: { image, mounts } } as const;
+  const sent = options.file !== undefined && {
+    labels: { [mountLabelKey('file', '/f')]: options.file },
+    secrets: [
+      { secretId: 'f', secretName: 'f', target: { case: 'file', value: { name: '/f' } } as const },
+    ],
+  };
+  const runtime = { case: 'container', value: { image, mounts, ...sent } } as const;
   return ServiceSpec.create({
     annotations: { name, labels },
     mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
@@ -290,6 +304,91 @@ test('[BIND6] a volume does not move away from a directory, and is told to follo
   assert.match(
     errorOf(),
     new RegExp(`while directory /srv/db is on .*"skein volume move data ${other}"`),
+  );
+});
+
+const DATA = {
+  type: MountType.VOLUME,
+  source: 'data',
+  target: '/data',
+  volumeOptions: { labels: { 'com.docker.stack.namespace': 'shop' } },
+};
+
+/** A service that has changed its sent file. */
+async function withChangedFile(options: Options) {
+  const opened = await open();
+  const { cluster, running } = opened;
+  const secret = Secret.create({ id: 'f', spec: { annotations: { name: 'f' } } });
+  await cluster.write((tx) => tx.secrets.create(secret));
+  await opened.deploy('db', options);
+  await opened.report({ changedFiles: [{ target: '/f', path: '/state/f' }] });
+  const home = running().engine.id;
+  const findings = (change: Init<PlannedChange>): string =>
+    cluster.stage.store.view((view) => {
+      const facts = { services: [...view.services.all()], nodeIdsOf: () => [home] };
+      const found = [...leftFiles(view, facts, PlannedChange.create(change))];
+      return found.map(({ severity, text }) => `${severity}: ${text}`).join('\n');
+    });
+  return { ...opened, findings, home, other: home === 'n1' ? 'n2' : 'n1' };
+}
+
+test('[BIND15] a volume does not leave a changed state file, unless the service is unpinned', async () => {
+  const options = { mounts: [DATA], file: 'rw,state:./acme.json' };
+  const { cluster, where, set, deploy, data, findings, home, other } =
+    await withChangedFile(options);
+  const request = { id: cluster.records()[0]?.id ?? '', nodeId: other };
+  const whyTied = () =>
+    cluster.stage.store.view((view) => whyTiedDown(view, volumeRecords.all(view)));
+  await assert.rejects(
+    cluster.write((tx) => void beginMove(tx, realEnv, request)),
+    /changed file \.\/acme\.json, which does not move.*\/state\/f on node .*=unpinned/,
+  );
+  assert.deepEqual(
+    data()[0]?.stateFiles.map(({ path, nodeIds }) => [path, nodeIds]),
+    [['./acme.json', [home]]],
+  );
+  await set(home, DRAIN);
+  assert.deepEqual(where(), []);
+  await set(home, ACTIVE);
+  assert.deepEqual(where(), [home]);
+  await deploy('db', { ...options, labels: { [BIND_LABEL]: 'unpinned' } });
+  assert.equal(whyTied(), undefined);
+  assert.match(
+    findings({ movedVolumeId: request.id }),
+    /^warning: .*without its changes to \.\/acme/,
+  );
+});
+
+test('[BIND12] a task waits if its volume has come to another node than its state file', async () => {
+  const { cluster, where, crash, errorOf, other } = await withChangedFile({
+    mounts: [DATA],
+    file: 'rw,state:./acme.json',
+  });
+  await cluster.write((tx) => {
+    for (const { id, value } of volumeRecords.all(tx))
+      volumeRecords.update(tx, id, {
+        ...value,
+        home: value.home && { ...value.home, nodeId: other, hostname: other },
+      });
+  });
+  await crash();
+  assert.deepEqual(where(), []);
+  assert.match(errorOf(), /file \.\/acme\.json, which is on node .*other data .* is elsewhere/);
+});
+
+test('[BIND15] a drain fails for a state file, and warns of another changed file', async () => {
+  const state = await withChangedFile({ mounts: [], file: 'rw,state:./acme.json' });
+  const drain = { nodeId: state.home };
+  assert.match(state.findings({ drain }), /^failure: cannot move service db: .*acme\.json/m);
+  assert.match(
+    state.findings({ drain: { ...drain, leaveVolumes: true } }),
+    /^warning: service db cannot run until.*$/,
+  );
+  assert.equal(state.findings({ drain: { nodeId: state.other } }), '');
+  const { findings, home } = await withChangedFile({ mounts: [], file: 'rw:./a.conf' });
+  assert.match(
+    findings({ drain: { nodeId: home } }),
+    /^warning: .*without its changes to \.\/a\.conf.*$/,
   );
 });
 

@@ -100,7 +100,15 @@ export async function strandedData(
       ({ name, hostname }) =>
         `it has a standby copy of volume ${name}, whose data on ${hostname} is unavailable; first recover that node, or run "${skeinCommand('volume', 'failover', name)}"`,
     );
-  const directories = (await listServiceData(cluster))
+  const serviceData = await listServiceData(cluster);
+  const files = serviceData
+    .flatMap(({ stateFiles }) => stateFiles)
+    .filter(({ nodeIds }) => nodeIds.includes(node.id))
+    .map(
+      ({ path }) =>
+        `the changed file ${path} would stay on it; copy it into the project with "skein cp", and deploy`,
+    );
+  const directories = serviceData
     .flatMap((data) => (data.stays ? data.directories : []))
     .filter(({ nodeIds }) => nodeIds.length === 1 && nodeIds[0] === node.id)
     .map(
@@ -108,7 +116,7 @@ export async function strandedData(
         `the bind mount ${path} would stay on it; copy it to another node and run "${skeinCommand('volume', 'adopt', path)} NODE"`,
     );
   const ofDrain = moves ? (await checkDrain(cluster, node.id)).refusals : [];
-  return [...volumes, ...copies, ...new Set(directories), ...ofDrain];
+  return [...volumes, ...copies, ...new Set([...directories, ...files]), ...ofDrain];
 }
 
 const isActive = (node: Node): boolean =>

@@ -1,14 +1,18 @@
 /** Keeps a task on the node that has what was written to its sent files (BIND12). */
-import { keepsReplicasApart } from '../../../shared/model/data-sharing.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { type KeptVersion, keptVersionsOf } from '../../../shared/model/mount-labels.ts';
-import { BIND_LABEL, bindModeOf } from '../../../shared/model/node-data.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
+import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { changedCopiesOf } from '../../volumes/node-data/file-copies.ts';
+import {
+  changedCopiesOf,
+  fileTiesOf,
+  staysWith,
+  waysToUntie,
+} from '../../volumes/node-data/file-copies.ts';
 import { nodesText } from '../../volumes/node-data/find-sources.ts';
 import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
 import { nowhere, type Pin } from './pin.ts';
@@ -30,30 +34,45 @@ function lastNodeOf(view: View, row: TaskRow): string | undefined {
   return last === undefined || couldNotPrepare(last) ? undefined : last.nodeId;
 }
 
-/** @param pin what the task's other data allows, which comes first */
+const leadOf = ({ name }: KeptVersion, home: Node): string =>
+  `${CAUSE_WORDS.directory}of file ${name}, which is on ${nodesText([home])}`;
+
+/** Narrows a pin to the node on which the service's state files have been changed. */
+export function withFileTies(view: View, spec: ServiceSpec, pin: Pin): Pin {
+  let result = pin;
+  for (const ties of Map.groupBy(fileTiesOf(view, spec), ({ file }) => file.secretId).values()) {
+    const { homes, problem, outlastsDrain } = result;
+    // The newest copy is from after a move that the user has allowed.
+    const near = ties.findLast(({ copy }) => homes?.includes(copy.nodeId) !== false);
+    const tie = near ?? ties.at(-1);
+    const home = view.nodes.get(tie?.copy.nodeId ?? '');
+    if (problem !== '' || tie === undefined || home === undefined) break;
+    const lead = leadOf(tie.file, home);
+    const apart = near === undefined ? ', while its other data or its group is elsewhere' : '';
+    result =
+      near !== undefined && (isAvailable(home) || outlastsDrain)
+        ? { ...result, homes: [home.id], lead }
+        : nowhere(`${lead}${apart}. ${waysToUntie(view, tie)}`);
+  }
+  return result;
+}
+
+/** @param pin what the task's other data allows */
 export function withKeptFiles(view: View, row: TaskRow, pin: Pin): Pin {
   const files = row.nodeId === '' ? keptVersionsOf(row.shared().spec) : [];
   const service = files.length === 0 ? undefined : view.services.get(row.serviceId);
   if (service === undefined || pin.problem !== '') return pin;
   const { spec } = service;
+  const tied = withFileTies(view, spec, pin);
+  if (tied !== pin) return tied;
   const matches = constraintTest(spec.task.placement?.constraints ?? []);
-  const fits = (node: Node): boolean => pin.homes?.includes(node.id) !== false && matches(node);
-  const changedOn = (file: KeptVersion): readonly Node[] =>
-    changedCopiesOf(view, file).flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
-  const stays = bindModeOf(spec) !== 'unpinned' && !keepsReplicasApart(spec);
-  for (const file of files.filter(({ isState }) => isState && stays)) {
-    // The newest copy is from after a move that the user has allowed.
-    const home =
-      changedOn(file).findLast(fits) ??
-      nodesUsing(view, service, file).find((node) => fits(node) && isAvailable(node));
-    if (home === undefined) continue;
-    const lead = `${CAUSE_WORDS.directory}of file ${file.name}, which is on ${nodesText([home])}`;
-    if (isAvailable(home) || pin.outlastsDrain) return { ...pin, homes: [home.id], lead };
-    return nowhere(
-      `${lead}. To start elsewhere with the file as it was sent, set the service label ${BIND_LABEL}=unpinned`,
-    );
+  const fits = (node: Node): boolean =>
+    pin.homes?.includes(node.id) !== false && matches(node) && isAvailable(node);
+  for (const file of files.filter((each) => staysWith(spec, each))) {
+    const home = nodesUsing(view, service, file).find(fits);
+    if (home !== undefined) return { ...pin, homes: [home.id], lead: leadOf(file, home) };
   }
-  const changed = files.flatMap(changedOn).map(({ id }) => id);
+  const changed = files.flatMap((file) => changedCopiesOf(view, file)).map(({ nodeId }) => nodeId);
   const last = lastNodeOf(view, row);
   const isAlone = spec.mode?.case === 'replicated' && spec.mode.value.replicas === 1n;
   const returns = isAlone && changed.length > 0 && !changed.includes(last ?? '');

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { specFacts } from '../../../shared/client/consequences/facts.ts';
 import { DEFAULTS_LABEL } from '../../../shared/model/compose-defaults.ts';
-import { GROUP_LABEL } from '../../../shared/model/data-groups.ts';
+import { GROUP_LABEL, ONE_HOST_LABEL } from '../../../shared/model/data-groups.ts';
 import { mountsOf } from '../../../shared/model/docker-socket.ts';
 import type { PathState } from '../../../shared/model/host-paths.ts';
 import { mountLabelKey, MOUNTS_PLUGIN } from '../../../shared/model/mount-labels.ts';
@@ -296,8 +296,8 @@ test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not 
   await using lab = await open();
   const { store } = lab.cluster;
   const first = await lab.deploy(specOf('web', [], { file: ['rw:./a.conf', 'v1'] }));
-  const replaced = (secretId: string) => {
-    const specs = [specOf('web', [], { file: ['rw:./a.conf', secretId] })];
+  const replaced = (secretId: string, constraints: readonly string[] = []) => {
+    const specs = [specOf('web', [], { file: ['rw:./a.conf', secretId], constraints })];
     return store.view((view) => replacedFiles(view, PlannedChange.create({ specs })));
   };
   const problems = async () =>
@@ -307,6 +307,7 @@ test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not 
   await lab.changeFile(first.id);
   assert.deepEqual([replaced('v1'), await problems()], [[], []]);
   assert.match(replaced('v2')[0]!.text, /has changed \.\/a\.conf.*stays at \/state\/f on node /);
+  assert.equal(replaced('v1', [`node.hostname!=${first.outcome}`]).length, 1);
   // Placement would otherwise avoid the node of the running task.
   const second = await lab.place('web');
   assert.equal(second.outcome, first.outcome);
@@ -334,4 +335,15 @@ test('[BIND12] the tasks of a state file share a node, and wait for it once they
   );
   const labels = { [BIND_LABEL]: 'unpinned' };
   assert.match((await lab.deploy(specOf('proxy', [], { file, labels }))).outcome, /^[abc]$/);
+});
+
+test('[BIND12] a group that needs one host waits with the state file of a member', async () => {
+  await using lab = await open();
+  const labels = { [GROUP_LABEL]: 'site', [ONE_HOST_LABEL]: 'true' };
+  const first = await lab.deploy(
+    specOf('proxy', [], { file: ['rw,state:./acme.json', 'v1'], labels }),
+  );
+  await lab.changeFile(first.id);
+  await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
+  assert.match((await lab.deploy(specOf('app', [], { labels }))).outcome, /file \.\/acme\.json/);
 });

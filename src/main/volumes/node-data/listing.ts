@@ -13,16 +13,24 @@ import type { View } from '../../store/view.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
 import { keptFilesOf } from './kept-files.ts';
-import { anonymousVolumesOf, bindRecords, staysWithBinds } from './stored.ts';
+import { anonymousDataOf, bindRecords, staysWithBinds } from './stored.ts';
 import { isRun } from '../../../shared/model/runs.ts';
+import { printable } from '../../../shared/restic/output.ts';
+import { fileTiesOf } from './file-copies.ts';
 
 export function listServiceData(view: View): ServiceData[] {
   return [...view.services.all()].flatMap((service) => {
     if (isRun(service.spec.annotations)) return [];
     const directories = directoriesOf(view, service);
-    const targets = anonymousVolumesOf(view, service, { ofAnyImage: false });
+    const targets = anonymousDataOf(view, service);
     const keptFiles = keptFilesOf(view, service);
-    if (directories.length + targets.length + keptFiles.length === 0) return [];
+    const stateFiles = fileTiesOf(view, service.spec).map(({ file, copy: { nodeId } }) => ({
+      path: printable(file.name),
+      hostname: view.nodes.get(nodeId)?.description?.hostname ?? nodeId,
+      nodeIds: [nodeId],
+      leftOn: '',
+    }));
+    if (directories.length + targets.length + keptFiles.length + stateFiles.length === 0) return [];
     const running = (targets.length === 0 ? [] : view.tasks.byService(service.id)).filter(
       ({ state }) => state === TaskState.RUNNING,
     );
@@ -32,6 +40,7 @@ export function listServiceData(view: View): ServiceData[] {
       isChosen: bindModeOf(service.spec) !== undefined,
       directories,
       keptFiles,
+      stateFiles,
       anonymousVolumes: targets.map((target) => anonymousVolume(service, target)),
       nodeIds: [...new Set(running.map(({ nodeId }) => nodeId))],
     };
@@ -81,7 +90,7 @@ export function nestedVolumeCause(
   services: readonly string[],
 ): string | undefined {
   for (const service of services.flatMap((each) => view.services.byName(each) ?? [])) {
-    const target = anonymousVolumesOf(view, service, { ofAnyImage: false }).find(
+    const target = anonymousDataOf(view, service).find(
       (each) => anonymousVolume(service, each).inside === name,
     );
     const owner = service.spec.annotations.name;

@@ -14,6 +14,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { RecordKind } from '../../store/record-kind.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
+import { masksSentPath } from '../../../shared/model/sent-masks.ts';
 
 /** By the name of the service, so that a service that is created again finds its directories. */
 export const bindRecords = new RecordKind('bind', BindRecord, ({ service }) => service);
@@ -96,3 +97,9 @@ export function anonymousVolumesOf(
   const mounted = new Set(mountsOf(spec.task).map(({ target }) => cleanPath(target)));
   return [...asked, ...record.imageVolumes.filter((path) => !mounted.has(path))];
 }
+
+/** Those of the current image that may hold data to keep. */
+export const anonymousDataOf = (view: View, service: Service): readonly string[] =>
+  anonymousVolumesOf(view, service, { ofAnyImage: false }).filter(
+    (target) => !masksSentPath(service.spec.task, target),
+  );

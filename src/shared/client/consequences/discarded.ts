@@ -10,6 +10,7 @@ import { originOf } from '../build-origin.ts';
 import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
 import { displacesTask, introduced, type Update } from './update.ts';
 import { asksForOverlap } from '../../model/data-sharing.ts';
+import { masksSentPath } from '../../model/sent-masks.ts';
 
 export const NOT_MOVED = 'A task that moves to another node starts without that data';
 export const AT_RISK =
@@ -37,11 +38,14 @@ function findingOf({ name, uses }: Version, { target }: DataUse, effect: string)
   );
 }
 
+const holdsData = (spec: Version['spec'], { kind, writes, target }: DataUse): boolean =>
+  kind === 'anonymous' && writes && !isJob(spec) && !masksSentPath(spec.task, target);
+
 /** For a change that ends containers of the service. A job's volumes last for one run by design. */
 export function lostVolumes(facts: Facts, service: Service, effect: string): Finding[] {
   const version = versionOf(service.spec, service, facts);
-  const uses = version.uses.filter(({ kind, writes }) => kind === 'anonymous' && writes);
-  if (uses.length === 0 || isJob(service.spec) || facts.nodeIdsOf(service).length === 0) return [];
+  const uses = version.uses.filter((use) => holdsData(service.spec, use));
+  if (uses.length === 0 || facts.nodeIdsOf(service).length === 0) return [];
   return uses.map((use) => findingOf(version, use, effect));
 }
 
@@ -67,6 +71,6 @@ export function* discarded(update: Update): Iterable<Finding> {
     const dangerous = storedImageOf(stored.spec.task) === undefined && !originOf(stored.spec);
     for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
   }
-  for (const use of introduced(update, (spec, { kind }) => kind === 'anonymous' && !isJob(spec)))
+  for (const use of introduced(update, holdsData))
     if (use.mount !== undefined) yield { ...findingOf(after, use, AT_RISK), dangerous: false };
 }

@@ -2495,6 +2495,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['anonymous_volumes', 'anonymousVolumes', 5, 'skein.v1.AnonymousVolume', 'repeated'],
     ['node_ids', 'nodeIds', 6, 'string', 'repeated'],
     ['kept_files', 'keptFiles', 115, 'string', 'repeated'],
+    ['state_files', 'stateFiles', 120, 'skein.v1.BoundDirectory', 'repeated'],
   ],
   'skein.v1.ListServiceDataRequest': [],
   'skein.v1.ListServiceDataResponse': [

@@ -769,9 +769,10 @@ export type ServiceData = {
   readonly anonymousVolumes: readonly AnonymousVolume[];
   readonly nodeIds: readonly string[];
   readonly keptFiles: readonly string[];
+  readonly stateFiles: readonly BoundDirectory[];
 };
 
-const KNOWN_ServiceData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 115]);
+const KNOWN_ServiceData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 115, 120]);
 export const ServiceData: Codec<ServiceData> = {
   name: 'skein.v1.ServiceData',
   create(init: Init<ServiceData> = {}): ServiceData {
@@ -783,12 +784,19 @@ export const ServiceData: Codec<ServiceData> = {
       anonymousVolumes: (init.anonymousVolumes ?? []).map((v) => AnonymousVolume.create(v)),
       nodeIds: [...(init.nodeIds ?? [])],
       keptFiles: [...(init.keptFiles ?? [])],
+      stateFiles: (init.stateFiles ?? []).map((v) => BoundDirectory.create(v)),
     };
   },
   encode: (message) => encodeWith(ServiceData.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceData', ServiceData.read, bytes),
   write(w: Writer, m: ServiceData): void {
     let mark = 0;
+    for (let i = m.stateFiles.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BoundDirectory.write(w, m.stateFiles[i]!);
+      w.close(mark);
+      w.varint(962);
+    }
     for (let i = m.keptFiles.length - 1; i >= 0; i -= 1) {
       w.string(m.keptFiles[i]!);
       w.varint(922);
@@ -831,6 +839,7 @@ export const ServiceData: Codec<ServiceData> = {
     const _anonymousVolumes: AnonymousVolume[] = [];
     const _nodeIds: string[] = [];
     const _keptFiles: string[] = [];
+    const _stateFiles: BoundDirectory[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -857,6 +866,10 @@ export const ServiceData: Codec<ServiceData> = {
         case 922:
           _keptFiles.push(r.string());
           break;
+        case 962:
+          _stateFiles.push(BoundDirectory.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ServiceData);
       }
@@ -869,6 +882,7 @@ export const ServiceData: Codec<ServiceData> = {
       anonymousVolumes: _anonymousVolumes,
       nodeIds: _nodeIds,
       keptFiles: _keptFiles,
+      stateFiles: _stateFiles,
     };
   },
 };

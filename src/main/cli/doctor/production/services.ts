@@ -118,6 +118,7 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
     lack === undefined &&
     facts.hosts.keepsQuorumWithout(host) &&
     !(data?.stays && data.directories.length > 0) &&
+    (data?.stateFiles.length ?? 0) === 0 &&
     spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
   yield {
     code: replicasOf(service) === 1n ? 'single-replica' : 'single-host',
@@ -186,6 +187,15 @@ function* ofOtherData(
       severity: isChosen ? 'note' : 'data-loss',
       hosts: facts.hosts.of(nodeIds),
       text,
+      advice,
+    };
+  }
+  for (const { path, nodeIds } of data?.stateFiles ?? []) {
+    yield {
+      code: 'bind-mount',
+      severity: 'data-loss',
+      hosts: facts.hosts.of(nodeIds),
+      text: `service ${name} loses its changes to the file ${path}, which Skein cannot copy or back up`,
       advice,
     };
   }

@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DIRECTORY_ORIGIN_LABEL } from '../../model/sent-archives.ts';
+import { PlannedChange } from '../../wire/gen/consequences.ts';
+import { Service } from '../../wire/gen/objects.ts';
+import { MountType } from '../../wire/gen/types.ts';
+import { consequences } from './compare.ts';
+import { specFacts } from './facts.ts';
+
+/** The warnings of creating and of removing a service with a volume at /src, and an anonymous one. */
+function warnings(target: string, isSent: boolean): number {
+  const labels = isSent ? { [DIRECTORY_ORIGIN_LABEL]: '0:0:755' } : {};
+  const mounts = [
+    { type: MountType.VOLUME, source: 'src', target: '/src', volumeOptions: { labels } },
+    { type: MountType.VOLUME, target },
+  ];
+  const service = Service.create({
+    spec: {
+      annotations: { name: 'a' },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+      task: { runtime: { case: 'container', value: { mounts } } },
+    },
+  });
+  const running = { ...specFacts([service]), nodeIdsOf: () => ['n1'] };
+  return [
+    ...consequences(specFacts([]), PlannedChange.create({ specs: [service.spec] })),
+    ...consequences(running, PlannedChange.create({ actions: [{ service: 'a', verb: 'remove' }] })),
+  ].filter(({ code }) => code === 'discarded').length;
+}
+
+test('[ANON4] an anonymous volume that only hides dependencies in a sent directory gets no warning', () => {
+  assert.equal(warnings('/src/node_modules', true), 0);
+  assert.equal(warnings('/src/uploads', true), 2);
+  assert.equal(warnings('/other/node_modules', true), 2);
+  assert.equal(warnings('/src/node_modules', false), 2);
+});
