@@ -142,3 +142,29 @@ test('[MNG19] wrong values are refused with the right ones', () => {
   const deploy = { labels: { [DEFAULTS_LABEL]: 'Compose' } };
   assert.throws(() => stackOf({ web: { image, deploy } }), /not valid; use compose or swarm/);
 });
+
+test('[MNG9] a deploy starts the ended services that the stack needs', () =>
+  inCluster(async (cluster, socket) => {
+    const { FAILED, COMPLETE, SHUTDOWN } = TaskState;
+    const ends = {
+      db: [{ image, restart: 'no' }, FAILED],
+      front: [{ image, ports: ['80:80'] }, COMPLETE],
+      seed: [{ image }, COMPLETE],
+      lone: [{ image, restart: 'no' }, FAILED],
+      web: [{ image, depends_on: ['db', 'seed'] }, FAILED],
+    } as const;
+    const services = Object.fromEntries(Object.entries(ends).map(([key, [keys]]) => [key, keys]));
+    await deployFile(cluster, { services });
+    await socket.store.update((tx) => {
+      for (const [id, [, state]] of Object.entries(ends)) {
+        const serviceId = tx.services.byName(`s_${id}`)?.id ?? '';
+        tx.tasks.create(
+          Task.create({ id, serviceId, slot: 1, desiredState: SHUTDOWN, status: { state } }),
+        );
+      }
+    });
+    const { changes } = await deployFile(cluster, { services });
+    const started = changes.filter(({ details = [] }) => details.join().startsWith('start again'));
+    assert.deepEqual(started.map(({ name }) => name).toSorted(), ['s_db', 's_front']);
+    assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 2);
+  }));

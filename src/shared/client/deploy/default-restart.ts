@@ -39,7 +39,7 @@ export const RESTART_DIFFERENCES = {
     isGeneral: true,
   },
   'not-run-again': {
-    text: 'a deploy reruns an exited service only if it has changed',
+    text: 'a deploy does not rerun an unchanged service that has finished',
     applies: (spec: ServiceSpec) => (conditionOf(spec) ?? ANY) !== ANY,
     isGeneral: true,
   },

@@ -96,6 +96,12 @@ export class Jobs {
     return this.#draft.current.lastRuns?.get(id) === 'failed';
   }
 
+  hasEnded({ id, spec }: Service): boolean {
+    return (
+      this.#hasDefaults && !isStopped(spec) && this.#draft.current.ended?.includes(id) === true
+    );
+  }
+
   /** Whether a running service needs a new task to get its own sent files back (RLS5). */
   hasReplacedFilesOf({ id, spec }: Service): boolean {
     const isIdle =
@@ -112,7 +118,9 @@ export class Jobs {
     if (before === undefined) return transition;
     const { task } = after.spec;
     const isForced = deepEqual(task, before.spec.task)
-      ? (runsWhenStored(after) && this.hasFailed(before)) || this.hasReplacedFilesOf(after)
+      ? (runsWhenStored(after) && this.hasFailed(before)) ||
+        this.hasEnded(after) ||
+        this.hasReplacedFilesOf(after)
       : this.isAwaited(after) && !isJob(after.spec);
     if (!isForced) return transition;
     const spec = withTask(after.spec, { forceUpdate: task.forceUpdate + 1 });

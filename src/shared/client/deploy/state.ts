@@ -23,6 +23,7 @@ import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
 import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
 import { isRun } from '../../model/runs.ts';
+import { readEndedServices } from './ended-services.ts';
 import { type LastRun, readJobs } from './last-runs.ts';
 import { mayBeLinked } from '../../model/data-groups.ts';
 
@@ -62,6 +63,8 @@ export type ClusterState = KnownVolumes & {
   readonly maintenance?: readonly string[];
   /** By the ID of each of the stack's jobs that is awaited, or whose run was abandoned. */
   readonly lastRuns?: ReadonlyMap<string, LastRun>;
+  /** The IDs of the stack's services that have ended for good, although they are needed. */
+  readonly ended?: readonly string[];
   /** The IDs of the stack's services without a running task. Empty if no desired service awaits a job. */
   readonly idle?: readonly string[];
   /** The names of the services that a command has scaled to 0, and for which replicas are desired. */
@@ -112,6 +115,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     ...(await readKnownVolumes(cluster, desired)),
     maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
     scaledToZero: await readScaledToZero(cluster, ofStack(stack, services), desired),
+    ended: await readEndedServices(control, ofStack(stack, services), desired.services),
     ...(await readJobs(control, ofStack(stack, services), desired.services)),
   };
 }
