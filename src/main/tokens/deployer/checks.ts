@@ -1,6 +1,7 @@
 /** Refuses the specs that would take a deployer out of its stack. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { mountsOf, withSocketGuard } from '../../../shared/model/docker-socket.ts';
+import { MOUNT_LABELS } from '../../../shared/model/mount-labels.ts';
 import { MTU_OPTION } from '../../../shared/model/network-mtu.ts';
 import { hasRuntime } from '../../../shared/model/node-fit.ts';
 import { RUNTIME_LABEL } from '../../../shared/model/plugins.ts';
@@ -25,7 +26,11 @@ const ITEMS_MAX = 500;
 /** @throws RpcError PermissionDenied if there are any */
 export function refuse({ token }: Ownership, findings: readonly Finding[]): void {
   if (findings.length === 0) return;
-  const texts = [...new Set(findings.map(({ text }) => text.slice(0, TEXT_MAX)))];
+  // A deploy derives this label from a bind mount, so the mount is named first.
+  const texts = [...new Set(findings.map(({ text }) => text.slice(0, TEXT_MAX)))].toSorted(
+    (a, b) =>
+      Number(a.includes(MOUNT_LABELS.createPath)) - Number(b.includes(MOUNT_LABELS.createPath)),
+  );
   throw new RpcError(
     Code.PERMISSION_DENIED,
     `token ${token.name} is limited to stack ${token.stack}, and may not add or change ` +
