@@ -5,6 +5,7 @@ import { socketNotes } from '../../shared/client/deploy/cautions.ts';
 import { routeWarnings } from '../../shared/client/deploy/route-warnings.ts';
 import type { Change, Plan } from '../../shared/client/deploy/steps.ts';
 import { printedLines } from '../../shared/kit/message-lines.ts';
+import { MORE_LIKE_IT } from '../../shared/stack/problems.ts';
 import { briefOf } from './brief-terminal.ts';
 import { briefPlanOf, namesText, planOf, warningsOf } from './present/plan.ts';
 import type { Terminal } from './terminal.ts';
@@ -35,7 +36,8 @@ export function printFileNotes(terminal: Terminal, notes: readonly string[]): vo
 
 /** The cluster does not store ignored keys, so it cannot tell which are new. One line names them all. */
 function fileNotesText(notes: readonly string[], plan: Plan): string {
-  if (notes.length <= 1 || createsService(plan.changes)) return printedLines(notes);
+  const isSingle = notes.length <= 1 && !notes.some((note) => note.endsWith(MORE_LIKE_IT));
+  if (isSingle || createsService(plan.changes)) return printedLines(notes);
   const keys = namesText([...new Set(notes.flatMap((note) => ignoredKey(note) ?? []))], Infinity);
   return warningsOf([{ note: `the files have keys that are ignored (${keys}); see --verbose` }]);
 }

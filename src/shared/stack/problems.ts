@@ -17,11 +17,13 @@ export const problemLines = (problems: readonly Problem[]): readonly string[] =>
   ),
 ];
 
+export const MORE_LIKE_IT = 'more like it)';
+
 /** Each text once, at its first place. */
 export const noteLines = (notes: readonly Problem[]): readonly string[] =>
   [...Map.groupBy(notes, ({ text }) => text).values()].flatMap((same) => {
     const [first = '', ...others] = problemLines(same);
-    return others.length === 0 ? first : `${first} (and ${others.length} more like it)`;
+    return others.length === 0 ? first : `${first} (and ${others.length} ${MORE_LIKE_IT}`;
   });
 
 /** No more errors are shown, so costly work for further ones, such as suggestions, is skipped. */
