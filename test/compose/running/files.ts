@@ -111,8 +111,9 @@ function composeFile(app: App, isEdited: boolean): string {
   return stringify(file, { version: '1.1', aliasDuplicateObjects: false });
 }
 
+/** Containers append marks, which must not change the result of running the file. */
 const contentOf = (name: string, release: number): string =>
-  `#!/bin/sh\n# ${name}, release ${release}\n`;
+  `#!/bin/sh\n# ${name}, release ${release}\nexit 0\n`;
 
 function own(path: string, mode: number): void {
   chownSync(path, USER_ID, USER_ID);
