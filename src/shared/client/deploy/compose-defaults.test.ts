@@ -28,17 +28,17 @@ test("[MNG1] only a new service gets Compose's defaults, and an older one is lef
     assert.equal(await isCompose(cluster, 'new'), true);
   }));
 
-const file = (value: string) => ({
+const withLabel = (value: string) => ({
   services: { web: { image: 'a', deploy: { labels: { [DEFAULTS_LABEL]: value } } } },
 });
 
 test('[MNG1] [MNG2] the label in the file decides', () =>
   inCluster(async (cluster) => {
-    assert.equal((await deployFile(cluster, file('swarm'))).differences, undefined);
+    assert.equal((await deployFile(cluster, withLabel('swarm'))).differences, undefined);
     assert.equal(await isCompose(cluster, 'web'), false);
-    await deployFile(cluster, file('compose'));
+    await deployFile(cluster, withLabel('compose'));
     assert.equal(await isCompose(cluster, 'web'), true);
-    assert.deepEqual((await deployFile(cluster, file('compose'))).steps, []);
+    assert.deepEqual((await deployFile(cluster, withLabel('compose'))).steps, []);
   }));
 
 test('[MNG3] a difference is named by the deploy that brings it about', () =>

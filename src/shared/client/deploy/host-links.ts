@@ -41,6 +41,9 @@ export function groupable({ desired, current }: Draft): readonly ServiceSpec[] {
   );
 }
 
+const isFree = (spec: ServiceSpec): boolean =>
+  concurrencyOf(spec) <= 1 && constraintsOf(spec).every((text) => OWN_CONSTRAINT.test(text));
+
 /**
  * The services that a reader may watch although none addresses it (MNG66). A reader that is added to a running stack
  * gets none: a new log viewer must not move services, or tie their volumes together.
@@ -50,8 +53,6 @@ function watchedBy(owner: ServiceSpec, specs: readonly ServiceSpec[], draft: Dra
   const wasGrouped = stored.some(
     ({ spec }) => nameIn(spec) === nameIn(owner) && needsOneHost(spec),
   );
-  const isFree = (spec: ServiceSpec): boolean =>
-    concurrencyOf(spec) <= 1 && constraintsOf(spec).every((text) => OWN_CONSTRAINT.test(text));
   if (!isFree(owner) || (stored.length > 0 && !wasGrouped)) return [];
   return specs.filter((spec) => spec !== owner && isFree(spec));
 }
