@@ -50,7 +50,7 @@ const REFUSED: readonly (readonly [
   ],
   [
     'mounts of a volume',
-    `${service(`volumes: [${'v:/a, '.repeat(600)}]`)}\nvolumes: { v: { labels: {${lines(2000, (at) => ` l${at}: a,`)} } } }`,
+    `${service(`volumes: [${Array.from({ length: 600 }, (_, at) => `v:/a${at}`).join(', ')}]`)}\nvolumes: { v: { labels: {${lines(2000, (at) => ` l${at}: a,`)} } } }`,
     {},
     '1.yaml:1',
     VALUES,
