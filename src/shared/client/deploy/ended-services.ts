@@ -1,4 +1,4 @@
-/** Finds the services that have ended for good although the stack needs them. A deploy starts them again, as Compose does (MNG9). */
+/** Finds the services that have ended permanently although the stack needs them. A deploy starts them again, as Compose does (MNG9). */
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { needsOf } from '../../model/depends-on.ts';
 import { awaitedJobs } from '../../model/releases.ts';

@@ -63,7 +63,7 @@ export type ClusterState = KnownVolumes & {
   readonly maintenance?: readonly string[];
   /** By the ID of each of the stack's jobs that is awaited, or whose run was abandoned. */
   readonly lastRuns?: ReadonlyMap<string, LastRun>;
-  /** The IDs of the stack's services that have ended for good, although they are needed. */
+  /** The IDs of the stack's services that have ended permanently, although they are needed. */
   readonly ended?: readonly string[];
   /** The IDs of the stack's services without a running task. Empty if no desired service awaits a job. */
   readonly idle?: readonly string[];
