@@ -113,6 +113,8 @@ export type ManagersOptions = {
 
 export class Managers {
   readonly all: ManagerProcess[] = [];
+  /** By name, for their logs. */
+  readonly #workers = new Map<string, ManagerProcess>();
   readonly #undo: Undo;
   readonly #options: ManagersOptions;
   readonly #directory: string;
@@ -165,6 +167,7 @@ export class Managers {
   /** A worker, which is not among `all`; resolves when its node is ready. */
   async addWorker(name: string, worker: Fixture['worker']): Promise<ManagerProcess> {
     const process = await this.#prepare(name, worker);
+    this.#workers.set(name, process);
     process.daemon.start();
     await this.nodeIs(name, NodeStatusState.READY);
     return process;
@@ -190,7 +193,8 @@ export class Managers {
   upgraded(process: ManagerProcess): ManagerProcess {
     const upgraded = new ManagerProcess(this.#undo, { ...process.place, entry: undefined });
     const at = this.all.indexOf(process);
-    if (at !== -1) this.all.splice(at, 1, upgraded);
+    if (at === -1) this.#workers.set(process.name, upgraded);
+    else this.all.splice(at, 1, upgraded);
     return upgraded;
   }
 
@@ -300,7 +304,7 @@ export class Managers {
         }
       });
     } catch (error) {
-      const tails = this.all.map(({ daemon }) => daemon.tail());
+      const tails = [...this.all, ...this.#workers.values()].map(({ daemon }) => daemon.tail());
       const reported = typeof what === 'string' ? what : what();
       const message = [`not in time: ${reported}; last failure: ${String(last)}`, ...tails].join(
         '\n',
