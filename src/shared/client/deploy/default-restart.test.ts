@@ -168,3 +168,13 @@ test('[MNG9] a deploy starts the ended services that the stack needs', () =>
     assert.deepEqual(started.map(({ name }) => name).toSorted(), ['s_db', 's_front']);
     assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 2);
   }));
+
+test('[MNG9] [MNG16] a service that only a deploy restarts gets the note about its container', () =>
+  inCluster(async (cluster) => {
+    const services = {
+      web: { image, restart: 'no', ports: ['80:80'] },
+      once: { image, restart: 'no' },
+    };
+    const { differences = [] } = await deployFile(cluster, { services });
+    assert.deepEqual(differences.find(({ code }) => code === 'new-container')?.services, ['s_web']);
+  }));

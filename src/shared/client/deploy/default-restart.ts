@@ -3,6 +3,7 @@ import { isJob } from '../../model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { hasDefaultRestart, RESTART_DEFAULT_LABEL } from '../../model/default-restart.ts';
 import { supervisesPartly } from '../../model/container-supervision.ts';
+import { type Need, needsOf } from '../../model/depends-on.ts';
 import { withServiceLabel } from '../../model/job-runs.ts';
 import { scheduleOf } from '../../model/schedule.ts';
 import { isServer } from '../../model/servers.ts';
@@ -26,6 +27,18 @@ const conditionOf = (spec: ServiceSpec): RestartPolicyRestartCondition | undefin
     ? (spec.task.restart?.condition ?? ANY)
     : undefined;
 
+/** By its policy, or by a deploy (MNG9). */
+function mayRestart(spec: ServiceSpec, { desired }: Draft): boolean {
+  const policy = conditionOf(spec);
+  if (policy !== NONE) return policy !== undefined;
+  const isNeed = ({ name, condition }: Need): boolean =>
+    name === spec.annotations.name && condition !== 'completed';
+  return (
+    isServer(spec) ||
+    desired.services.some(({ annotations }) => needsOf(annotations.labels).some(isNeed))
+  );
+}
+
 export const RESTART_DIFFERENCES = {
   'restarts-on-failure': {
     text: 'a service without "restart" is restarted if it fails',
@@ -34,8 +47,8 @@ export const RESTART_DIFFERENCES = {
   },
   'new-container': {
     text: 'a restarted container keeps only its volumes',
-    applies: (spec: ServiceSpec) =>
-      (conditionOf(spec) ?? NONE) !== NONE && !containerOf(spec).readOnly,
+    applies: (spec: ServiceSpec, draft: Draft) =>
+      mayRestart(spec, draft) && !containerOf(spec).readOnly,
     isGeneral: true,
   },
   'not-run-again': {
