@@ -3,7 +3,7 @@
  * on both threads of a node that know it.
  */
 import { NetworkChanges, type NetworkMachine, type WireGuardPeer } from '../wire/gen/routes.ts';
-import { isAttachment, VirtualIpTable } from './virtual-ip-table.ts';
+import { changedMachine, isAttachment, VirtualIpTable } from './virtual-ip-table.ts';
 
 export class MachineTable {
   readonly virtualIps = new VirtualIpTable();
@@ -22,9 +22,10 @@ export class MachineTable {
     const there = new Set(networks);
     for (const id of this.#networks.keys()) if (!there.has(id)) this.#networks.delete(id);
     for (const id of networks) this.#networks.getOrInsertComputed(id, () => new Map());
-    for (const machine of machines) {
-      const known = this.#networks.get(machine.networkId) ?? new Map<string, NetworkMachine>();
-      this.#networks.set(machine.networkId, known);
+    for (const change of machines) {
+      const known = this.#networks.get(change.networkId) ?? new Map<string, NetworkMachine>();
+      this.#networks.set(change.networkId, known);
+      const machine = changedMachine(known.get(change.id), change);
       if (machine.tasks.length > 0) known.set(machine.id, machine);
       else known.delete(machine.id);
     }

@@ -15,6 +15,17 @@ export const attachmentTask = (networkId: string, address: string): NeighbourTas
 
 export const isAttachment = ({ id }: NeighbourTask): boolean => id === ATTACHMENT_ID;
 
+/** The machine after a change, which may be partial. */
+export function changedMachine(
+  known: NetworkMachine | undefined,
+  change: NetworkMachine,
+): NetworkMachine {
+  if (!change.partial) return change;
+  const gone = new Set([...change.removedTasks, ...change.tasks.map(({ id }) => id)]);
+  const kept = known?.tasks.filter(({ id }) => !gone.has(id)) ?? [];
+  return { ...change, partial: false, removedTasks: [], tasks: [...kept, ...change.tasks] };
+}
+
 export class VirtualIpTable {
   /** By network, and there by service. */
   readonly #services = new Map<string, Map<string, VirtualIp>>();
@@ -39,7 +50,8 @@ export class VirtualIpTable {
     for (const table of [this.#services, this.#local]) {
       for (const id of table.keys()) if (!kept.has(id)) table.delete(id);
     }
-    for (const machine of virtualIps.local) this.#local.set(machine.networkId, machine);
+    for (const change of virtualIps.local)
+      this.#local.set(change.networkId, changedMachine(this.#local.get(change.networkId), change));
     for (const update of virtualIps.services) {
       const known = this.#services.getOrInsertComputed(update.networkId, () => new Map());
       if (update.complete) known.clear();

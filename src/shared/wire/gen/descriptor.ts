@@ -3071,6 +3071,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['address', 'address', 3, 'string', 'optional'],
     ['tasks', 'tasks', 4, 'skein.v1.NeighbourTask', 'repeated'],
     ['wireguard', 'wireguard', 10, 'skein.v1.WireGuardPeer', 'optional'],
+    ['partial', 'partial', 120, 'bool', 'optional'],
+    ['removed_tasks', 'removedTasks', 121, 'string', 'repeated'],
   ],
   'skein.v1.WireGuardPeer': [
     ['address', 'address', 1, 'string', 'optional'],

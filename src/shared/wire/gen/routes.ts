@@ -2251,9 +2251,11 @@ export type NetworkMachine = {
   readonly address: string;
   readonly tasks: readonly NeighbourTask[];
   readonly wireguard: WireGuardPeer | undefined;
+  readonly partial: boolean;
+  readonly removedTasks: readonly string[];
 };
 
-const KNOWN_NetworkMachine: ReadonlySet<number> = new Set([1, 2, 3, 4, 10]);
+const KNOWN_NetworkMachine: ReadonlySet<number> = new Set([1, 2, 3, 4, 10, 120, 121]);
 export const NetworkMachine: Codec<NetworkMachine> = {
   name: 'skein.v1.NetworkMachine',
   create(init: Init<NetworkMachine> = {}): NetworkMachine {
@@ -2263,12 +2265,22 @@ export const NetworkMachine: Codec<NetworkMachine> = {
       address: init.address ?? '',
       tasks: (init.tasks ?? []).map((v) => NeighbourTask.create(v)),
       wireguard: init.wireguard === undefined ? undefined : WireGuardPeer.create(init.wireguard),
+      partial: init.partial ?? false,
+      removedTasks: [...(init.removedTasks ?? [])],
     };
   },
   encode: (message) => encodeWith(NetworkMachine.write, message),
   decode: (bytes) => decodeWith('skein.v1.NetworkMachine', NetworkMachine.read, bytes),
   write(w: Writer, m: NetworkMachine): void {
     let mark = 0;
+    for (let i = m.removedTasks.length - 1; i >= 0; i -= 1) {
+      w.string(m.removedTasks[i]!);
+      w.varint(970);
+    }
+    if (m.partial !== false) {
+      w.bool(m.partial);
+      w.varint(960);
+    }
     if (m.wireguard !== undefined) {
       mark = w.length;
       WireGuardPeer.write(w, m.wireguard);
@@ -2301,6 +2313,8 @@ export const NetworkMachine: Codec<NetworkMachine> = {
     let _address: string = '';
     const _tasks: NeighbourTask[] = [];
     let _wireguard: WireGuardPeer | undefined;
+    let _partial: boolean = false;
+    const _removedTasks: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2321,6 +2335,12 @@ export const NetworkMachine: Codec<NetworkMachine> = {
           _wireguard = WireGuardPeer.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 960:
+          _partial = r.bool();
+          break;
+        case 970:
+          _removedTasks.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_NetworkMachine);
       }
@@ -2331,6 +2351,8 @@ export const NetworkMachine: Codec<NetworkMachine> = {
       address: _address,
       tasks: _tasks,
       wireguard: _wireguard,
+      partial: _partial,
+      removedTasks: _removedTasks,
     };
   },
 };
