@@ -2,6 +2,7 @@
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
 import type { Log } from '../log.ts';
+import { FEED_REQUESTS } from './feed-requests.ts';
 import { SYNC_TIMEOUT_MS } from './network-sync.ts';
 import type { MeshThread } from './thread.ts';
 
@@ -30,7 +31,7 @@ export class NetworkStream {
   async follow(session: Session): Promise<void> {
     const { routes, signal } = session;
     this.#session = session;
-    for await (const changes of routes.WatchNetworks({ virtualIps: true }, { signal })) {
+    for await (const changes of routes.WatchNetworks(FEED_REQUESTS.WatchNetworks, { signal })) {
       this.#thread.networks(changes);
       const token = changes.virtualIps?.confirm ?? 0;
       if (token > 0) void this.#confirm(session, token);

@@ -25,6 +25,7 @@ import { programStatus } from '../kit/programs/status.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import type { NodeEdge } from '../https/node.ts';
+import { FEED_REQUESTS, REPORT_PAUSES_MS } from './feed-requests.ts';
 import { MeshThread } from './thread.ts';
 import { NetworkStream } from './network-stream.ts';
 import { clientAddressPlugins } from './client-address.ts';
@@ -71,10 +72,6 @@ const DRAIN_MS = 250;
 const ANSWER_MS = 2000;
 /** How long a task may take to finish the requests that came by HTTP routes. */
 const REQUESTS_MS = 30_000;
-/** The minimum interval between port reports. */
-const REPORT_PERIOD_MS = 1000;
-/** Shorter, because a deploy waits for the probe's result. */
-const PROBE_REPORT_MS = 500;
 
 /** Replaces `DRAIN_MS` and `REQUESTS_MS`. An invalid value, which an older leader may have stored, does not. */
 const labelledDrainMs = ({ serviceAnnotations }: Task): number | undefined =>
@@ -300,7 +297,9 @@ export class NodeMesh {
     const networkFeeds = [
       follow(scope, 'receive neighbours', async () => {
         await abortable(this.#isBridged.promise, signal);
-        for await (const { tasks } of routes.WatchNeighbours({}, { signal }))
+        for await (const { tasks } of routes.WatchNeighbours(FEED_REQUESTS.WatchNeighbours, {
+          signal,
+        }))
           this.#thread.neighbours(tasks);
       }),
       follow(scope, 'receive networks', async () => {
@@ -313,7 +312,7 @@ export class NodeMesh {
         watch: (changed) => (this.#onReportChanged = changed),
         read: () => ({ ports: this.#ports, silentPaths: this.#thread.peers.silentPaths }),
         send: routes.Report,
-        pauseMs: REPORT_PERIOD_MS,
+        pauseMs: REPORT_PAUSES_MS.ports,
       });
       const { probe } = this.#options;
       if (probe !== undefined) {
@@ -322,11 +321,11 @@ export class NodeMesh {
           watch: probe.watch,
           read: probe.read,
           send,
-          pauseMs: PROBE_REPORT_MS,
+          pauseMs: REPORT_PAUSES_MS.probes,
         });
       }
       try {
-        for await (const changes of routes.Watch({}, { signal })) {
+        for await (const changes of routes.Watch(FEED_REQUESTS.Watch, { signal })) {
           this.#thread.routes(changes);
           if (changes.sidelined !== undefined) this.#setSidelined(changes.sidelined.taskIds);
         }
