@@ -124,12 +124,12 @@ class Cluster implements AsyncDisposable {
     await worker.controllers.kill(random.below(THREADS));
   }
 
-  /** How many threads each leader's place has had by now. */
-  generations(): number[] {
+  /** How often the allocator and placement have been restarted. */
+  restarts(): number[] {
     const { threads } = this.manager;
     assert.ok(threads);
     const [allocator] = threads.allocation.stats();
-    return [allocator?.generation ?? 0, threads.placement.stats().generation];
+    return [allocator?.restarts ?? 0, threads.placement.stats().restarts];
   }
 
   async create(spec: Init<ServiceSpec>, replicas: number): Promise<string> {
@@ -337,10 +337,10 @@ test('killed placement, allocator and controller threads lose nothing', async (t
   await until('no address is in use that was not before', TIMEOUT_MS, async () =>
     isDeepStrictEqual(await usage(manager), unused),
   );
-  const generations = cluster.generations();
+  const restarts = cluster.restarts();
   assert.ok(
-    generations.every((generation) => generation > 1),
-    `killed: ${generations.join()}`,
+    restarts.every((count) => count > 0),
+    `killed: ${restarts.join()}`,
   );
   t.diagnostic(`${3 * KILLS_PER_PHASE} kills, ${watch.created} tasks`);
 });

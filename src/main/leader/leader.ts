@@ -16,6 +16,7 @@ import { type RoleGroup, Roles } from './roles/roles.ts';
 import { schedule } from './schedule/schedule.ts';
 import type { Puller } from './services/slot-pulls.ts';
 import { Services } from './services/services.ts';
+import { ThreadSharing } from './thread-sharing.ts';
 import type { VolumeWork } from './volume-moves/context.ts';
 import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
 import { Volumes } from './volumes/volumes.ts';
@@ -63,8 +64,9 @@ export type ManagerControllers = {
 
 /** All controllers that a leader runs. */
 export function managerControllers(leading: Leading, outside: Outside): ManagerControllers {
-  const allocation = new Allocation(leading);
-  const placement = new Placement(leading, undefined, outside.inventory);
+  const sharing = new ThreadSharing(leading);
+  const allocation = new Allocation(leading, sharing.openAllocator);
+  const placement = new Placement(leading, sharing.openPlacement, outside.inventory);
   const nodes = new Nodes(leading, outside.reachability);
   const all = [
     ...controllersOf(leading, outside.volumeWork, outside.puller),
@@ -75,6 +77,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
     new Roles(leading, outside.group),
     allocation,
     placement,
+    sharing,
     nodes,
   ];
   return { all, allocation, placement, nodes };

@@ -53,9 +53,9 @@ export function addStore(samples: Samples, view: View): void {
 }
 
 export function addThreads(samples: Samples): void {
-  for (const { name, index, generation, lane } of runningThreads()) {
+  for (const { name, index, restarts, lane } of runningThreads()) {
     const thread = `${name}/${index}`;
-    samples.add('skein_thread_restarts_total', generation - 1, thread);
+    samples.add('skein_thread_restarts_total', restarts, thread);
     if (lane === undefined) continue;
     for (const [direction, counters, waitingBytes] of [
       ['to_thread', lane.sent, lane.sent.waitingBytes],

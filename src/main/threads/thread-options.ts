@@ -2,8 +2,9 @@
 import type { ResourceLimits } from 'node:worker_threads';
 import type { LaneOptions, LaneStats, Sender } from '../../shared/lanes/lane.ts';
 import type { Cut } from '../../shared/lanes/listen.ts';
+import type { SharedThread } from './thread.ts';
 
-/** Identifies a thread: its index, from 0, and its generation, from 1 and incremented at each restart. */
+/** Identifies a thread: its index, from 0, and its generation, from 1 and incremented at each restart or move. */
 export type ThreadIdentity = { readonly index: number; readonly generation: number };
 
 /** The pool's logger, which also gets its threads' `LogMessage`s. A pino logger satisfies this type. */
@@ -32,7 +33,10 @@ export type OpenThreads<Out, In> = (options: ThreadPoolOptions<Out, In>) => Thre
 export type ThreadStats = {
   readonly index: number;
   readonly generation: number;
+  /** Restarts after a crash. */
+  readonly restarts: number;
   readonly running: boolean;
+  readonly isShared: boolean;
   readonly lane: LaneStats | undefined;
 };
 
@@ -48,12 +52,17 @@ export type ThreadPoolOptions<Out, In> = {
    * young generation, which suits threads that do I/O; `{}` leaves all sizes to V8, except on a small host.
    */
   readonly resourceLimits?: ResourceLimits;
+  /**
+   * Asked at every start: the thread that this pool shares with another, or undefined for one of its own. The entry
+   * must not block a shared thread. When either lane crashes, both are restarted.
+   */
+  readonly shared?: () => SharedThread | undefined;
   /** Ring capacities in bytes, powers of two. */
   readonly rings?: { readonly toThreadBytes?: number; readonly toMainBytes?: number };
   readonly limits?: Pick<LaneOptions, 'messageBytesMax' | 'waitingBytesMax' | 'overrunBytes'>;
   /** Passed to each thread at its start, as a structured clone. */
   readonly data?: unknown;
-  /** Called at every start and restart of a thread. It must send the state that the thread needs. */
+  /** Called at every start, restart and move of a thread. It must send the state that the thread needs. */
   readonly onStart: (lane: Outlet<Out>, place: ThreadIdentity) => void;
   /**
    * Receives a thread's messages in order. If it returns a promise, further messages wait for it. It must

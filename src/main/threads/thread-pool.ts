@@ -78,6 +78,14 @@ export class ThreadPool<Out, In> implements AsyncDisposable {
   }
 
   /**
+   * Moves the lanes to the thread that `shared` returns now. The owner sees a restart in which no message that it had
+   * sent is lost. The entry's result becomes its successor's `handover`.
+   */
+  move(): void {
+    for (const supervisor of this.#supervisors) supervisor.move();
+  }
+
+  /**
    * Closes all lanes. The threads process their remaining messages, and their responses are handled. A
    * thread that exceeds the deadline is terminated, and left behind if that fails.
    */

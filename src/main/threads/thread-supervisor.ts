@@ -1,33 +1,23 @@
 /**
- * Supervises one thread of a pool: detects its exit and restarts it with backoff. Each restart gets a
- * new lane and the next generation number.
- *
- * Every thread runs as one long task in its own Piscina pool of size one. Piscina spawns it, limits its
- * memory and reports its exit. That pool is discarded with the thread, so no queue, listener or partial
- * frame of one generation can reach the next.
+ * Supervises one thread of a pool: detects its exit and restarts it with backoff. Each restart, and each
+ * move to another thread, gets a new lane and the next generation number.
  */
 import assert from 'node:assert/strict';
-import type { Worker } from 'node:worker_threads';
-import { Piscina } from 'piscina';
 import type { LogMessage } from '../../shared/lanes/common.ts';
-import { sharePauseGate } from '../../shared/host/docker/pause-gate.ts';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import { LaneError } from '../../shared/lanes/lane-error.ts';
 import { createLaneMemory } from '../../shared/lanes/lane-memory.ts';
 import { Lane } from '../../shared/lanes/lane.ts';
 import { listen } from '../../shared/lanes/listen.ts';
-import type { ThreadStart } from '../../shared/lanes/serve.ts';
-import { heapLimits } from './heap-limits.ts';
 import type { ThreadPoolOptions, ThreadStats, ThreadIdentity } from './thread-options.ts';
-
-/** Why a thread exited. */
-type Ending = { readonly reason: string; readonly cause: unknown };
+import { type Ending, Thread } from './thread.ts';
 
 /** One running thread and the resources that share its lifetime. */
 type Tenancy<Out, In> = {
   readonly place: ThreadIdentity;
   readonly lane: Lane<Out, In>;
-  readonly thread: Worker;
+  readonly thread: Thread;
+  readonly isShared: boolean;
   /** Resolves when the thread has opened its lane. */
   readonly opened: Promise<void>;
   /** Resolves when the thread is gone and its last message was handled. */
@@ -48,7 +38,10 @@ export class ThreadSupervisor<Out, In> {
   readonly #stopping = Promise.withResolvers<void>();
   #isStopping = false;
   #generation = 0;
-  #restarts = 0;
+  #crashes = 0;
+  /** For the backoff. */
+  #recentCrashes = 0;
+  #isMoving = false;
   #tenancy: Tenancy<Out, In> | undefined;
   #life: Promise<void> | undefined;
 
@@ -65,7 +58,9 @@ export class ThreadSupervisor<Out, In> {
     return {
       index: this.#index,
       generation: this.#generation,
+      restarts: this.#crashes,
       running: this.#tenancy !== undefined,
+      isShared: this.#tenancy?.isShared ?? false,
       lane: this.#tenancy?.lane.stats(),
     };
   }
@@ -117,27 +112,38 @@ export class ThreadSupervisor<Out, In> {
     await this.#tenancy?.thread.terminate();
   }
 
+  /** Ends the lane, and opens the next as soon as the thread has handled its messages. */
+  move(): void {
+    this.#isMoving = true;
+    this.#tenancy?.lane.end();
+  }
+
   /** Restarts the thread after each exit, until the supervisor is stopped. */
   async #live(first: Tenancy<Out, In>): Promise<void> {
-    for (let tenancy = first; ; tenancy = this.#occupy()) {
-      const reset = setTimeout(() => (this.#restarts = 0), RESTART.resetAfterMs);
+    let handover: unknown;
+    for (let tenancy = first; ; tenancy = this.#occupy(handover)) {
+      const reset = setTimeout(() => (this.#recentCrashes = 0), RESTART.resetAfterMs);
       const ending = await tenancy.over;
       clearTimeout(reset);
       this.#tenancy = undefined;
       this.#options.onEnd?.(tenancy.place, ending.reason);
       if (this.#isStopping) return;
-      const retryMs = backoffMs(RESTART, this.#restarts++);
+      handover = ending.returned?.value;
+      if (this.#isMoving && ending.returned !== undefined) continue;
+      const retryMs = backoffMs(RESTART, this.#recentCrashes++);
       this.#options.log.warn(
         { thread: this.#name(), reason: ending.reason, error: ending.cause, retryMs },
         'thread crashed; restarting it',
       );
       await this.#backOff(retryMs);
       if (this.#isStopping) return;
+      this.#crashes += 1;
     }
   }
 
   /** Starts a thread and passes its lane to `onStart`. */
-  #occupy(): Tenancy<Out, In> {
+  #occupy(handover?: unknown): Tenancy<Out, In> {
+    this.#isMoving = false;
     this.#generation += 1;
     const place = { index: this.#index, generation: this.#generation };
     const memory = createLaneMemory(this.#options.rings);
@@ -147,13 +153,13 @@ export class ThreadSupervisor<Out, In> {
       (messages) => this.#options.onMessages(this.#withoutLogs(messages), lane, place),
       this.#options.cut,
     );
-    const { pool, task, thread, exited } = spawn(this.#options, {
-      lane: memory,
-      ...place,
-      data: this.#options.data,
-    });
-    const over = this.#untilOver(lane, listening.drained, { pool, task, exited });
-    const tenancy = { place, lane, thread, opened: listening.opened, over };
+    const { entry, resourceLimits, data } = this.#options;
+    const shared = this.#options.shared?.();
+    const thread = shared?.get(resourceLimits) ?? new Thread(resourceLimits);
+    const isShared = shared !== undefined;
+    const task = thread.run(entry, { lane: memory, ...place, data, isShared, handover });
+    const over = this.#untilOver(lane, listening.drained, thread, task);
+    const tenancy = { place, lane, thread, isShared, opened: listening.opened, over };
     this.#tenancy = tenancy;
     try {
       this.#options.onStart(lane, place);
@@ -177,7 +183,8 @@ export class ThreadSupervisor<Out, In> {
   async #untilOver(
     lane: Lane<Out, In>,
     drained: Promise<void>,
-    spawned: Pick<Spawned, 'pool' | 'task' | 'exited'>,
+    thread: Thread,
+    task: Promise<Ending>,
   ): Promise<Ending> {
     const garbage = drained.then(
       () => new Promise<never>(() => {}),
@@ -188,13 +195,15 @@ export class ThreadSupervisor<Out, In> {
       },
     );
     try {
-      const ending = await Promise.race([spawned.task, spawned.exited, garbage]);
-      await endThread(spawned);
+      const ending = await Promise.race([task, garbage]).catch(async (error: unknown) => {
+        await thread.leave(undefined);
+        throw error;
+      });
+      await thread.leave(ending);
       lane.peerDied();
       if (!(ending.cause instanceof LaneError)) await drained;
       return ending;
     } finally {
-      await endThread(spawned);
       lane.drop();
     }
   }
@@ -209,51 +218,4 @@ export class ThreadSupervisor<Out, In> {
   #name(generation = this.#generation): string {
     return `${this.#options.name}/${this.#index}#${generation}`;
   }
-}
-
-type Spawned = {
-  readonly pool: Piscina;
-  readonly thread: Worker;
-  /** Resolves when the entry's `run` has returned or failed. */
-  readonly task: Promise<Ending>;
-  /** Resolves when the thread has exited, for whatever reason. */
-  readonly exited: Promise<Ending>;
-};
-
-/** Terminates the thread if it is still running; resolves when it has exited. */
-async function endThread(spawned: Pick<Spawned, 'pool' | 'exited'>): Promise<void> {
-  await Promise.all([spawned.pool.destroy(), spawned.exited]);
-}
-
-function spawn<Out, In>(options: ThreadPoolOptions<Out, In>, start: ThreadStart<unknown>): Spawned {
-  sharePauseGate();
-  const pool = new Piscina({
-    minThreads: 0,
-    maxThreads: 1,
-    idleTimeout: Infinity,
-    // Piscina must not block the thread's event loop while it waits for another task.
-    atomics: 'disabled',
-    recordTiming: false,
-    resourceLimits: heapLimits(options.resourceLimits),
-  });
-  const failed = Promise.withResolvers<Ending>();
-  const fail = (error: unknown): void => failed.resolve({ reason: String(error), cause: error });
-  // Without a listener an error outside the task, such as one at the thread's start, would be thrown.
-  pool.on('error', fail);
-  pool
-    .run(start, { filename: options.entry.href, name: 'run' })
-    .then(() => failed.resolve({ reason: 'its entry function returned', cause: undefined }), fail);
-  const thread = pool.threads[0];
-  assert(thread !== undefined, 'Piscina must start a thread for the first task');
-  const exited = new Promise<Ending>((resolve) => {
-    let cause: Error | undefined;
-    // Out-of-memory errors arrive here, in the same iteration as the exit and before Piscina reports them.
-    thread.once('error', (error: unknown) => {
-      cause = error instanceof Error ? error : new Error('threw no error', { cause: error });
-    });
-    thread.once('exit', (code) => {
-      resolve({ reason: cause === undefined ? `exited with code ${code}` : String(cause), cause });
-    });
-  });
-  return { pool, thread, task: failed.promise, exited };
 }

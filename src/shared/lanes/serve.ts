@@ -14,23 +14,27 @@
  * }
  * ```
  *
- * A thread that does I/O uses `serveAsync` and keeps its event loop. Both return when the main
- * thread has ended the lane and all responses are sent. An exception ends the thread, and the main
- * thread starts another.
+ * A thread that does I/O uses `serveAsync` and keeps its event loop. An entry whose thread may be
+ * shared uses `serveComputing`. All return when the main thread has ended the lane and all responses
+ * are sent. An exception ends the thread, and the main thread starts another.
  */
 import { Lane } from './lane.ts';
 import type { LaneMemory } from './lane-memory.ts';
 import { listen, type Handle } from './listen.ts';
 
 /** What a thread is started with. */
-export type ThreadStart<Data = undefined> = {
+export type ThreadStart<Data = undefined, Handover = unknown> = {
   readonly lane: LaneMemory;
   /** The thread's index in its pool, from 0. */
   readonly index: number;
-  /** From 1, incremented at each restart. */
+  /** From 1, incremented at each restart or move. */
   readonly generation: number;
   /** The pool owner's data, as a structured clone. */
   readonly data: Data;
+  /** Whether the thread may serve another lane too. */
+  readonly isShared: boolean;
+  /** After a move, what `run` returned in the previous thread. */
+  readonly handover: Handover | undefined;
 };
 
 export type BlockingThread<In, Out> = {
@@ -68,6 +72,38 @@ export function serveBlocking<In, Out>(
   }
   lane.end();
   lane.flushBlocking();
+}
+
+/** Like `serveBlocking`, but in a shared thread it waits in the event loop, which serves the other lane meanwhile. */
+export async function serveComputing<In, Out>(
+  start: Pick<ThreadStart, 'lane' | 'isShared'>,
+  engine: BlockingThread<In, Out>,
+): Promise<void> {
+  if (!start.isShared) return serveBlocking(start, engine);
+  await serveAsync<In, Out>(start, (lane) => {
+    let timer: Disposable | undefined;
+    const handle = async (messages: readonly In[]): Promise<void> => {
+      stop();
+      const deadlineMs = engine.handle(messages, lane, engine.nowMs());
+      if (deadlineMs !== undefined) wakeIn(deadlineMs - engine.nowMs());
+      await lane.ready();
+    };
+    const wakeIn = (delayMs: number): void => {
+      const wake = async (): Promise<void> => {
+        await lane.ready();
+        if (timer === own) await handle([]);
+      };
+      // A rejection is not handled, and so ends the thread like any exception of the engine.
+      const own =
+        delayMs > 0 ? setTimeout(() => void wake(), delayMs) : setImmediate(() => void wake());
+      timer = own;
+    };
+    const stop = (): void => {
+      timer?.[Symbol.dispose]();
+      timer = undefined;
+    };
+    return { handle, stop };
+  });
 }
 
 export type AsyncThread<In> = {

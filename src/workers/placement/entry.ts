@@ -2,15 +2,15 @@
 import { flushCompileCache } from 'node:module';
 import { nameThread } from '../../shared/host/thread-name.ts';
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
-import { serveBlocking, type ThreadStart } from '../../shared/lanes/serve.ts';
+import { serveComputing, type ThreadStart } from '../../shared/lanes/serve.ts';
 import { Turns } from './turns.ts';
 
 /** Serves one lane until the main thread ends it. All state arrives over the lane. */
-export function run(start: ThreadStart): void {
+export async function run(start: ThreadStart): Promise<void> {
   nameThread('placement');
   flushCompileCache(); // a killed thread would not write its cache
   const turns = new Turns();
-  serveBlocking<ToPlacement, FromPlacement>(start, {
+  await serveComputing<ToPlacement, FromPlacement>(start, {
     nowMs: () => Date.now(),
     handle: (messages, lane, nowMs) => turns.handle(messages, lane, nowMs),
   });

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { tryEnter } from '../../../shared/host/docker/pause-gate.ts';
 import { type LogMessage, logMessage } from '../../../shared/lanes/common.ts';
-import { serveAsync, serveBlocking, type ThreadStart } from '../../../shared/lanes/serve.ts';
+import { serveAsync, serveComputing, type ThreadStart } from '../../../shared/lanes/serve.ts';
 import type { Sender } from '../../../shared/lanes/lane.ts';
 
 export type ToEcho =
@@ -75,13 +75,13 @@ function obey(
   }
 }
 
-export function run(start: ThreadStart<EchoData>): void | Promise<void> {
+export function run(start: ThreadStart<EchoData>): Promise<void> {
   return start.data.mode === 'blocking' ? runBlocking(start) : runAsync(start);
 }
 
-function runBlocking(start: ThreadStart<EchoData>): void {
+function runBlocking(start: ThreadStart<EchoData>): Promise<void> {
   let tickAtMs: number | undefined;
-  serveBlocking<ToEcho, FromEcho | LogMessage>(start, {
+  return serveComputing<ToEcho, FromEcho | LogMessage>(start, {
     nowMs: () => performance.now(),
     handle: (messages, lane, nowMs) => {
       if (tickAtMs !== undefined && nowMs >= tickAtMs) {

@@ -14,7 +14,7 @@ import {
   formatSubnet,
   lastAddress,
 } from '../../../shared/model/addresses.ts';
-import { SERIAL_POOL_SIZE_MAX, SerialPool } from './serial-pool.ts';
+import { type NamedPool, SERIAL_POOL_SIZE_MAX, SerialPool } from './serial-pool.ts';
 
 export class AddressPool {
   readonly subnet: Subnet;
@@ -58,6 +58,10 @@ export class AddressPool {
   /** How many of those are taken. */
   get used(): number {
     return this.#window.used;
+  }
+
+  named(network: string): NamedPool {
+    return [`addresses ${network} ${this.text}`, this.#window];
   }
 
   contains(address: Address): boolean {

@@ -409,6 +409,33 @@ test('[AL4] after a restart the next address is above the highest one held', () 
   assert.equal(world.networks.get(second)?.grant?.vxlans, '4097');
 });
 
+/** What is held after the last allocations were freed, the allocator moved, and new ones were made. */
+function nextAfter(moves: number): string {
+  const world = new World();
+  world.network({ ingress: true });
+  const [network, removed] = [world.network(), world.network()];
+  const service = world.service({ ports: [{}] });
+  const tasks = world.request(5, { networks: [network] });
+  world.turn();
+  world.end(...tasks.slice(2));
+  world.removeNetwork(removed);
+  world.removeService(service);
+  world.turn();
+  for (let i = 0; i < moves; i += 1) world.move();
+  const [task] = world.request(1, { networks: [network] });
+  world.network();
+  const next = world.service({ ports: [{}] });
+  world.turn();
+  assert.equal(lastByte(world, task), 7);
+  assert.deepEqual(publishedOf(world, next), [30_001]);
+  return world.holdings();
+}
+
+test('[AL45] after a move every sequence continues, also past numbers that were just freed', () => {
+  assert.equal(nextAfter(1), nextAfter(0));
+  assert.equal(nextAfter(2), nextAfter(0), 'an allocator that had no turn passes the cursors on');
+});
+
 test('[AL30] however the messages are cut, the answers are the same', () => {
   const world = new World();
   const web = world.network({ subnet: '10.5.0.0/28' });

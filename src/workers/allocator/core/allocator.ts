@@ -10,11 +10,15 @@ import { Agenda, type Roomy, type Single } from './agenda.ts';
 import { Answers } from './answers.ts';
 import { NetworkEntry, NetworkTable } from './network-table.ts';
 import { Attachment, NodeTable } from './node-table.ts';
+import type { NamedPool } from './serial-pool.ts';
 import { ServiceEntry, ServiceTable } from './service-table.ts';
 import { makeShape, TaskEntry, TaskTable } from './task-table.ts';
 import type { Waiter } from './wait-list.ts';
 
 type Of<T extends ToAllocator['t']> = Extract<ToAllocator, { readonly t: T }>;
+
+/** Where each pool continues, by its name. The store does not have this. */
+export type Cursors = ReadonlyMap<string, number>;
 
 export class Allocator {
   readonly #agenda = new Agenda();
@@ -28,6 +32,17 @@ export class Allocator {
   });
   readonly #answers = new Answers();
   #measuring = false;
+  /** Applied at the first turn, when the pools have been restored. */
+  #inherited: Cursors | undefined;
+
+  /** @param inherited the `cursors` of the allocator that this one replaces */
+  constructor(inherited?: Cursors) {
+    this.#inherited = inherited;
+  }
+
+  cursors(): Cursors {
+    return this.#inherited ?? new Map(this.#pools().map(([name, { cursor }]) => [name, cursor]));
+  }
 
   /** Applies messages in order, and returns the results of the turns among them. */
   step(messages: readonly ToAllocator[]): FromAllocator[] {
@@ -117,7 +132,17 @@ export class Allocator {
     }
   }
 
+  #pools(): NamedPool[] {
+    return [...this.#networks.pools(), ...this.#services.pools()];
+  }
+
+  #inherit(cursors: Cursors): void {
+    for (const [name, pool] of this.#pools()) pool.cursor = cursors.get(name) ?? pool.cursor;
+    this.#inherited = undefined;
+  }
+
   #turn(turn: number): void {
+    if (this.#inherited !== undefined) this.#inherit(this.#inherited);
     // Report nodes' released addresses before reusing them, so the store never has duplicates.
     this.#nodes.dropIdle();
     this.#sendNodes();

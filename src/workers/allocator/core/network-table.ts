@@ -22,7 +22,7 @@ import {
 import { AddressPool } from './address-pool.ts';
 import { AddressSpace, type Holding } from './address-space.ts';
 import type { Agenda } from './agenda.ts';
-import { SerialPool } from './serial-pool.ts';
+import { type NamedPool, SerialPool } from './serial-pool.ts';
 import { SubnetTable } from './subnet-table.ts';
 import { RANK, Waiter, WaitQueue } from './wait-list.ts';
 
@@ -113,6 +113,13 @@ export class NetworkTable {
 
   values(): IterableIterator<NetworkEntry> {
     return this.#networks.values();
+  }
+
+  pools(): NamedPool[] {
+    const addresses = [...this.values()].flatMap(({ name, spaces }) =>
+      spaces.flatMap(({ pools }) => pools.map((pool) => pool.named(name))),
+    );
+    return [['vxlans', this.#vxlans], ...this.#subnetTable.pools(), ...addresses];
   }
 
   /** Sets the default address pools; before any network. */

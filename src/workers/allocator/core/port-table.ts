@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict';
 import type { PublishedPort } from '../../../shared/lanes/allocation.ts';
-import { SerialPool } from './serial-pool.ts';
+import { type NamedPool, SerialPool } from './serial-pool.ts';
 
 /** The range for dynamic allocation. */
 export const DYNAMIC_PORTS = { first: 30_000, last: 32_767 } as const;
@@ -37,6 +37,10 @@ export class PortTable {
     () => new SerialPool({ size: PORTS, low: DYNAMIC_PORTS.first, high: DYNAMIC_PORTS.last + 1 }),
   );
   readonly #owners = new Map<PortKey, string>();
+
+  pools(): NamedPool[] {
+    return this.#spaces.map((space, protocol) => [`ports ${protocol}`, space]);
+  }
 
   /** Whether the port, or for port 0 any dynamic one, is free. */
   isFree(key: PortKey): boolean {

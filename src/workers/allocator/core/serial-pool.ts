@@ -22,6 +22,9 @@ export type SerialPoolOptions = {
   readonly high: number;
 };
 
+/** A pool, under a name that is the same in every thread. */
+export type NamedPool = readonly [name: string, pool: { cursor: number }];
+
 export class SerialPool {
   readonly size: number;
   readonly #low: number;
@@ -60,6 +63,15 @@ export class SerialPool {
   /** How many of those are free. */
   get free(): number {
     return this.total - this.#usedInRange;
+  }
+
+  /** Where the search for the next number begins. */
+  get cursor(): number {
+    return this.#cursor;
+  }
+
+  set cursor(n: number) {
+    if (n >= this.#low && n <= this.#high) this.#cursor = n;
   }
 
   has(n: number): boolean {

@@ -11,6 +11,7 @@ import { type Holding, holdingOf } from './address-space.ts';
 import type { Agenda } from './agenda.ts';
 import type { NetworkEntry, NetworkTable } from './network-table.ts';
 import { dynamicKeyOf, isPossible, PortTable, portKey, type PortKey } from './port-table.ts';
+import type { NamedPool } from './serial-pool.ts';
 import { RANK, Waiter, WaitList } from './wait-list.ts';
 
 /** A service's requirements, from the latest revision of its spec. */
@@ -65,6 +66,10 @@ export class ServiceTable {
   constructor(agenda: Agenda, networks: NetworkTable) {
     this.#agenda = agenda;
     this.#networks = networks;
+  }
+
+  pools(): NamedPool[] {
+    return this.#ports.pools();
   }
 
   get(handle: number): ServiceEntry | undefined {

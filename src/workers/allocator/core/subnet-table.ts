@@ -12,7 +12,7 @@ import {
   lastAddress,
   overlaps,
 } from '../../../shared/model/addresses.ts';
-import { SerialPool } from './serial-pool.ts';
+import { type NamedPool, SerialPool } from './serial-pool.ts';
 
 /** Maximum blocks per pool; the rest of a larger pool is unused. */
 const BLOCKS_MAX = 2 ** 20;
@@ -46,6 +46,13 @@ export class SubnetTable {
     this.#prefix = prefix;
     this.#pools = cut(pools);
     this.#allPools = [...this.#pools, ...cut(spare === undefined ? [] : [spare])];
+  }
+
+  pools(): NamedPool[] {
+    return this.#allPools.map(({ subnet, blocks }, i) => [
+      `subnets ${i} ${formatSubnet(subnet)}`,
+      blocks,
+    ]);
   }
 
   /** The error text for exhausted pools. */

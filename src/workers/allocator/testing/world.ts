@@ -19,7 +19,7 @@ import {
   parseAddress,
   parseSubnet,
 } from '../../../shared/model/addresses.ts';
-import { Allocator } from '../core/allocator.ts';
+import { Allocator, type Cursors } from '../core/allocator.ts';
 
 type NetworkRecord = {
   readonly name: string;
@@ -218,9 +218,14 @@ export class World {
     return this.answers;
   }
 
+  /** A restart in which the new allocator gets the cursors of the old one. */
+  move(): void {
+    this.restart(this.#allocator.cursors());
+  }
+
   /** The thread dies; another is told what the store holds, and what waits. */
-  restart(): void {
-    this.#allocator = new Allocator();
+  restart(cursors?: Cursors): void {
+    this.#allocator = new Allocator(cursors);
     this.#inbox = [];
     this.reasons.clear();
     if (this.#pools !== undefined) this.#emit(this.#pools);
