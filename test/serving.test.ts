@@ -11,7 +11,8 @@ import { findingsOf } from '../src/main/cli/doctor/production/report.ts';
 import { FakeTerminal, openControlSocket } from '../src/main/cli/testing/control-socket.ts';
 import { type MemoryReports, memoryProblems } from '../src/main/cli/testing/problems.ts';
 import { COMMANDS } from '../src/main/commands/index.ts';
-import { edgeBackends, edgeServices, routedServices } from '../src/main/https/core/edge-index.ts';
+import { edgeBackends } from '../src/main/https/testing/backends.ts';
+import { edgeServices, routedServices } from '../src/main/https/core/edge-index.ts';
 import { silentLog } from '../src/main/log.ts';
 import { MeshService } from '../src/main/mesh/service.ts';
 import { FollowingNode } from '../src/main/mesh/testing/traffic.ts';
@@ -248,7 +249,7 @@ const READERS = {
   traffic: {
     routes: ({ store }) => {
       const { services, nodes } = store.view((view) =>
-        edgeBackends(edgeServices(routedServices(view), view), new Map(), view),
+        edgeBackends(edgeServices(routedServices(view), view), view),
       );
       const hosts = services[0]?.tasks.map(({ nodeId }) => nodeId) ?? [];
       return listed(hosts.filter((host) => nodes.some(({ id }) => id === host)));

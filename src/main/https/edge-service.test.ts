@@ -12,7 +12,7 @@ import { NodeLinks } from '../link/node-links.ts';
 import { silentLog } from '../log.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { EdgeService } from './edge-service.ts';
-import { edgeBackends } from './core/edge-index.ts';
+import { edgeBackends } from './testing/backends.ts';
 import { MESH_PLUGIN } from '../../shared/model/engines.ts';
 
 const TIMEOUT_MS = 20_000;
@@ -129,7 +129,7 @@ test('[EDG60] a task that is being replaced is a backend only while its service 
     };
     await store.update((tx) => tx.tasks.create(Task.create(task)));
     const { services } = store.view((view) =>
-      edgeBackends([RoutedService.create({ id: 's' })], new Map(), view),
+      edgeBackends([RoutedService.create({ id: 's' })], view),
     );
     return [services[0]?.isStopping, services[0]?.tasks];
   };

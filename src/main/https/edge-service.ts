@@ -8,10 +8,10 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Encoded } from '../../shared/rpc/service.ts';
 import {
   type EdgeListener,
-  type EdgeService as RoutedService,
   EdgeUpdate,
   type EntryNode,
   type ReportEdgeRequest,
+  type WatchEdgeRequest,
 } from '../../shared/wire/gen/edge.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
@@ -19,7 +19,8 @@ import { Feed } from '../link/feed.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { edgeBackends, edgeServices, routedServices } from './core/edge-index.ts';
+import { BackendIndex } from './core/backend-index.ts';
+import { edgeServices, routedServices } from './core/edge-index.ts';
 import type { EdgeSupply, ReadEdgeSupply } from './edge-supply.ts';
 import { routeTable } from './core/route-table.ts';
 import type { NodeLinks } from '../link/node-links.ts';
@@ -30,9 +31,9 @@ const PROBE_MS = 3000;
 const REPORT_MAX = { listeners: 32, outages: 100, text: 300, maintenance: 256 << 10 } as const;
 
 /** An encoded `EdgeUpdate` for each field. Protobuf merges messages that follow each other. */
-type Parts = { table: Buffer; certificates: Buffer; backends: Buffer };
+type Parts = { table: Buffer; certificates: Buffer };
 
-const PART_NAMES = ['table', 'certificates', 'backends'] as const;
+const PART_NAMES = ['table', 'certificates'] as const;
 
 /** Returns `old` if nothing has changed, so that streams compare by identity. */
 function encode(update: Init<EdgeUpdate>, old?: Buffer): Buffer {
@@ -43,7 +44,6 @@ function encode(update: Init<EdgeUpdate>, old?: Buffer): Buffer {
 const NOTHING: Readonly<Parts> = {
   table: encode({ table: {} }),
   certificates: encode({ certificates: {} }),
-  backends: encode({ backends: {} }),
 };
 
 export class EdgeService {
@@ -54,14 +54,11 @@ export class EdgeService {
   readonly #reported = new Map<string, ReportEdgeRequest>();
   /** The nodes that were last sent the routes. */
   readonly #entryIds = new Set<string>();
-  readonly #companionPorts = new Map<string, number>();
   readonly #forEntries = { ...NOTHING };
-  readonly #forOthers = { ...NOTHING };
-  #services = new Map<string, RoutedService>();
+  #backends = new BackendIndex();
   #supply: EdgeSupply | undefined;
   #lacksAccess = false;
   #isTableStale = true;
-  #areBackendsStale = true;
 
   constructor(
     store: Pick<Store, 'view' | 'watch'>,
@@ -71,7 +68,7 @@ export class EdgeService {
     this.#store = store;
     this.#readSupply = readSupply;
     this.implementation = implement('Edge', {
-      Watch: ({ listens }, { nodeId }, sink) => this.#watch(nodeId, listens, sink),
+      Watch: (request, { nodeId }, sink) => this.#watch(nodeId, request, sink),
       Report: (report, { nodeId }) => (this.#report(nodeId, report), {}),
       ListRouteChecks: async ({ serviceId, withVisits }, _caller, { signal }) => {
         this.#feed.requireLeader();
@@ -94,7 +91,7 @@ export class EdgeService {
     this.#isTableStale = true;
     const unwatch = this.#store.watch(({ changes }) => {
       for (const change of changes) this.#note(change);
-      if (this.#isTableStale || this.#areBackendsStale) this.#feed.wakeAll();
+      if (this.#backends.commit(changes) || this.#isTableStale) this.#feed.wakeAll();
     });
     this.#feed.start(unwatch);
   }
@@ -103,66 +100,63 @@ export class EdgeService {
     this.#feed.stop();
     this.#reported.clear();
     this.#entryIds.clear();
-    this.#companionPorts.clear();
+    this.#backends = new BackendIndex();
   }
 
   /** The port is 0 for a node without a companion. */
   setCompanionPort(nodeId: string, port: number): void {
-    if (port === 0) this.#companionPorts.delete(nodeId);
-    else this.#companionPorts.set(nodeId, port);
-    this.#areBackendsStale = true;
-    this.#feed.wakeAll();
+    if (this.#backends.setCompanionPort(nodeId, port)) this.#feed.wakeAll();
   }
 
   #note({ kind, action, object }: Change): void {
-    if (kind === 'task')
-      this.#areBackendsStale ||= this.#services.size > 0 && this.#services.has(object.serviceId);
-    else if (kind === 'service') {
+    if (kind === 'service') {
       const { labels } = object.spec.annotations;
-      this.#isTableStale ||= this.#services.has(object.id) || routeLabels(labels).length > 0;
+      this.#isTableStale ||= this.#backends.has(object.id) || routeLabels(labels).length > 0;
       // A route may already name it as its authentication service.
       this.#isTableStale ||= action === 'create' && this.#lacksAccess;
-    } else if (this.#services.size === 0) return;
-    else if (kind === 'node') this.#areBackendsStale = true;
-    else this.#isTableStale ||= kind === 'secret' || kind === 'resource' || kind === 'cluster';
+    } else if (kind === 'secret' || kind === 'resource' || kind === 'cluster') {
+      this.#isTableStale ||= !this.#backends.isEmpty;
+    } else if (kind === 'node' && !this.#backends.isEmpty) {
+      // It may have become an entry node, or ceased to be one.
+      this.#feed.wakeAll();
+    }
   }
 
-  async #watch(nodeId: string, listens: boolean, sink: Sink<EdgeUpdate>): Promise<void> {
+  async #watch(
+    nodeId: string,
+    { listens, takesChanges }: WatchEdgeRequest,
+    sink: Sink<EdgeUpdate>,
+  ): Promise<void> {
     if (!listens)
       this.#report(nodeId, { listeners: [], outages: [], guards: undefined, overload: '' });
-    let sent: Partial<Parts> = {};
-    const next = (): Encoded[] => {
-      const parts = { ...this.#store.view((view) => this.#partsFor(nodeId, listens, view)) };
-      const changed = PART_NAMES.flatMap((name) =>
-        parts[name] === sent[name] ? [] : [parts[name]],
-      );
-      sent = parts;
+    let sent: Partial<Parts> & { isEntry?: boolean; edition: number } = { edition: 0 };
+    const next = (view: View): Encoded[] => {
+      if (this.#isTableStale) this.#readTable(view);
+      this.#backends.refresh(view);
+      const isEntry = listens && this.#isEntry(nodeId, view);
+      if (isEntry) this.#entryIds.add(nodeId);
+      else this.#entryIds.delete(nodeId);
+      const parts = isEntry ? this.#forEntries : NOTHING;
+      const known = isEntry === sent.isEntry ? sent.edition : 0;
+      const changed = [
+        ...PART_NAMES.map((name) => (parts[name] === sent[name] ? undefined : parts[name])),
+        this.#backends.changesSince(known, { isEntry, takesChanges }),
+      ].filter((bytes) => bytes !== undefined);
+      sent = { ...parts, isEntry, edition: this.#backends.edition };
       return changed.length === 0 ? [] : [new Encoded(Buffer.concat(changed))];
     };
-    await this.#feed.serve(sink, { next });
+    await this.#feed.serve(sink, { next: () => this.#store.view(next) });
   }
 
   /** Only entry nodes get routes and keys (EDG10). */
-  #partsFor(nodeId: string, listens: boolean, view: View): Parts {
-    if (this.#isTableStale) this.#readTable(view);
-    if (this.#areBackendsStale) {
-      const backends = edgeBackends([...this.#services.values()], this.#companionPorts, view);
-      this.#forEntries.backends = encode({ backends }, this.#forEntries.backends);
-      const services = backends.services.map((service) => ({ ...service, tasks: [] }));
-      this.#forOthers.backends = encode({ backends: { services } }, this.#forOthers.backends);
-      this.#areBackendsStale = false;
-    }
-    const node = listens ? view.nodes.get(nodeId) : undefined;
-    const isEntry = node !== undefined && !isEngineNode(node) && this.#supply?.isEntry(node);
-    if (isEntry === true) this.#entryIds.add(nodeId);
-    else this.#entryIds.delete(nodeId);
-    return isEntry === true ? this.#forEntries : this.#forOthers;
+  #isEntry(nodeId: string, view: View): boolean {
+    const node = view.nodes.get(nodeId);
+    return node !== undefined && !isEngineNode(node) && this.#supply?.isEntry(node) === true;
   }
 
   #readTable(view: View): void {
     const routed = routedServices(view);
-    const services = edgeServices(routed, view);
-    this.#services = new Map(services.map((service) => [service.id, service]));
+    this.#backends.setServices(edgeServices(routed, view), view);
     this.#supply = routed.length === 0 ? undefined : this.#readSupply(view);
     const { acmeThumbprint = '', trustedProxies = [], certificates = [] } = this.#supply ?? {};
     const requestLog = this.#supply?.requestLog ?? false;
@@ -177,7 +171,6 @@ export class EdgeService {
     parts.table = encode({ table }, parts.table);
     parts.certificates = encode({ certificates: { certificates } }, parts.certificates);
     this.#isTableStale = false;
-    this.#areBackendsStale = true;
   }
 
   #report(nodeId: string, { listeners, outages, guards, overload }: ReportEdgeRequest): void {

@@ -8,8 +8,10 @@ import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RequestTotals } from '../../shared/lanes/telemetry.ts';
 import type { RequestBatch } from '../../shared/lanes/request-batches.ts';
+import { edgeRequest, mergeBackends } from '../../shared/model/edge-backends.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
 import {
+  EdgeBackends,
   type EdgeListener,
   type EdgeOutage,
   type EdgeService,
@@ -166,7 +168,7 @@ export class NodeEdge {
               },
         send: edge.Report,
       });
-      for await (const update of edge.Watch({ listens }, { signal })) this.#receive(update);
+      for await (const update of edge.Watch(edgeRequest(listens), { signal })) this.#receive(update);
     });
   }
 
@@ -180,17 +182,19 @@ export class NodeEdge {
   }
 
   #apply(update: EdgeUpdate): void {
-    const { table, certificates, backends } = this.#state;
+    const { table, certificates, backends: before = EdgeBackends.create({}) } = this.#state;
+    const backends = mergeBackends(before, update);
     this.#state = {
       table: update.table ?? table,
       certificates: update.certificates ?? certificates,
-      backends: update.backends ?? backends,
+      backends,
+      backendChanges: undefined,
     };
     if (this.#thread !== undefined) this.#thread.update(update);
     else if ((this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
-    this.#options.peers.setRoutedNodes(this.#state.backends?.nodes ?? []);
-    this.#tasks.setServices(this.#state.backends?.services ?? []);
-    this.#options.onServices?.(this.#state.backends?.services ?? []);
+    this.#options.peers.setRoutedNodes(backends.nodes);
+    this.#tasks.setServices(backends.services);
+    this.#options.onServices?.(backends.services);
     this.#sendTargets();
   }
 

@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { UpdateConfigUpdateOrder } from '../../shared/wire/gen/types.ts';
 import { Fleet } from '../leader/services/testing/fleet.ts';
 import { replicated } from '../leader/services/testing/words.ts';
-import { edgeBackends, edgeServices, routedServices } from './core/edge-index.ts';
+import { edgeBackends } from './testing/backends.ts';
+import { edgeServices, routedServices } from './core/edge-index.ts';
 import { RoutedTasks } from './routed-tasks.ts';
 
 async function deploy(fleet: Fleet, image: string, routes: readonly string[]): Promise<void> {
@@ -24,7 +25,7 @@ test('[EDG62] only a task that is being replaced keeps the old port, and only fo
     const [old] = fleet.wanted;
     await deploy(fleet, image, routes);
     const { services } = fleet.store.head((view) =>
-      edgeBackends(edgeServices(routedServices(view), view), new Map(), view),
+      edgeBackends(edgeServices(routedServices(view), view), view),
     );
     const tasks = new RoutedTasks();
     tasks.setServices(services);

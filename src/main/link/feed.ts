@@ -14,6 +14,8 @@ import type { Sink } from '../rpc/service.ts';
 
 const RETRY = { firstMs: 250, maxMs: 5000 } as const;
 const REPORT_TIMEOUT_MS = 10_000;
+/** The key that wakes every stream. */
+const ALL = Symbol('all streams');
 
 export const notLeader = (): RpcError =>
   new RpcError(Code.UNAVAILABLE, 'this manager is not the leader');
@@ -34,8 +36,10 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
   readonly #open = new Map<unknown, { readonly stream: Stream; readonly flag: WakeFlag }>();
   readonly #gatherMs: ((streams: number) => number) | undefined;
   #term: { readonly unwatch: (() => void) | undefined } | undefined;
+  /** The streams that are woken when the timer fires. They run together, so they can share an encoded message. */
+  #gathering: { readonly timer: NodeJS.Timeout; readonly keys: Set<unknown> } | undefined;
 
-  /** `gatherMs` is how long a stream collects further changes after a wake. */
+  /** `gatherMs` is how long the feed collects further changes after a wake. */
   constructor(gatherMs?: (streams: number) => number) {
     this.#gatherMs = gatherMs;
   }
@@ -48,6 +52,8 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
   stop(): void {
     this.#term?.unwatch?.();
     this.#term = undefined;
+    clearTimeout(this.#gathering?.timer);
+    this.#gathering = undefined;
     for (const { flag } of this.#open.values()) flag.fail(notLeader());
     this.#open.clear();
   }
@@ -69,11 +75,11 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
   }
 
   wake(key: unknown): void {
-    this.#open.get(key)?.flag.set();
+    if (this.#open.has(key)) this.#gather(key);
   }
 
   wakeAll(): void {
-    for (const { flag } of this.#open.values()) flag.set();
+    if (this.#open.size > 0) this.#gather(ALL);
   }
 
   end(key: unknown, error: RpcError): void {
@@ -94,10 +100,9 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
     try {
       stream.onOpen?.();
       for (;;) {
-        // A stream that was ended while it gathered must not read the state of a later term.
+        // A stream that was ended just after its wake must not read the state of a later term.
         for (const message of isCurrent() ? stream.next() : []) await sink.write(message);
         await flag.next(signal);
-        if (this.#gatherMs) await sleep(this.#gatherMs(this.#open.size), undefined, { signal });
       }
     } finally {
       if (isCurrent()) {
@@ -105,6 +110,23 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
         stream.onClose?.();
       }
     }
+  }
+
+  #gather(key: unknown): void {
+    if (this.#gatherMs === undefined) return this.#release(new Set([key]));
+    if (this.#gathering === undefined) {
+      const keys = new Set<unknown>();
+      const release = (): void => {
+        this.#gathering = undefined;
+        this.#release(keys);
+      };
+      this.#gathering = { keys, timer: setTimeout(release, this.#gatherMs(this.#open.size)) };
+    }
+    this.#gathering.keys.add(key);
+  }
+
+  #release(keys: ReadonlySet<unknown>): void {
+    for (const key of keys.has(ALL) ? this.#open.keys() : keys) this.#open.get(key)?.flag.set();
   }
 }
 

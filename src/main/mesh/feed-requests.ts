@@ -1,7 +1,7 @@
 /** How a node opens the feeds of the mesh, and how often it reports. The benchmarks' simulated workers use the same. */
 
 export const FEED_REQUESTS = {
-  Watch: {},
+  Watch: { takesCounts: true },
   WatchNeighbours: {},
   WatchNetworks: { virtualIps: true },
 } as const;

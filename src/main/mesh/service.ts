@@ -54,7 +54,7 @@ export class MeshService {
   constructor(store: Store) {
     this.#store = store;
     this.implementation = implement('Routes', {
-      Watch: (_request, _caller, sink) => this.#watch(sink),
+      Watch: ({ takesCounts }, _caller, sink) => this.#watch(takesCounts, sink),
       WatchNeighbours: (_request, { nodeId }, sink) => this.#watchNeighbours(nodeId, sink),
       WatchNetworks: ({ virtualIps }, { nodeId }, sink) =>
         this.#watchNetworks(nodeId, virtualIps, sink),
@@ -98,7 +98,7 @@ export class MeshService {
       store.view((view) => {
         if (routes.commit(changes, view)) this.#routes.wakeAll();
         const withSidelined = sidelined.commit(changes, view);
-        if (routes.setSidelined(sidelined.tasks)) this.#routes.wakeAll();
+        if (routes.setSidelined(sidelined.tasks, view)) this.#routes.wakeAll();
         if (neighbours.commit(withSidelined)) this.#neighbours.wakeAll();
         const all = withFailedOverTasks(withSidelined, view);
         if (machines.commit(all, view)) this.#networks.wakeAll();
@@ -135,13 +135,13 @@ export class MeshService {
     return this.#indexes;
   }
 
-  #watch(sink: Sink<RouteChanges>): Promise<void> {
+  #watch(takesCounts: boolean, sink: Sink<RouteChanges>): Promise<void> {
     let known = 0;
     const next = (): Encoded[] => {
       const { routes } = this.#requireIndexes();
-      const news = routes.newsSince(known);
+      const changes = routes.changesSince(known, takesCounts);
       known = routes.edition;
-      return news === undefined ? [] : [new Encoded(news)];
+      return changes === undefined ? [] : [new Encoded(changes)];
     };
     return this.#routes.serve(sink, { next });
   }

@@ -12,7 +12,7 @@ import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import type { NeighbourTask } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
-import { edgeBackends } from '../https/core/edge-index.ts';
+import { edgeBackends } from '../https/testing/backends.ts';
 import { RoutedTasks } from '../https/routed-tasks.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import type { Transaction } from '../store/transaction.ts';
@@ -76,7 +76,7 @@ test('[MSH40] a paused task is in the tables only while no other task serves', a
   let nodes = lead();
   const tables = () => ({
     routes: store
-      .view((view) => edgeBackends([WEB], new Map(), view))
+      .view((view) => edgeBackends([WEB], view))
       .services[0]?.tasks.some(({ nodeId }) => nodeId === 'a'),
     ports: nodes.b.routes.services.get('web')?.tasks.some(({ nodeId }) => nodeId === 'a'),
     otherHost: hasA(nodes.b.machines.machines('net')[0]?.tasks),

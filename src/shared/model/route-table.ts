@@ -1,5 +1,6 @@
 /** The routes as a node knows them, put together from what the leader told: the same on both its threads. */
 import { RouteChanges, type RouteNode, type RouteService } from '../wire/gen/routes.ts';
+import { mergeCounts } from './task-counts.ts';
 
 export class RouteTable {
   readonly nodes = new Map<string, RouteNode>();
@@ -26,6 +27,11 @@ export class RouteTable {
     for (const id of changes.barredNodes) this.barred.add(id);
     for (const node of changes.nodes) this.nodes.set(node.id, node);
     for (const service of changes.services) this.services.set(service.id, service);
+    for (const { serviceId, tasks } of changes.counts) {
+      const service = this.services.get(serviceId);
+      if (service !== undefined)
+        this.services.set(serviceId, { ...service, tasks: mergeCounts(service.tasks, tasks) });
+    }
   }
 
   /** All of it, for whoever knows nothing. */

@@ -94,7 +94,8 @@ export function getsTraffic(task: PlacedTask, view: Siblings): boolean {
   return kind === 'serving' || (kind === 'paused' && !hasServingTask(task.serviceId, view));
 }
 
-function hasServingTask(serviceId: string, view: Siblings): boolean {
+/** While this is true, the service's paused tasks get no traffic. */
+export function hasServingTask(serviceId: string, view: Siblings): boolean {
   for (const task of view.tasks.byService(serviceId)) {
     const node = trafficClass(task) === 'serving' ? view.nodes.get(task.nodeId) : undefined;
     if (node !== undefined && !isGivenUp(node)) return true;

@@ -5,6 +5,7 @@ import { Caller, Responder, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { EdgeThreadData, FromEdge, EdgeCalls, ToEdge } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
+import { mergeBackends } from '../../shared/model/edge-backends.ts';
 import { EdgeBackends, EdgeTable, EdgeUpdate, EdgeRoute } from '../../shared/wire/gen/edge.ts';
 import { Shares } from '../../shared/host/peers/core/shares.ts';
 import { Gateway } from '../../shared/host/peers/http/gateway.ts';
@@ -148,10 +149,12 @@ export class Edge {
     this.#hold ??= new ListenerHold(this.#nodeId, (reason) => this.#warn('hold', text, { reason }));
   }
 
-  #update({ table, certificates, backends }: EdgeUpdate): void {
+  #update(update: EdgeUpdate): void {
+    const { table, certificates } = update;
     if (certificates !== undefined) this.#certificates.replace(certificates.certificates);
-    if (backends !== undefined) this.#context.outages.forgetChanged(this.#backends, backends);
-    this.#backends = backends ?? this.#backends;
+    const backends = mergeBackends(this.#backends, update);
+    this.#context.outages.forgetChanged(this.#backends, backends);
+    this.#backends = backends;
     this.#recorder.update(this.#nodeId, { table, backends });
     if (table === undefined) return;
     this.#router = this.#routerFor(table);

@@ -7,8 +7,15 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../store/view.ts';
 
+type MovedPort = Omit<EdgeOldPort, 'taskIds'>;
+
+/** The tasks are those that serve on the old ports. */
+type OldPorts = { readonly moved: readonly MovedPort[]; readonly taskIds: ReadonlySet<string> };
+
+const NONE: OldPorts = { moved: [], taskIds: new Set() };
+
 /** All routes to the port must have changed only in that, or a request could reach what its route never exposed. */
-function movedPorts(from: ServiceSpec, to: ServiceSpec): Omit<EdgeOldPort, 'taskIds'>[] {
+function movedPorts(from: ServiceSpec, to: ServiceSpec): MovedPort[] {
   const before = routesOf(from.annotations.labels);
   const groups = Map.groupBy(routesOf(to.annotations.labels), ({ port }) => port);
   return [...groups].flatMap(([target, routes]) => {
@@ -20,16 +27,16 @@ function movedPorts(from: ServiceSpec, to: ServiceSpec): Omit<EdgeOldPort, 'task
   });
 }
 
-export function oldPortsOf(serviceId: string, view: View): EdgeOldPort[] {
+export function oldPortsOf(serviceId: string, view: View): OldPorts {
   const service = view.services.get(serviceId);
-  if (service?.previousSpec === undefined) return [];
+  if (service?.previousSpec === undefined) return NONE;
   const { spec, previousSpec, previousSpecVersion } = service;
   const moved = movedPorts(previousSpec, spec);
-  if (moved.length === 0 || !replacesRunningTasks(previousSpec, spec)) return [];
+  if (moved.length === 0 || !replacesRunningTasks(previousSpec, spec)) return NONE;
   const isOther = dirtyTest({ spec: previousSpec, specVersion: previousSpecVersion });
   const taskIds = view.tasks
     .byService(serviceId)
     .filter((row) => row.state === TaskState.RUNNING && !isOther(row, view.nodes.get(row.nodeId)))
     .map(({ id }) => id);
-  return taskIds.length === 0 ? [] : moved.map((each) => ({ ...each, taskIds }));
+  return { moved, taskIds: new Set(taskIds) };
 }

@@ -17,10 +17,6 @@ export class SourceIndex {
     this.#onChange = onChange;
   }
 
-  get size(): number {
-    return this.#counts.size;
-  }
-
   updateCluster({ id, spec }: Cluster, view: View): void {
     this.#set(id, clusterSources(spec));
     const isRestricted = !this.#counts.has(ANY_SOURCE);

@@ -9,6 +9,7 @@ import {
   NetworkChanges,
   RouteChanges,
 } from '../../../shared/wire/gen/routes.ts';
+import { FEED_REQUESTS } from '../feed-requests.ts';
 import type { MeshService } from '../service.ts';
 
 export class FollowingNode {
@@ -21,7 +22,7 @@ export class FollowingNode {
     const watch = (name: string, receive: (bytes: Uint8Array) => void): void => {
       const found = implementation.methods.find(({ method }) => method.path.endsWith(`/${name}`));
       const sink = { signal, write: async ({ bytes }: Encoded) => receive(bytes) };
-      const args = [{ virtualIps: true }, { nodeId }, sink];
+      const args = [{ ...FEED_REQUESTS.Watch, virtualIps: true }, { nodeId }, sink];
       const served: unknown = Reflect.apply(found?.handler ?? assert.fail(name), undefined, args);
       // The stream ends with an error when the test stops the service.
       Promise.resolve(served).catch(() => undefined);

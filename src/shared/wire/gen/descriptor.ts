@@ -2043,11 +2043,27 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['hosts', 'hosts', 1, 'skein.v1.DnsHost', 'repeated'],
     ['cached_ms', 'cachedMs', 2, 'uint64', 'optional'],
   ],
-  'skein.v1.WatchEdgeRequest': [['listens', 'listens', 1, 'bool', 'optional']],
+  'skein.v1.WatchEdgeRequest': [
+    ['listens', 'listens', 1, 'bool', 'optional'],
+    ['takes_changes', 'takesChanges', 150, 'bool', 'optional'],
+  ],
   'skein.v1.EdgeUpdate': [
     ['table', 'table', 1, 'skein.v1.EdgeTable', 'optional'],
     ['certificates', 'certificates', 2, 'skein.v1.EdgeCertificates', 'optional'],
     ['backends', 'backends', 3, 'skein.v1.EdgeBackends', 'optional'],
+    ['backend_changes', 'backendChanges', 150, 'skein.v1.EdgeBackendChanges', 'optional'],
+  ],
+  'skein.v1.EdgeBackendChanges': [
+    ['services', 'services', 1, 'skein.v1.EdgeService', 'repeated'],
+    ['removed_services', 'removedServices', 2, 'string', 'repeated'],
+    ['nodes', 'nodes', 3, 'skein.v1.EdgeNode', 'repeated'],
+    ['removed_nodes', 'removedNodes', 4, 'string', 'repeated'],
+    ['counts', 'counts', 5, 'skein.v1.EdgeCounts', 'repeated'],
+    ['removed_old_tasks', 'removedOldTasks', 6, 'string', 'repeated'],
+  ],
+  'skein.v1.EdgeCounts': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['tasks', 'tasks', 2, 'skein.v1.EdgeTasks', 'repeated'],
   ],
   'skein.v1.EdgeTable': [
     ['routes', 'routes', 1, 'skein.v1.EdgeRoute', 'repeated'],
@@ -2908,7 +2924,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.LockedStackResponse': [],
   'skein.v1.CarryRequest': [['message', 'message', 1, 'raftpb.Message', 'optional']],
   'skein.v1.CarryResponse': [],
-  'skein.v1.WatchRoutesRequest': [],
+  'skein.v1.WatchRoutesRequest': [['takes_counts', 'takesCounts', 150, 'bool', 'optional']],
   'skein.v1.RouteChanges': [
     ['complete', 'complete', 1, 'bool', 'optional'],
     ['nodes', 'nodes', 2, 'skein.v1.RouteNode', 'repeated'],
@@ -2919,6 +2935,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['sources', 'sources', 7, 'string', 'repeated'],
     ['removed_sources', 'removedSources', 8, 'string', 'repeated'],
     ['sidelined', 'sidelined', 40, 'skein.v1.SidelinedTasks', 'optional'],
+    ['counts', 'counts', 150, 'skein.v1.RouteCounts', 'repeated'],
+  ],
+  'skein.v1.RouteCounts': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['tasks', 'tasks', 2, 'skein.v1.RouteTasks', 'repeated'],
   ],
   'skein.v1.SidelinedTasks': [['task_ids', 'taskIds', 1, 'string', 'repeated']],
   'skein.v1.RouteNode': [

@@ -10,19 +10,25 @@ import {
 
 export type WatchEdgeRequest = {
   readonly listens: boolean;
+  readonly takesChanges: boolean;
 };
 
-const KNOWN_WatchEdgeRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_WatchEdgeRequest: ReadonlySet<number> = new Set([1, 150]);
 export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
   name: 'skein.v1.WatchEdgeRequest',
   create(init: Init<WatchEdgeRequest> = {}): WatchEdgeRequest {
     return {
       listens: init.listens ?? false,
+      takesChanges: init.takesChanges ?? false,
     };
   },
   encode: (message) => encodeWith(WatchEdgeRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchEdgeRequest', WatchEdgeRequest.read, bytes),
   write(w: Writer, m: WatchEdgeRequest): void {
+    if (m.takesChanges !== false) {
+      w.bool(m.takesChanges);
+      w.varint(1200);
+    }
     if (m.listens !== false) {
       w.bool(m.listens);
       w.varint(8);
@@ -30,11 +36,15 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
   },
   read(r: Reader, end: number): WatchEdgeRequest {
     let _listens: boolean = false;
+    let _takesChanges: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 8:
           _listens = r.bool();
+          break;
+        case 1200:
+          _takesChanges = r.bool();
           break;
         default:
           r.skip(tag, KNOWN_WatchEdgeRequest);
@@ -42,6 +52,7 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
     }
     return {
       listens: _listens,
+      takesChanges: _takesChanges,
     };
   },
 };
@@ -50,9 +61,10 @@ export type EdgeUpdate = {
   readonly table: EdgeTable | undefined;
   readonly certificates: EdgeCertificates | undefined;
   readonly backends: EdgeBackends | undefined;
+  readonly backendChanges: EdgeBackendChanges | undefined;
 };
 
-const KNOWN_EdgeUpdate: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_EdgeUpdate: ReadonlySet<number> = new Set([1, 2, 3, 150]);
 export const EdgeUpdate: Codec<EdgeUpdate> = {
   name: 'skein.v1.EdgeUpdate',
   create(init: Init<EdgeUpdate> = {}): EdgeUpdate {
@@ -61,12 +73,22 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
       certificates:
         init.certificates === undefined ? undefined : EdgeCertificates.create(init.certificates),
       backends: init.backends === undefined ? undefined : EdgeBackends.create(init.backends),
+      backendChanges:
+        init.backendChanges === undefined
+          ? undefined
+          : EdgeBackendChanges.create(init.backendChanges),
     };
   },
   encode: (message) => encodeWith(EdgeUpdate.write, message),
   decode: (bytes) => decodeWith('skein.v1.EdgeUpdate', EdgeUpdate.read, bytes),
   write(w: Writer, m: EdgeUpdate): void {
     let mark = 0;
+    if (m.backendChanges !== undefined) {
+      mark = w.length;
+      EdgeBackendChanges.write(w, m.backendChanges);
+      w.close(mark);
+      w.varint(1202);
+    }
     if (m.backends !== undefined) {
       mark = w.length;
       EdgeBackends.write(w, m.backends);
@@ -91,6 +113,7 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
     let _table: EdgeTable | undefined;
     let _certificates: EdgeCertificates | undefined;
     let _backends: EdgeBackends | undefined;
+    let _backendChanges: EdgeBackendChanges | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -106,6 +129,10 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
           _backends = EdgeBackends.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1202:
+          _backendChanges = EdgeBackendChanges.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_EdgeUpdate);
       }
@@ -114,6 +141,165 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
       table: _table,
       certificates: _certificates,
       backends: _backends,
+      backendChanges: _backendChanges,
+    };
+  },
+};
+
+export type EdgeBackendChanges = {
+  readonly services: readonly EdgeService[];
+  readonly removedServices: readonly string[];
+  readonly nodes: readonly EdgeNode[];
+  readonly removedNodes: readonly string[];
+  readonly counts: readonly EdgeCounts[];
+  readonly removedOldTasks: readonly string[];
+};
+
+const KNOWN_EdgeBackendChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+export const EdgeBackendChanges: Codec<EdgeBackendChanges> = {
+  name: 'skein.v1.EdgeBackendChanges',
+  create(init: Init<EdgeBackendChanges> = {}): EdgeBackendChanges {
+    return {
+      services: (init.services ?? []).map((v) => EdgeService.create(v)),
+      removedServices: [...(init.removedServices ?? [])],
+      nodes: (init.nodes ?? []).map((v) => EdgeNode.create(v)),
+      removedNodes: [...(init.removedNodes ?? [])],
+      counts: (init.counts ?? []).map((v) => EdgeCounts.create(v)),
+      removedOldTasks: [...(init.removedOldTasks ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(EdgeBackendChanges.write, message),
+  decode: (bytes) => decodeWith('skein.v1.EdgeBackendChanges', EdgeBackendChanges.read, bytes),
+  write(w: Writer, m: EdgeBackendChanges): void {
+    let mark = 0;
+    for (let i = m.removedOldTasks.length - 1; i >= 0; i -= 1) {
+      w.string(m.removedOldTasks[i]!);
+      w.varint(50);
+    }
+    for (let i = m.counts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      EdgeCounts.write(w, m.counts[i]!);
+      w.close(mark);
+      w.varint(42);
+    }
+    for (let i = m.removedNodes.length - 1; i >= 0; i -= 1) {
+      w.string(m.removedNodes[i]!);
+      w.varint(34);
+    }
+    for (let i = m.nodes.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      EdgeNode.write(w, m.nodes[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    for (let i = m.removedServices.length - 1; i >= 0; i -= 1) {
+      w.string(m.removedServices[i]!);
+      w.varint(18);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      EdgeService.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): EdgeBackendChanges {
+    let inner = 0;
+    const _services: EdgeService[] = [];
+    const _removedServices: string[] = [];
+    const _nodes: EdgeNode[] = [];
+    const _removedNodes: string[] = [];
+    const _counts: EdgeCounts[] = [];
+    const _removedOldTasks: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _services.push(EdgeService.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _removedServices.push(r.string());
+          break;
+        case 26:
+          _nodes.push(EdgeNode.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 34:
+          _removedNodes.push(r.string());
+          break;
+        case 42:
+          _counts.push(EdgeCounts.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 50:
+          _removedOldTasks.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_EdgeBackendChanges);
+      }
+    }
+    return {
+      services: _services,
+      removedServices: _removedServices,
+      nodes: _nodes,
+      removedNodes: _removedNodes,
+      counts: _counts,
+      removedOldTasks: _removedOldTasks,
+    };
+  },
+};
+
+export type EdgeCounts = {
+  readonly serviceId: string;
+  readonly tasks: readonly EdgeTasks[];
+};
+
+const KNOWN_EdgeCounts: ReadonlySet<number> = new Set([1, 2]);
+export const EdgeCounts: Codec<EdgeCounts> = {
+  name: 'skein.v1.EdgeCounts',
+  create(init: Init<EdgeCounts> = {}): EdgeCounts {
+    return {
+      serviceId: init.serviceId ?? '',
+      tasks: (init.tasks ?? []).map((v) => EdgeTasks.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(EdgeCounts.write, message),
+  decode: (bytes) => decodeWith('skein.v1.EdgeCounts', EdgeCounts.read, bytes),
+  write(w: Writer, m: EdgeCounts): void {
+    let mark = 0;
+    for (let i = m.tasks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      EdgeTasks.write(w, m.tasks[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): EdgeCounts {
+    let inner = 0;
+    let _serviceId: string = '';
+    const _tasks: EdgeTasks[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _tasks.push(EdgeTasks.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_EdgeCounts);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      tasks: _tasks,
     };
   },
 };

@@ -8,26 +8,41 @@ import {
   type Writer,
 } from '../runtime.ts';
 
-export type WatchRoutesRequest = {};
+export type WatchRoutesRequest = {
+  readonly takesCounts: boolean;
+};
 
-const KNOWN_WatchRoutesRequest: ReadonlySet<number> = new Set([]);
+const KNOWN_WatchRoutesRequest: ReadonlySet<number> = new Set([150]);
 export const WatchRoutesRequest: Codec<WatchRoutesRequest> = {
   name: 'skein.v1.WatchRoutesRequest',
-  create(_init: Init<WatchRoutesRequest> = {}): WatchRoutesRequest {
-    return {};
+  create(init: Init<WatchRoutesRequest> = {}): WatchRoutesRequest {
+    return {
+      takesCounts: init.takesCounts ?? false,
+    };
   },
   encode: (message) => encodeWith(WatchRoutesRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchRoutesRequest', WatchRoutesRequest.read, bytes),
-  write(_w: Writer, _m: WatchRoutesRequest): void {},
+  write(w: Writer, m: WatchRoutesRequest): void {
+    if (m.takesCounts !== false) {
+      w.bool(m.takesCounts);
+      w.varint(1200);
+    }
+  },
   read(r: Reader, end: number): WatchRoutesRequest {
+    let _takesCounts: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
+        case 1200:
+          _takesCounts = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_WatchRoutesRequest);
       }
     }
-    return {};
+    return {
+      takesCounts: _takesCounts,
+    };
   },
 };
 
@@ -41,9 +56,10 @@ export type RouteChanges = {
   readonly sources: readonly string[];
   readonly removedSources: readonly string[];
   readonly sidelined: SidelinedTasks | undefined;
+  readonly counts: readonly RouteCounts[];
 };
 
-const KNOWN_RouteChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 40]);
+const KNOWN_RouteChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 40, 150]);
 export const RouteChanges: Codec<RouteChanges> = {
   name: 'skein.v1.RouteChanges',
   create(init: Init<RouteChanges> = {}): RouteChanges {
@@ -57,12 +73,19 @@ export const RouteChanges: Codec<RouteChanges> = {
       sources: [...(init.sources ?? [])],
       removedSources: [...(init.removedSources ?? [])],
       sidelined: init.sidelined === undefined ? undefined : SidelinedTasks.create(init.sidelined),
+      counts: (init.counts ?? []).map((v) => RouteCounts.create(v)),
     };
   },
   encode: (message) => encodeWith(RouteChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.RouteChanges', RouteChanges.read, bytes),
   write(w: Writer, m: RouteChanges): void {
     let mark = 0;
+    for (let i = m.counts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      RouteCounts.write(w, m.counts[i]!);
+      w.close(mark);
+      w.varint(1202);
+    }
     if (m.sidelined !== undefined) {
       mark = w.length;
       SidelinedTasks.write(w, m.sidelined);
@@ -117,6 +140,7 @@ export const RouteChanges: Codec<RouteChanges> = {
     const _sources: string[] = [];
     const _removedSources: string[] = [];
     let _sidelined: SidelinedTasks | undefined;
+    const _counts: RouteCounts[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -150,6 +174,10 @@ export const RouteChanges: Codec<RouteChanges> = {
           _sidelined = SidelinedTasks.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1202:
+          _counts.push(RouteCounts.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_RouteChanges);
       }
@@ -164,6 +192,61 @@ export const RouteChanges: Codec<RouteChanges> = {
       sources: _sources,
       removedSources: _removedSources,
       sidelined: _sidelined,
+      counts: _counts,
+    };
+  },
+};
+
+export type RouteCounts = {
+  readonly serviceId: string;
+  readonly tasks: readonly RouteTasks[];
+};
+
+const KNOWN_RouteCounts: ReadonlySet<number> = new Set([1, 2]);
+export const RouteCounts: Codec<RouteCounts> = {
+  name: 'skein.v1.RouteCounts',
+  create(init: Init<RouteCounts> = {}): RouteCounts {
+    return {
+      serviceId: init.serviceId ?? '',
+      tasks: (init.tasks ?? []).map((v) => RouteTasks.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(RouteCounts.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RouteCounts', RouteCounts.read, bytes),
+  write(w: Writer, m: RouteCounts): void {
+    let mark = 0;
+    for (let i = m.tasks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      RouteTasks.write(w, m.tasks[i]!);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RouteCounts {
+    let inner = 0;
+    let _serviceId: string = '';
+    const _tasks: RouteTasks[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 18:
+          _tasks.push(RouteTasks.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_RouteCounts);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      tasks: _tasks,
     };
   },
 };
