@@ -168,7 +168,8 @@ export class NodeEdge {
               },
         send: edge.Report,
       });
-      for await (const update of edge.Watch(edgeRequest(listens), { signal })) this.#receive(update);
+      for await (const update of edge.Watch(edgeRequest(listens), { signal }))
+        this.#receive(update);
     });
   }
 

@@ -51,7 +51,9 @@ class Follower {
     this.#known = index.edition;
     if (news !== undefined) this.table.merge(RouteChanges.decode(news));
     const fresh = new RouteTable();
-    fresh.merge(RouteChanges.decode(index.changesSince(0, true) ?? assert.fail('the first is complete')));
+    fresh.merge(
+      RouteChanges.decode(index.changesSince(0, true) ?? assert.fail('the first is complete')),
+    );
     assert.deepEqual(sorted(this.table), sorted(fresh));
   }
 

@@ -3,7 +3,10 @@ import type { EdgeBackends, EdgeService, EdgeUpdate, WatchEdgeRequest } from '..
 import { mergeCounts } from './task-counts.ts';
 
 /** What a node asks of `Edge.Watch`. */
-export const edgeRequest = (listens: boolean): WatchEdgeRequest => ({ listens, takesChanges: true });
+export const edgeRequest = (listens: boolean): WatchEdgeRequest => ({
+  listens,
+  takesChanges: true,
+});
 
 /** Returns `items` itself if nothing changes. */
 function mergeById<Item extends { readonly id: string }>(

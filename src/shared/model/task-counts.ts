@@ -112,7 +112,11 @@ export class CountTable<Service extends { readonly id: string }, Address> {
    * @param takesCounts false for an older node, which gets a service with all counts when one has changed
    * @param replaced services to list even if they have not changed
    */
-  since(known: number, takesCounts: boolean, replaced: Iterable<string> = []): CountTableChanges<Service, Address> {
+  since(
+    known: number,
+    takesCounts: boolean,
+    replaced: Iterable<string> = [],
+  ): CountTableChanges<Service, Address> {
     const { changed, removed: removedServices } = this.#services.since(known);
     const changedIds = new Set([...replaced, ...changed.map(([id]) => id)]);
     const services: (Service & { tasks: readonly TaskCount[] })[] = [];
@@ -125,6 +129,12 @@ export class CountTable<Service extends { readonly id: string }, Address> {
       else services.push({ ...service, tasks: countsSince(all, 0) });
     }
     const { changed: nodes, removed: removedNodes } = this.#nodes.since(known);
-    return { services, removedServices, counts, nodes: nodes.map(([, node]) => node), removedNodes };
+    return {
+      services,
+      removedServices,
+      counts,
+      nodes: nodes.map(([, node]) => node),
+      removedNodes,
+    };
   }
 }

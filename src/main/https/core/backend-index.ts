@@ -195,7 +195,8 @@ export class BackendIndex {
     this.#table.setCounts(service.id, counts);
     for (const [id] of oldTasks.since(0).changed) if (!taskIds.has(id)) oldTasks.set(id, undefined);
     for (const id of taskIds) oldTasks.set(id, true);
-    const isFallback = tasks.paused.size > 0 || (tasks.serving.size === 0 && tasks.stopping.size > 0);
+    const isFallback =
+      tasks.paused.size > 0 || (tasks.serving.size === 0 && tasks.stopping.size > 0);
     if (isFallback || moved.length > 0) this.#dependOnNodes.add(routed);
     else this.#dependOnNodes.delete(routed);
   }

@@ -27,8 +27,10 @@ export class NeighbourIndex {
       if (change.kind === 'node') {
         const node = change.action === 'remove' ? undefined : change.object;
         if (this.#node(change.object.id, node)) isNews = true;
-      } else if (change.kind === 'task' && change.object.attached) {
-        isNews ||= this.#beside(change.object.nodeId).length > 0;
+      } else if (change.kind === 'task' && this.#hostOf.size > this.#hosts.size) {
+        const isListed =
+          isThere(change.object) || (change.action === 'update' && isThere(change.old));
+        isNews ||= isListed && this.#beside(change.object.nodeId).length > 0;
       }
     }
     return isNews;

@@ -11,7 +11,11 @@ import { routePorts } from '../../../shared/model/port-options.ts';
 import { isBackend } from '../../../shared/model/task-condition.ts';
 import { addCount, CountTable } from '../../../shared/model/task-counts.ts';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
-import { RouteChanges, type RouteNode, type RouteService } from '../../../shared/wire/gen/routes.ts';
+import {
+  RouteChanges,
+  type RouteNode,
+  type RouteService,
+} from '../../../shared/wire/gen/routes.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { type SidelinedTask, SidelinedTasks } from './sidelined.ts';

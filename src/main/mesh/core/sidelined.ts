@@ -15,15 +15,28 @@ const isReachable = ({ spec, endpoint }: Service): boolean =>
   spec.task.networks.length + spec.networks.length + (endpoint?.ports.length ?? 0) > 0 ||
   routeLabels(spec.annotations.labels).length > 0;
 
+const hasBecomeReachable = (change: Change): boolean =>
+  change.kind === 'service' &&
+  change.action !== 'remove' &&
+  isReachable(change.object) &&
+  (change.action === 'create' || !isReachable(change.old));
+
+const ALL = '*';
+
+/** The service whose paused tasks a change can affect. Judging them reads all tasks of the service. */
+function scopeOf(change: Change): string {
+  if (change.kind === 'node') return ALL;
+  if (change.kind !== 'task') return change.kind === 'service' ? change.object.id : '';
+  const hadTraffic = change.action === 'update' && trafficClass(change.old) !== 'none';
+  return hadTraffic || trafficClass(change.object) !== 'none' ? change.object.serviceId : '';
+}
+
 export class SidelinedTasks {
   readonly #paused = new Set<string>();
   #tasks: readonly SidelinedTask[] = [];
 
   constructor(view: View) {
-    for (const { id } of [...view.services.all()].filter(isReachable)) {
-      for (const row of view.tasks.byService(id))
-        if (trafficClass(row) === 'paused') this.#paused.add(row.id);
-    }
+    for (const { id } of [...view.services.all()].filter(isReachable)) this.#read(id, view);
     this.#judge(view);
   }
 
@@ -34,22 +47,27 @@ export class SidelinedTasks {
 
   /** Applies a commit. Returns its changes, and one more for each task that has lost or regained its traffic. */
   commit(changes: readonly Change[], view: View): readonly Change[] {
-    for (const { kind, action, object } of changes) {
-      if (kind !== 'task') continue;
-      if (action !== 'remove' && trafficClass(object) === 'paused') this.#paused.add(object.id);
-      else if (this.#paused.size > 0) this.#paused.delete(object.id);
+    for (const change of changes) {
+      if (change.kind === 'task') {
+        const { action, object: row } = change;
+        if (action !== 'remove' && trafficClass(row) === 'paused') this.#paused.add(row.id);
+        else if (this.#paused.size > 0) this.#paused.delete(row.id);
+      } else if (hasBecomeReachable(change)) this.#read(change.object.id, view);
     }
     if (this.#paused.size + this.#tasks.length === 0) return changes;
-    const touched = new Set(
-      changes.map(({ kind, object }) => (kind === 'task' ? object.serviceId : kind)),
-    );
-    const flipped = this.#judge(view, touched.has('node') ? undefined : touched).flatMap(
+    const touched = new Set(changes.map(scopeOf));
+    const flipped = this.#judge(view, touched.has(ALL) ? undefined : touched).flatMap(
       (id): Change | [] => {
         const row = view.tasks.get(id);
         return row === undefined ? [] : { kind: 'task', action: 'update', object: row, old: row };
       },
     );
     return flipped.length === 0 ? changes : [...changes, ...flipped];
+  }
+
+  #read(serviceId: string, view: View): void {
+    for (const row of view.tasks.byService(serviceId))
+      if (trafficClass(row) === 'paused') this.#paused.add(row.id);
   }
 
   /** Returns the IDs of the tasks that have joined or left the list. */
