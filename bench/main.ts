@@ -1,8 +1,9 @@
 /**
  * The bench suite:
  *
- *     npm run bench                          all, short, with a report
- *     npm run bench -- --full                all, in full, with a report
+ *     npm run bench                          the headline, which is the benchmark `tasks`
+ *     npm run bench -- all                   all, short, with a report
+ *     npm run bench -- all --full            all, in full, with a report; `all` may be left out
  *     npm run bench -- NAME [ARGS] [--full]  one; `--tiny` only checks that it runs
  *     npm run bench -- list
  *     npm run bench -- report FILE           a Markdown page with all goals and plots from JSON lines
@@ -49,7 +50,7 @@ function parseCommandLine() {
 
 const { values, positionals, mistake } = parseCommandLine();
 const size: Size = values.tiny ? 'tiny' : values.full ? 'full' : 'short';
-const [name, ...args] = positionals;
+const [name = size === 'short' ? 'tasks' : 'all', ...args] = positionals;
 for (const flag of ['minutes', 'binary', 'subjects', 'rows', 'rounds'] as const) {
   if (values[flag] !== undefined) args.push(`--${flag}=${values[flag]}`);
 }
@@ -132,7 +133,7 @@ async function main(): Promise<number> {
     process.stderr.write(`${mistake}\n`);
     return 2;
   }
-  if (name === undefined) return runAll();
+  if (name === 'all') return runAll();
   if (values.here) return runHere(name);
   if (name === 'list') return list();
   if (name === 'report') return writeReport(args[0] ?? join(values.out, 'results.jsonl'));

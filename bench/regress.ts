@@ -18,7 +18,7 @@ const TREE = join(import.meta.dirname, '..');
 
 const SHORT = { rows: ROWS.join(), workers: 500, shape: '1000x100000', tasks: 5000, rounds: 5 };
 const DEFAULTS = {
-  tiny: { rows: 'assign,each', workers: 2, shape: '12x100', tasks: 10, rounds: 1 },
+  tiny: { rows: 'networked,assign', workers: 2, shape: '12x100', tasks: 10, rounds: 1 },
   short: SHORT,
   full: { ...SHORT, workers: 5000, rounds: 10 },
 };

@@ -11,10 +11,12 @@ import {
 import { frame } from '../../src/main/rpc/frames.ts';
 import { type CallEvents, callHeaders, type CallHeaders, Http2Client } from './http2.ts';
 
-export type Headers = CallHeaders;
+export type Headers = { readonly path: string; readonly fields: CallHeaders };
 
-export const headersOf = ({ path }: { readonly path: string }, timeoutMs?: number): Headers =>
-  callHeaders(path, SERVER_NAMES.MANAGER, timeoutMs);
+export const headersOf = ({ path }: { readonly path: string }, timeoutMs?: number): Headers => ({
+  path,
+  fields: callHeaders(path, SERVER_NAMES.MANAGER, timeoutMs),
+});
 
 export class CrowdConnection {
   readonly #socket: TLSSocket;
@@ -41,7 +43,7 @@ export class CrowdConnection {
   call(headers: Headers, request: Uint8Array, events: CallEvents): void {
     const client = this.#client;
     if (client !== undefined && !client.isLeaving) {
-      client.call(headers, frame(request), events);
+      client.call(headers.fields, frame(request), events);
       return;
     }
     this.#onEnd(new Error('the manager takes no more calls'));

@@ -7,10 +7,13 @@ import {
   clockMs,
   type Counts,
   type FromCrowd,
+  type Holdings,
   type Membership,
   type ReportMode,
   type ReturnMode,
   type ToCrowd,
+  type Traffic,
+  type WorkerKind,
 } from './messages.ts';
 
 const MAIN = fileURLToPath(new URL('./main.ts', import.meta.url));
@@ -23,6 +26,8 @@ export type CrowdOptions = {
   readonly workers: number;
   readonly processes?: number;
   readonly report: ReportMode;
+  /** Default: `docker`. */
+  readonly like?: WorkerKind;
   /** Whether a worker opens another session when one ends; otherwise that is a failure. */
   readonly returns?: ReturnMode;
 };
@@ -94,13 +99,13 @@ export class Crowd implements AsyncDisposable {
   /** Resolves when all workers are registered. */
   static async join(options: CrowdOptions): Promise<Crowd> {
     const { address, membership, workers, processes = 1, report, returns = false } = options;
+    const { like = 'docker' } = options;
     const crowd = new Crowd(processes);
     try {
-      const share = (i: number): number =>
-        Math.floor(((i + 1) * workers) / processes) - Math.floor((i * workers) / processes);
+      const firstOf = (i: number): number => Math.floor((i * workers) / processes);
       await crowd.#each((i) => {
-        const prefix = `crowd${i}-`;
-        return { t: 'join', address, membership, prefix, count: share(i), report, returns };
+        const share = { first: firstOf(i), count: firstOf(i + 1) - firstOf(i) };
+        return { t: 'join', address, membership, ...share, like, report, returns };
       }, JOIN_TIMEOUT_MS);
       return crowd;
     } catch (error) {
@@ -153,8 +158,14 @@ export class Crowd implements AsyncDisposable {
     return Float64Array.from(answers.flatMap((a) => (a.t === 'beats' ? [...a.ms] : []))).toSorted();
   }
 
-  async report(report: ReportMode): Promise<void> {
-    await this.#each(() => ({ t: 'report', report }));
+  async traffic(): Promise<readonly Traffic[]> {
+    const answers = await this.#each(() => ({ t: 'traffic' }));
+    return answers.flatMap((answer) => (answer.t === 'traffic' ? answer.workers : []));
+  }
+
+  async holdings(): Promise<readonly Holdings[]> {
+    const answers = await this.#each(() => ({ t: 'holdings' }), JOIN_TIMEOUT_MS);
+    return answers.flatMap((answer) => (answer.t === 'holdings' ? answer.workers : []));
   }
 
   /** Cuts off so many workers, of all processes alike. */

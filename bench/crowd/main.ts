@@ -59,16 +59,15 @@ function reportCounts(periodMs: number): void {
 }
 
 async function join(order: Extract<ToCrowd, { t: 'join' }>): Promise<void> {
-  const { address, membership, prefix, report, returns } = order;
-  if (returns !== 'skein') tls.DEFAULT_ECDH_CURVE = ENGINE_CURVES;
+  const { address, membership, like, report, returns } = order;
+  if (returns !== 'skein' && like !== 'skein') tls.DEFAULT_ECDH_CURVE = ENGINE_CURVES;
   reportCounts(returns === false ? COUNTS_PERIOD_MS.stays : COUNTS_PERIOD_MS.returns);
   const nextIdentity = await identities(address, membership);
-  const numbers = Array.from({ length: order.count }, (_, i) => i).values();
+  const numbers = Array.from({ length: order.count }, (_, i) => order.first + i).values();
   const joinNext = async (): Promise<void> => {
-    for (const i of numbers) {
+    for (const number of numbers) {
       const credentials = await nextIdentity();
-      const hostname = `${prefix}${i}`;
-      const own = { address, credentials, hostname, report, returns };
+      const own = { address, credentials, number, like, report, returns };
       workers.push(await CrowdWorker.start({ ...own, tally, pace, onError: failed }));
     }
   };
@@ -90,12 +89,17 @@ async function obey(order: ToCrowd): Promise<void> {
       return join(order);
     case 'reset':
       tally.reset();
+      for (const worker of workers) worker.traffic = { bytes: {}, lastAtMs: 0 };
       return notify({ t: 'done' });
     case 'beats':
       return notify({ t: 'beats', ms: tally.beatsMs });
-    case 'report':
-      for (const worker of workers) worker.mode = order.report;
-      return notify({ t: 'done' });
+    case 'traffic':
+      return notify({ t: 'traffic', workers: workers.map(({ traffic }) => traffic) });
+    case 'holdings':
+      return notify({
+        t: 'holdings',
+        workers: await Promise.all(workers.map((w) => w.holdings())),
+      });
     case 'lose':
       for (const worker of workers.splice(0, order.count)) worker.stop();
       return notify({ t: 'done' });

@@ -7,6 +7,40 @@ import type { Credentials } from '../../src/main/rpc/listener.ts';
  */
 export type ReportMode = 'each' | 'last';
 
+/** Whether a worker makes the calls of a Docker Engine, or also those of a Skein worker. */
+export type WorkerKind = 'docker' | 'skein';
+
+/** The streams on which a manager sends to a worker. All but the first three are Skein's feeds. */
+export const STREAMS = [
+  'assignments',
+  'session',
+  'logs',
+  'networks',
+  'ports',
+  'neighbours',
+  'routes',
+  'volumes',
+  'jobs',
+] as const;
+export type Stream = (typeof STREAMS)[number];
+
+/** What one worker has received since the reset. */
+export type Traffic = {
+  /** Of gRPC messages, without the frames of HTTP/2 and TLS. */
+  readonly bytes: Partial<Record<Stream, number>>;
+  /** When the last message came, by `clockMs`. */
+  lastAtMs: number;
+};
+
+/** What one worker runs. */
+export type Holdings = {
+  /** Running tasks, by service ID. */
+  readonly counts: ReadonlyMap<string, number>;
+  readonly addresses: readonly { readonly address: string; readonly isIngress: boolean }[];
+  /** The healthy addresses in its network feed. Only the first Skein-like worker decodes that. */
+  readonly known: readonly string[] | undefined;
+};
+
 /** How a worker reconnects. A Docker Engine has the same backoff as Skein's agent, but no reconnect window. */
 export type ReturnMode = 'skein' | 'engine' | false;
 
@@ -20,8 +54,9 @@ export type ToCrowd =
       readonly t: 'join';
       readonly address: string;
       readonly membership: Membership;
-      /** Host names are this and a number. */
-      readonly prefix: string;
+      /** The number of the first worker. */
+      readonly first: number;
+      readonly like: WorkerKind;
       readonly count: number;
       readonly report: ReportMode;
       /** What a worker does when its session ends, which otherwise is a failure: opens another. */
@@ -31,7 +66,8 @@ export type ToCrowd =
   | { readonly t: 'reset' }
   /** Asks how long the heartbeats since the reset took. */
   | { readonly t: 'beats' }
-  | { readonly t: 'report'; readonly report: ReportMode }
+  | { readonly t: 'traffic' }
+  | { readonly t: 'holdings' }
   /** So many workers vanish: their connections are cut, and they do not come back. */
   | { readonly t: 'lose'; readonly count: number }
   /** So many running tasks exit with an error. */
@@ -65,6 +101,8 @@ export type FromCrowd =
   | { readonly t: 'counts'; readonly counts: Counts }
   /** Milliseconds of each heartbeat, from the call to its answer. */
   | { readonly t: 'beats'; readonly ms: Float64Array }
+  | { readonly t: 'traffic'; readonly workers: readonly Traffic[] }
+  | { readonly t: 'holdings'; readonly workers: readonly Holdings[] }
   | { readonly t: 'failed'; readonly text: string };
 
 /** A clock that all processes of this machine share, in milliseconds. */

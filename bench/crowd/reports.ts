@@ -5,7 +5,7 @@
  */
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { ReportMode } from './messages.ts';
-import { type Report, writeReports } from './wire.ts';
+import { type Report, type ServiceFacts, type TaskAssignment, writeReports } from './wire.ts';
 
 /** The states that a container goes through, in order. */
 const UP = [
@@ -19,8 +19,11 @@ const UP = [
 /** Statuses in one call: well below a manager's limit of 4 MiB. */
 const REPORTS_MAX = 2000;
 
-type Task = {
+export type HeldTask = {
   readonly id: string;
+  readonly service: ServiceFacts;
+  /** The encoded task, if it has addresses to check. */
+  readonly bytes: Uint8Array | undefined;
   state: TaskState;
   desired: TaskState;
   queued: boolean;
@@ -44,17 +47,15 @@ export type ReporterOptions = {
 };
 
 export class Reports {
-  readonly tasks = new Map<string, Task>();
-  mode: ReportMode;
+  readonly tasks = new Map<string, HeldTask>();
   readonly #options: ReporterOptions;
-  #queue: Task[] = [];
+  #queue: HeldTask[] = [];
   #session: ReportSession | undefined;
   /** The session that reports are on their way to. */
   #sending: ReportSession | undefined;
 
   constructor(options: ReporterOptions) {
     this.#options = options;
-    this.mode = options.mode;
   }
 
   /** A session stands: it hears of every task that has left its first state. */
@@ -73,9 +74,11 @@ export class Reports {
   }
 
   /** A task is wanted in another state. */
-  want(id: string, desired: TaskState): void {
+  want({ id, desired, service, bytes }: TaskAssignment): void {
     const task = this.tasks.get(id) ?? {
       id,
+      service,
+      bytes: service.networkIds.length > 0 ? Buffer.from(bytes) : undefined,
       state: TaskState.ASSIGNED,
       desired,
       queued: false,
@@ -99,7 +102,7 @@ export class Reports {
     return failed;
   }
 
-  #enqueue(task: Task): void {
+  #enqueue(task: HeldTask): void {
     const session = this.#session;
     if (session === undefined || task.queued || this.#next(task) === undefined) return;
     task.queued = true;
@@ -108,12 +111,13 @@ export class Reports {
   }
 
   /** The state that the task is to report next. */
-  #next({ state, desired, again }: Task): TaskState | undefined {
+  #next({ state, desired, again }: HeldTask): TaskState | undefined {
     if (again) return state;
     if (state > TaskState.RUNNING) return undefined;
     if (desired === TaskState.FAILED) return TaskState.FAILED;
     if (desired >= TaskState.SHUTDOWN) return TaskState.SHUTDOWN;
-    if (this.mode === 'last') return UP.findLast((step) => step > state && step <= desired);
+    if (this.#options.mode === 'last')
+      return UP.findLast((step) => step > state && step <= desired);
     return UP.find((step) => step > state && step <= desired);
   }
 
@@ -130,15 +134,15 @@ export class Reports {
   }
 
   /** What the next call tells of. */
-  #take(): readonly Task[] {
-    if (this.mode === 'last') return this.#queue.splice(0, REPORTS_MAX);
+  #take(): readonly HeldTask[] {
+    if (this.#options.mode === 'last') return this.#queue.splice(0, REPORTS_MAX);
     const first = this.#queue.shift();
     return first === undefined ? [] : [first];
   }
 
   async #sendSome(session: ReportSession): Promise<void> {
     const tasks = this.#take();
-    const reported: { readonly task: Task; readonly report: Report }[] = [];
+    const reported: { readonly task: HeldTask; readonly report: Report }[] = [];
     for (const task of tasks) {
       task.queued = false;
       const state = this.#next(task);

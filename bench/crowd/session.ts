@@ -13,12 +13,11 @@ import { ExtendedHeartbeatResponse } from '../../src/shared/wire/gen/nodes.ts';
 import { SERVICES } from '../../src/shared/wire/gen/services.ts';
 import { durationMs } from '../../src/shared/model/time.ts';
 import { CrowdConnection, type Headers, headersOf } from './connection.ts';
-import { clockMs } from './messages.ts';
+import { clockMs, type Stream } from './messages.ts';
 
 /** Why everything of a session ends that was closed: made once, since thousands are in a few seconds. */
 const CLOSED = new Error('the session was closed');
 const LATE = new Error('the manager did not answer in time');
-const REFUSED = new Error('the manager refused a call');
 
 const { Dispatcher, LogBroker } = SERVICES;
 const HEADERS = {
@@ -39,6 +38,8 @@ export type SessionOptions = {
   readonly request: () => Uint8Array;
   /** An `AssignmentsMessage` has come; the bytes are valid until this returns. */
   readonly onAssignments: (bytes: Uint8Array) => void;
+  /** A message of this length has come on any stream. */
+  readonly onReceived: (stream: Stream, bytes: number) => void;
   /** A heartbeat was answered, after so long. */
   readonly onBeat: (ms: number, reconnectWindowMs: number) => void;
 };
@@ -88,7 +89,8 @@ export class CrowdSession {
   /** Goes on after `open`. */
   run(): void {
     this.#beat();
-    this.#follow(
+    this.follow(
+      'assignments',
       HEADERS.assignments,
       AssignmentsRequest.encode({ sessionId: this.#id }),
       (bytes) => {
@@ -96,14 +98,27 @@ export class CrowdSession {
         this.#reported.resolve();
       },
     );
-    this.#follow(HEADERS.subscriptions, NO_FIELDS, () => undefined);
+    this.follow('logs', HEADERS.subscriptions, NO_FIELDS, () => undefined);
   }
 
-  /** Sends an `UpdateTaskStatusRequest`. A refused one ends the session. */
+  /** Sends an `UpdateTaskStatusRequest`. */
   report(bytes: Uint8Array): Promise<void> {
+    return this.ask(HEADERS.report, bytes);
+  }
+
+  /** Makes a call whose answer is of no interest. A refused one ends the session. */
+  ask(headers: Headers, request: Uint8Array): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
-    this.#ask(HEADERS.report, bytes, () => resolve(), reject);
+    this.#ask(headers, request, () => resolve(), reject);
     return promise;
+  }
+
+  /** Makes a call that an older manager may lack. Resolves with whether it was answered. */
+  tries(headers: Headers, request: Uint8Array): Promise<boolean> {
+    return new Promise((resolve) => {
+      const events = { onMessage: () => resolve(true), onEnd: () => resolve(false) };
+      this.#connection?.call(headers, request, events);
+    });
   }
 
   /** Cuts the connection: the manager is told nothing. */
@@ -121,7 +136,7 @@ export class CrowdSession {
   }
 
   #register(): void {
-    this.#follow(HEADERS.session, this.#options.request(), (bytes) => {
+    this.follow('session', HEADERS.session, this.#options.request(), (bytes) => {
       if (this.#id !== '') return;
       this.#id = SessionMessage.decode(bytes).sessionId;
       clearTimeout(this.#timer);
@@ -143,10 +158,18 @@ export class CrowdSession {
   }
 
   /** A call with a stream of answers, whose end is the session's. */
-  #follow(headers: Headers, request: Uint8Array, onMessage: (bytes: Buffer) => void): void {
+  follow(
+    stream: Stream,
+    headers: Headers,
+    request: Uint8Array,
+    onMessage: (bytes: Buffer) => void,
+  ): void {
     this.#connection?.call(headers, request, {
-      onMessage,
-      onEnd: () => this.#end(new Error('the manager ended a stream')),
+      onMessage: (bytes) => {
+        this.#options.onReceived(stream, bytes.length);
+        onMessage(bytes);
+      },
+      onEnd: () => this.#end(new Error(`the manager ended the stream of ${stream}`)),
     });
   }
 
@@ -165,8 +188,9 @@ export class CrowdSession {
       },
       onEnd: () => {
         if (isAnswered) return;
-        this.#end(REFUSED);
-        onRefused?.(REFUSED);
+        const error = this.#isOver ? CLOSED : new Error(`the manager refused ${headers.path}`);
+        this.#end(error);
+        onRefused?.(error);
       },
     });
   }

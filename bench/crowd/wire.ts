@@ -1,16 +1,44 @@
 /**
- * The two messages that a simulated worker handles by the thousand, read and written by hand: of an
+ * The messages that a simulated worker handles by the thousand, read and written by hand: of an
  * assigned task only what the worker acts on, of a status what a stock engine says.
  */
-import { TaskState } from '../../src/shared/wire/gen/types.ts';
+import { hash } from 'node:crypto';
+import { Task } from '../../src/shared/wire/gen/objects.ts';
+import { type PortConfig, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Reader, Writer } from '../../src/shared/wire/runtime.ts';
 
 const LENGTH_DELIMITED = 2;
 const field = (number: number): number => number * 8 + LENGTH_DELIMITED;
 const NO_FIELDS: ReadonlySet<number> = new Set<number>();
 
+/** What the tasks of a service have in common. */
+export type ServiceFacts = {
+  readonly id: string;
+  /** Without the ingress network. */
+  readonly networkIds: readonly string[];
+  readonly ports: readonly PortConfig[];
+};
+
 /** A change of one task: `desired` 0 for one that is taken away. */
-export type TaskAssignment = { readonly id: string; readonly desired: TaskState };
+export type TaskAssignment = {
+  readonly id: string;
+  readonly desired: TaskState;
+  readonly service: ServiceFacts;
+  /** The encoded task, valid as long as the message. */
+  readonly bytes: Uint8Array;
+};
+
+const services = new Map<string, ServiceFacts>();
+
+/** Decodes only the first task of each service. */
+const factsOf = (id: string, task: Uint8Array): ServiceFacts =>
+  services.getOrInsertComputed(id, () => {
+    const { networks, endpoint } = Task.decode(task);
+    const networkIds = networks.flatMap(({ network }) =>
+      network?.spec.ingress === false ? network.id : [],
+    );
+    return { id, networkIds, ports: endpoint?.ports ?? [] };
+  });
 
 /** The changes of tasks in an `AssignmentsMessage`, and whether it names all that the node has. */
 export function readAssignments(bytes: Uint8Array): {
@@ -38,13 +66,13 @@ function readChange(reader: Reader, tasks: TaskAssignment[]): void {
     else if (tag === 16) removed = reader.int32() === 1;
     else reader.skip(tag, NO_FIELDS);
   }
-  if (task !== undefined) tasks.push(removed ? { id: task.id, desired: TaskState.NEW } : task);
+  if (task !== undefined) tasks.push(removed ? { ...task, desired: TaskState.NEW } : task);
 }
 
 /** Undefined for a secret, a config or a volume. */
 function readItem(reader: Reader): TaskAssignment | undefined {
   const tag = reader.tag();
-  return tag === field(1) ? readTask(new Reader(reader.view())) : undefined;
+  return tag === field(1) ? readTask(reader.view()) : undefined;
 }
 
 const STATES: readonly TaskState[] = Object.values(TaskState);
@@ -53,17 +81,37 @@ const STATES: readonly TaskState[] = Object.values(TaskState);
 const stateOf = (number: number): TaskState =>
   STATES.find((state) => state === number) ?? TaskState.NEW;
 
-function readTask(reader: Reader): TaskAssignment {
+function readTask(bytes: Uint8Array): TaskAssignment {
+  const reader = new Reader(bytes);
   let id = '';
+  let serviceId = '';
   let desired: TaskState = TaskState.NEW;
   while (reader.position < reader.end) {
     const tag = reader.tag();
     if (tag === field(1)) id = reader.string();
+    else if (tag === field(4)) serviceId = reader.string();
     else if (tag === 80) desired = stateOf(reader.int32());
     else reader.skip(tag, NO_FIELDS);
   }
-  return { id, desired };
+  return { id, desired, service: factsOf(serviceId, bytes), bytes };
 }
+
+/** `virtual_ips.confirm` of a `NetworkChanges`, which may consist of several merged parts. */
+export function readConfirmToken(bytes: Uint8Array, path = [field(11), 32]): number {
+  const [wanted, ...rest] = path;
+  const reader = new Reader(bytes);
+  let token = 0;
+  while (reader.position < reader.end) {
+    const tag = reader.tag();
+    if (tag !== wanted) reader.skip(tag, NO_FIELDS);
+    else if (rest.length === 0) token = reader.int32();
+    else token = readConfirmToken(reader.view(), rest) || token;
+  }
+  return token;
+}
+
+/** 64 hexadecimal digits, like a container's ID. */
+export const fakeId = (seed: string): string => hash('sha256', seed, 'hex');
 
 /** What a container's task says on its way, in a stock engine's words. */
 const MESSAGES: ReadonlyMap<TaskState, string> = new Map([
@@ -119,15 +167,16 @@ function writeReport({ id, state }: Report, seconds: number, nanos: number): voi
 /** A container of its own for each task: an id of 64 digits, and a process once it runs. */
 function writeContainer(id: string, state: TaskState): void {
   const container = writer.length;
+  const containerId = fakeId(id);
   if (state === TaskState.FAILED) {
     writer.varint(1);
     writer.varint(24);
   }
   if (state === TaskState.RUNNING) {
-    writer.varint(12_345);
+    writer.varint(Number.parseInt(containerId.slice(0, 5), 16));
     writer.varint(16);
   }
-  writer.string((id + id + id).slice(0, 64));
+  writer.string(containerId);
   writer.varint(field(1));
   writer.close(container);
   writer.varint(field(5));

@@ -5,23 +5,36 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Backoff } from '../../src/main/agent/core/backoff.ts';
-import { readIdentity } from '../../src/main/ca/security-context.ts';
+import { type NodeIdentity, readIdentity } from '../../src/main/ca/security-context.ts';
 import { realEnv } from '../../src/main/env.ts';
 import type { Pace } from '../../src/main/dispatcher/pace.ts';
+import type { ManagerLinks } from '../../src/main/link/manager-links.ts';
 import type { Credentials } from '../../src/main/rpc/listener.ts';
 import { SessionRequest } from '../../src/shared/wire/gen/dispatcher.ts';
-import { NodeDescription, TaskState } from '../../src/shared/wire/gen/types.ts';
-import type { ReportMode, ReturnMode } from './messages.ts';
-import { Reports } from './reports.ts';
+import { Task } from '../../src/shared/wire/gen/objects.ts';
+import { type NodeDescription, TaskState } from '../../src/shared/wire/gen/types.ts';
+import { descriptionOf, skeinPlugins } from './description.ts';
+import { Feeds, openLink } from './feeds.ts';
+import {
+  clockMs,
+  type Holdings,
+  type ReportMode,
+  type ReturnMode,
+  type Traffic,
+  type WorkerKind,
+} from './messages.ts';
+import { type HeldTask, Reports } from './reports.ts';
 import { CrowdSession } from './session.ts';
 import type { Tally } from './tally.ts';
-import { readAssignments } from './wire.ts';
+import { readAssignments, type TaskAssignment } from './wire.ts';
 
 export type WorkerOptions = {
   /** `host:port`. */
   readonly address: string;
   readonly credentials: Credentials;
-  readonly hostname: string;
+  /** Unique in the crowd, from 0. */
+  readonly number: number;
+  readonly like: WorkerKind;
   readonly report: ReportMode;
   /** Whether it opens another session when one ends. */
   readonly returns: ReturnMode;
@@ -42,40 +55,36 @@ const FIRST_ATTEMPTS_MAX = 5;
 /** The same for all workers of this process, which have one issuer. */
 let tlsInfo: NodeDescription['tlsInfo'];
 
-const descriptionOf = ({ hostname, credentials }: WorkerOptions): NodeDescription =>
-  NodeDescription.create({
-    hostname,
-    tlsInfo: (tlsInfo ??= readIdentity(credentials, Date.now()).tlsInfo),
-    platform: { os: 'linux', architecture: 'x86_64' },
-    resources: { nanoCpus: 64e9, memoryBytes: 256 * 2 ** 30 },
-    engine: {
-      engineVersion: '20.10.24',
-      plugins: [
-        { type: 'Network', name: 'overlay' },
-        { type: 'Network', name: 'host' },
-      ],
-    },
-  });
-
 export class CrowdWorker {
+  traffic: Traffic = { bytes: {}, lastAtMs: 0 };
   readonly #options: WorkerOptions;
+  /** Only of a Skein-like worker, as are the link and the feeds. */
+  readonly #identity: NodeIdentity | undefined;
   readonly #description: NodeDescription;
   readonly #reports: Reports;
   readonly #stop = new AbortController();
   readonly #backoff = new Backoff();
+  /** Tasks that wait for the other nodes before they stop. */
+  readonly #draining = new WeakSet<HeldTask>();
+  #link: ManagerLinks | undefined;
+  #feeds: Feeds | undefined;
   #session: CrowdSession | undefined;
   #sessionId = '';
 
   private constructor(options: WorkerOptions) {
-    const { tally } = options;
+    const { tally, credentials, number, like } = options;
     this.#options = options;
-    this.#description = descriptionOf(options);
+    this.#identity = like === 'skein' ? readIdentity(credentials, Date.now()) : undefined;
+    tlsInfo ??= readIdentity(credentials, Date.now()).tlsInfo;
+    const plugins = this.#identity === undefined ? [] : skeinPlugins(number, this.#identity);
+    this.#description = descriptionOf(`crowd-${number}`, tlsInfo, plugins);
     this.#reports = new Reports({
       mode: options.report,
       onCall: () => tally.called(),
       onState: (state) => {
         if (state === TaskState.RUNNING) tally.running();
         else if (state > TaskState.RUNNING) tally.ended();
+        if (state >= TaskState.RUNNING) this.#feeds?.tasksChanged();
       },
     });
   }
@@ -86,6 +95,9 @@ export class CrowdWorker {
     for (let attempt = 1; ; attempt += 1) {
       try {
         void worker.#follow(await worker.#open());
+        const identity = worker.#identity;
+        const windowMs = (): number => worker.#backoff.windowMs;
+        worker.#link = identity && openLink(options.address, identity, windowMs);
         return worker;
       } catch (error) {
         if (attempt === FIRST_ATTEMPTS_MAX) throw error;
@@ -95,8 +107,19 @@ export class CrowdWorker {
     }
   }
 
-  set mode(mode: ReportMode) {
-    this.#reports.mode = mode;
+  async holdings(): Promise<Holdings> {
+    const running = [...this.#reports.tasks.values()].filter(
+      ({ state }) => state === TaskState.RUNNING,
+    );
+    const byService = Map.groupBy(running, ({ service }) => service.id);
+    const attachments = running.flatMap(({ bytes }) => (bytes ? Task.decode(bytes).networks : []));
+    return {
+      counts: new Map(Array.from(byService, ([id, tasks]) => [id, tasks.length])),
+      addresses: attachments.flatMap(({ network, addresses }) =>
+        addresses.map((address) => ({ address, isIngress: network?.spec.ingress === true })),
+      ),
+      known: await this.#feeds?.witness?.addresses(),
+    };
   }
 
   /** So many running tasks exit with an error; returns how many there were to. */
@@ -107,6 +130,7 @@ export class CrowdWorker {
   /** Cuts the connection: the manager hears nothing more, and is told nothing. */
   stop(): void {
     this.#stop.abort();
+    this.#link?.stop();
     this.#session?.close();
     this.#reports.close();
     this.#options.tally.dropped(this.#reports.tasks.size, 0);
@@ -120,13 +144,17 @@ export class CrowdWorker {
 
   /** Opens a session; the promise within tells why it ended. */
   async #open(): Promise<{ readonly ended: Promise<never> }> {
-    const { address, credentials, tally, pace, returns } = this.#options;
+    const { address, credentials, tally, pace, returns, like, number } = this.#options;
     await pace.turn();
     this.#stop.signal.throwIfAborted();
     const session = new CrowdSession({
       target: { to: 'manager', address, rootPem: credentials.rootPem, identity: credentials },
       request: () => this.#request(),
       onAssignments: (bytes) => this.#apply(bytes),
+      onReceived: (stream, bytes) => {
+        this.traffic.bytes[stream] = (this.traffic.bytes[stream] ?? 0) + bytes;
+        this.traffic.lastAtMs = clockMs();
+      },
       onBeat: (ms, windowMs) => {
         tally.beat(ms);
         if (returns === 'skein') this.#backoff.windowMs = windowMs;
@@ -140,6 +168,7 @@ export class CrowdWorker {
       this.#backoff.reset();
       this.#reports.open(session);
       session.run();
+      if (like === 'skein') this.#feeds = new Feeds(session, this.#reports.tasks, number === 0);
       const { ended } = session;
       await Promise.race([session.reported, ended]);
       tally.opened();
@@ -179,14 +208,32 @@ export class CrowdWorker {
     const { tasks } = this.#reports;
     const { complete, tasks: changes } = readAssignments(bytes);
     if (complete) this.#keepOnly(new Set(changes.map(({ id }) => id)));
-    for (const { id, desired } of changes) {
-      if (desired === TaskState.NEW) {
-        if (tasks.delete(id)) tally.dropped(1, 1);
-        continue;
+    for (const change of changes) {
+      if (change.desired !== TaskState.NEW) this.#want(change);
+      else if (tasks.delete(change.id)) {
+        tally.dropped(1, 1);
+        this.#feeds?.tasksChanged();
       }
-      if (!tasks.has(id)) tally.assigned();
-      this.#reports.want(id, desired);
     }
+  }
+
+  /** A Skein worker takes a task out of its virtual IPs before it stops it for an update. */
+  #want(change: TaskAssignment): void {
+    const task = this.#reports.tasks.get(change.id);
+    const feeds = this.#feeds;
+    if (task === undefined) this.#options.tally.assigned();
+    const isReached = task?.state === TaskState.RUNNING && task.service.networkIds.length > 0;
+    if (feeds === undefined || !isReached || change.desired !== TaskState.SHUTDOWN) {
+      this.#reports.want(change);
+    } else if (!this.#draining.has(task)) {
+      this.#draining.add(task);
+      void this.#stopAfter(feeds.withdraw(task), change);
+    }
+  }
+
+  async #stopAfter(withdrawn: Promise<void>, change: TaskAssignment): Promise<void> {
+    await withdrawn;
+    if (this.#reports.tasks.has(change.id)) this.#reports.want(change);
   }
 
   #keepOnly(ids: ReadonlySet<string>): void {

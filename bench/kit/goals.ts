@@ -1,6 +1,6 @@
 /** What the suite's figures are held against: a row for each goal, and the command that measures it. */
 import { PEER_TARGETS } from '../peers/targets.ts';
-import type { Goal } from './bench.ts';
+import type { Goal, Label } from './bench.ts';
 
 export type GoalRow = {
   /** The work that the goal is about. */
@@ -31,71 +31,87 @@ function placement(): GoalRow[] {
   return [{ work, goal, ...from, unit, figures: 2, command: 'placement --full' }];
 }
 
-function throughTheStore(): GoalRow[] {
-  const shapes = [
-    { nodes: 1000, which: '', tasks: 100_000, seconds: 1 },
-    { nodes: 5000, which: ', one in 3 fit', tasks: 100_000, seconds: 1 },
-    { nodes: 100_000, which: ', known before', tasks: 1000, seconds: 0.3 },
-    { nodes: 100_000, which: '', tasks: 1_000_000, seconds: 20 },
-  ] as const;
-  return shapes.flatMap(({ nodes, which, tasks, seconds }) => {
-    const scenario = `${nodes} nodes${which} × ${tasks}, groups of one`;
-    const wall: GoalRow = {
-      work: `through the store with a durable log: ${scenario}`,
-      goal: { atMost: seconds },
-      bench: 'assign',
-      scenario: new RegExp(`^${scenario}$`),
-      metric: 'wall',
-      unit: 's',
-      command: `assign --full "${nodes} × ${tasks} groups"`,
-    };
-    if (nodes !== 1000) return [wall];
-    const work = `${wall.work}, CPU time of the main thread`;
-    return [wall, { ...wall, work, metric: 'main cpu', goal: { atMost: 0.6 } }];
-  });
+const SKEIN_LIKE = '5000 tasks, 50 Skein-like workers';
+const DOCKER_LIKE = '5000 tasks, 50 Docker-like workers';
+const exactly = (scenario: string): RegExp => new RegExp(`^${scenario}$`);
+
+function networked(): GoalRow[] {
+  const from = { bench: 'tasks', scenario: exactly(`one service: ${SKEIN_LIKE}`), unit: 'x' };
+  const work = '5,000 networked tasks, Skein-like workers';
+  return [
+    {
+      ...from,
+      work: `${work}: the main thread's CPU over that of c30df389`,
+      side: 'skein / base',
+      metric: 'main',
+      goal: { atMost: 0.2 },
+      command: 'tasks -- --base c30df389',
+    },
+    {
+      ...from,
+      work: `${work}: bytes sent`,
+      side: 'skein',
+      metric: 'sent',
+      unit: 'MB',
+      goal: { atMost: 50 },
+      command: 'tasks',
+    },
+    ...Object.entries({ cpu: 'CPU', sent: 'bytes sent' }).map(([metric, what]) => ({
+      ...from,
+      work: `ten times the networked tasks on the same 50 workers: ${what}`,
+      side: 'tenfold / this',
+      metric,
+      goal: { atMost: 12 },
+      command: 'tasks -- --tasks 5000,50000',
+    })),
+    {
+      ...from,
+      work: "one task restarts among 5,000: the feeds' bytes to a node",
+      scenario: exactly(`one task restarts: ${SKEIN_LIKE}`),
+      side: 'skein',
+      metric: 'to a node',
+      unit: 'bytes of all feeds',
+      goal: { atMost: 1023 },
+      command: 'tasks -- --shapes restart',
+    },
+  ];
 }
 
 function besideDocker(): GoalRow[] {
-  const plans = [
-    { tasks: 5000, report: 'last', wall: 10, cpu: 30 },
-    { tasks: 20_000, report: 'last', wall: 15, cpu: 40 },
-    { tasks: 5000, report: 'each', wall: 2.5, cpu: 8 },
-    { tasks: 20_000, report: 'each', wall: 2.5, cpu: 20 },
-  ] as const;
-  return plans.flatMap(({ tasks, report, wall, cpu }) => {
-    const how = report === 'each' ? 'five states, a call each' : 'batched reports';
-    const scenario = `${tasks} tasks, 50 workers, ${how}`;
-    const from = { bench: 'compare', unit: 'x', scenario: new RegExp(`^${scenario}$`) };
-    const rounds = tasks > 5000 && report === 'each' ? 1 : 3;
-    const command = `compare -- --tasks ${tasks} --report ${report} --rounds ${rounds}`;
-    const docker = { ...from, side: 'docker / skein', command };
-    const rows: GoalRow[] = [
-      {
-        ...docker,
-        work: `${scenario}: Docker's wall time over ours`,
-        metric: 'wall',
-        goal: { atLeast: wall },
-      },
-      {
-        ...docker,
-        work: `${scenario}: Docker's manager CPU over ours`,
-        metric: 'cpu',
-        goal: { atLeast: cpu },
-      },
-    ];
-    if (report === 'last') return rows;
-    const work = `${scenario}: our wall time over an empty manager's`;
-    return [
-      ...rows,
-      { ...from, work, side: 'skein / floor', metric: 'wall', goal: { atMost: 1.5 }, command },
-    ];
+  const from = (more: string, flags: string) => ({
+    bench: 'compare',
+    scenario: exactly(`one service: ${DOCKER_LIKE}${more}`),
+    unit: 'x',
+    command: `compare -- --tasks 5000${flags}`,
   });
+  const docker = (more: string, flags: string, goals: Record<string, number>): GoalRow[] =>
+    Object.entries(goals).map(([metric, atLeast]) => ({
+      ...from(more, flags),
+      work: `${DOCKER_LIKE}${more}: Docker's ${metric === 'cpu' ? 'CPU' : 'time'} over Skein's`,
+      side: 'docker / skein',
+      metric,
+      goal: { atLeast },
+    }));
+  const each = [', no network, a call for each state', ' --no-network --report each'] as const;
+  return [
+    ...docker('', '', { wall: 10, cpu: 25 }),
+    ...docker(', no network', ' --no-network', { wall: 7, cpu: 25 }),
+    ...docker(...each, { cpu: 8 }),
+    {
+      ...from(...each),
+      work: `${DOCKER_LIKE}${each[0]}: Skein's time over an empty manager's`,
+      side: 'skein / floor',
+      metric: 'wall',
+      goal: { atMost: 1.5 },
+    },
+  ];
 }
 
 function aMillion(): GoalRow[] {
   const from = {
     bench: 'cluster',
-    scenario: /^one service: 1000000 tasks, 1000 workers, batched reports$/,
+    scenario:
+      /^one service: 1000000 tasks, 1000 Docker-like workers, no network(?:, first round)?$/,
     command: 'cluster -- --tasks 1000000 --workers 1000 --processes 2 --report last --shapes one',
   };
   const work = 'a million tasks RUNNING on 1,000 workers';
@@ -149,25 +165,26 @@ function flatness(): GoalRow[] {
     {
       ...from,
       work: 'cost a task, from none to 1k to 1M on 1,000 workers: dearest over cheapest',
-      scenario: /^one service: 10+ tasks, 1000 workers, batched reports$/,
+      scenario: /^one service: 10+ tasks, 1000 Docker-like workers, no network$/,
       figures: 4,
     },
     {
       ...from,
       work: 'cost a task of 10,000 more beside 1k to 1M, on 1,000 workers: dearest over cheapest',
-      scenario: /^more beside them: 10+ tasks, 1000 workers, batched reports$/,
+      scenario: /^more beside them: 10+ tasks, 1000 Docker-like workers, no network$/,
       figures: 4,
     },
     {
       ...from,
       work: 'cost a task that is reported in batches, 10 to 5,000 workers: dearest over cheapest',
-      scenario: /^one service: 50000 tasks, \d+ workers, batched reports$/,
+      scenario: /^one service: 50000 tasks, \d+ Docker-like workers, no network$/,
       figures: 4,
     },
     {
       ...from,
       work: 'cost a task that is reported as a stock engine does, 10 to 5,000 workers: dearest over cheapest',
-      scenario: /^one service: 10000 tasks, \d+ workers, five states, a call each$/,
+      scenario:
+        /^one service: 10000 tasks, \d+ Docker-like workers, no network, a call for each state$/,
       figures: 4,
     },
   ];
@@ -306,7 +323,7 @@ function memory(): GoalRow[] {
 
 export const GOALS: readonly GoalRow[] = [
   ...placement(),
-  ...throughTheStore(),
+  ...networked(),
   ...besideDocker(),
   ...PEER_TARGETS,
   ...aMillion(),
@@ -319,3 +336,15 @@ export const GOALS: readonly GoalRow[] = [
   ...edge(),
   ...memory(),
 ];
+
+/** The goal that a single figure is held against, if there is one. */
+export const goalOf = ({ scenario, side, metric, unit }: Omit<Label, 'goal'>): Goal | undefined =>
+  GOALS.find(
+    (row) =>
+      ['tasks', 'compare', 'cluster'].includes(row.bench) &&
+      row.scenario.test(scenario) &&
+      (row.side ?? 'skein') === side &&
+      row.metric === metric &&
+      row.unit === unit &&
+      row.judge !== 'spread',
+  )?.goal;

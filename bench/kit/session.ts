@@ -37,7 +37,7 @@ export function openSession({ bench, size, args, json }: SessionOptions): Sessio
     const noise = line.othersCores === null ? '' : `  others ${line.othersCores.toFixed(2)} cores`;
     const range = `${short(line.median)} (${short(line.min)} to ${short(line.max)}) ${label.unit}`;
     process.stdout.write(
-      `  ${label.side.padEnd(18)} ${label.metric.padEnd(8)} ${range}${noise}${goal}${missed}\n`,
+      `  ${label.side.padEnd(18)} ${label.metric.padEnd(9)} ${range}${noise}${goal}${missed}\n`,
     );
   };
   write({ t: 'run', bench, size, at: new Date().toISOString(), commit: commit(), ...machine() });

@@ -3,10 +3,12 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import * as v from 'valibot';
-import { LAST_RELEASE } from '../../test/support/old-version.ts';
 import type { Undo } from '../../test/support/undo.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
 import { onDisk } from '../raft/disk.ts';
+
+/** The last release, in a clone without tags. */
+export const BASELINE = 'c30df389';
 
 export type Base = { readonly name: string; readonly checkout: string };
 
@@ -18,7 +20,7 @@ function run(cwd: string, command: string, ...args: string[]): string {
 
 function lastRelease(tree: string): string {
   const tags = run(tree, 'git', 'tag', '--list', '--sort=-version:refname', 'v*').split('\n');
-  return tags.find((tag) => /^v[\d.]+$/.test(tag)) ?? LAST_RELEASE;
+  return tags.find((tag) => /^v[\d.]+$/.test(tag)) ?? BASELINE;
 }
 
 function commitOf(tree: string, name: string): string | undefined {

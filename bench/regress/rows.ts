@@ -1,22 +1,22 @@
-/** The work that `regress` compares, taken from the benchmarks `sessions`, `assign` and `compare`. */
+/** The work that `regress` compares, taken from the benchmarks `tasks` and `sessions`. */
 import assert from 'node:assert/strict';
-import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
-import type { Undo } from '../../test/support/undo.ts';
-import { Crowd } from '../crowd/crowd.ts';
-import type { ReportMode } from '../crowd/messages.ts';
 import type { Session } from '../kit/bench.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
-import { readLines } from '../kit/lines.ts';
 import { median } from '../kit/stats.ts';
-import { onDisk } from '../raft/disk.ts';
 import { restart, startCluster } from '../sessions.ts';
-import { arenaOf } from '../support/arena.ts';
-import { SkeinManager } from '../support/skein-manager.ts';
+import { HEADLINE, type Plan, scenarioOf, type ShapeName } from '../tasks/plan.ts';
+import { SHAPES } from '../tasks/shapes.ts';
+import { type Cleanup, skeinSide } from '../tasks/sides.ts';
 
-export const ROWS = ['reconnect', 'assign', 'batched', 'each'] as const;
+export const ROWS = [
+  'networked',
+  'many',
+  'update',
+  'batched',
+  'each',
+  'assign',
+  'reconnect',
+] as const;
 export type RowName = (typeof ROWS)[number];
 
 export type Sizes = {
@@ -30,19 +30,11 @@ export type Sizes = {
 /** In seconds. */
 export type Cost = { readonly time: number; readonly cpu: number };
 
-type Cleanup = { readonly undo: Undo; readonly stack: AsyncDisposableStack };
-
 export type Row = {
   readonly scenario: string;
   /** Prepares one version, and returns the function that measures a round of it. */
   readonly open: (checkout: string, cleanup: Cleanup) => Promise<() => Promise<Cost>>;
 };
-
-function scratch(undo: Undo): string {
-  const directory = mkdtempSync(join(onDisk(), 'skein-bench-regress-'));
-  undo.add('remove the files', () => rmSync(directory, { recursive: true, maxRetries: 3 }));
-  return directory;
-}
 
 const reconnect = ({ workers }: Sizes): Row => ({
   scenario: `${workers} workers reconnect to a manager that was killed`,
@@ -63,60 +55,35 @@ const reconnect = ({ workers }: Sizes): Row => ({
   },
 });
 
-/** That benchmark calls the manager's internals, so each version runs its own. */
-const assign = ({ shape, isTiny }: Sizes): Row => ({
-  scenario: `assign single tasks, ${shape} (nodes x tasks)`,
-  open:
-    async (checkout, { undo }) =>
-    async () => {
-      const directory = scratch(undo);
-      const json = join(directory, 'figures.jsonl');
-      const flags = ['--here', isTiny ? '--tiny' : '--full', '--json', json];
-      const args = [
-        '--expose-gc',
-        'bench/main.ts',
-        ...flags,
-        'assign',
-        `${shape.replace('x', ' × ')} groups`,
-      ];
-      const env = { ...process.env, TMPDIR: directory };
-      const running = promisify(execFile)(process.execPath, args, { cwd: checkout, env });
-      undo.add('end the benchmark', () => running.child.kill('SIGKILL'));
-      await running;
-      const figures = readLines(json).filter((line) => line.t === 'figure');
-      const figure = (name: string): number => {
-        const found = figures.find(({ metric }) => metric === name);
-        if (found !== undefined) return Math.max(0.001, found.median);
-        throw new CannotRun(
-          `${checkout}/bench/assign.ts measures no "${name}" for the shape ${shape}`,
-        );
-      };
-      return { time: figure('wall'), cpu: figure('main cpu') };
-    },
-});
-
-const reports = ({ tasks, isTiny }: Sizes, report: ReportMode): Row => ({
-  scenario: `${tasks} tasks start, with ${report === 'each' ? 'one call per report' : 'batched reports'}`,
-  open: async (checkout, { undo, stack }) => {
-    const place = { directory: scratch(undo), host: '127.0.0.1', port: 0 };
-    const manager = await SkeinManager.start({ ...place, undo, checkout, watchTurns: false });
-    stack.defer(() => manager.stop('SIGKILL'));
-    const { address, membership } = manager;
-    const crowd = await Crowd.join({ address, membership, workers: isTiny ? 2 : 50, report });
-    const arena = arenaOf(manager, stack.use(crowd));
+/** `cpu` is that of all threads. */
+const starts = (shape: ShapeName, plan: Plan, tasks: number, isTiny: boolean): Row => ({
+  scenario: scenarioOf(shape, { ...plan, tasks }),
+  open: async (checkout, cleanup) => {
+    const side = await skeinSide(plan, cleanup, { checkout });
     // A warm-up.
-    if (!isTiny) await arena.run(Math.min(tasks, 2000));
+    if (!isTiny) await SHAPES[shape](side, Math.min(tasks, 5000));
     return async () => {
-      const { wallMs, cpuSeconds } = await arena.run(tasks);
-      // The kernel counts CPU time in hundredths of a second.
-      return { time: wallMs / 1000, cpu: Math.max(0.01, cpuSeconds) };
+      const [measured = assert.fail('nothing was measured')] = await SHAPES[shape](side, tasks);
+      return { time: measured.deliveredMs / 1000, cpu: measured.cpuMs / 1000 };
     };
   },
 });
 
-export const rowsOf = (sizes: Sizes): Readonly<Record<RowName, Row>> => ({
-  reconnect: reconnect(sizes),
-  assign: assign(sizes),
-  batched: reports(sizes, 'last'),
-  each: reports(sizes, 'each'),
-});
+export function rowsOf(sizes: Sizes): Readonly<Record<RowName, Row>> {
+  const { tasks, shape, isTiny } = sizes;
+  const networked = { ...HEADLINE, ...(isTiny && { workers: 2, replicas: 2 }) };
+  const plain = { ...networked, like: 'docker', network: false } as const;
+  const [, workers, all] = /^(\d+)x(\d+)$/.exec(shape) ?? [];
+  if (all === undefined)
+    throw new CannotRun(`--shape takes WORKERSxTASKS, such as 1000x100000, not "${shape}"`);
+  const large = { ...plain, workers: Number(workers), processes: isTiny ? 1 : 2 };
+  return {
+    networked: starts('one', networked, tasks, isTiny),
+    many: starts('many', networked, tasks, isTiny),
+    update: starts('update', networked, tasks, isTiny),
+    batched: starts('one', plain, tasks, isTiny),
+    each: starts('one', { ...plain, report: 'each' }, tasks, isTiny),
+    assign: starts('one', large, Number(all), isTiny),
+    reconnect: reconnect(sizes),
+  };
+}

@@ -1,9 +1,13 @@
 /** A real Docker swarm manager, drained, in a network namespace of its own, as a subject of benchmarks. */
 import { request } from 'node:http';
+import { serviceSpecJson } from '../../src/shared/docker-api/to-docker.ts';
+import type { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
+import { until } from '../../test/support/until.ts';
 import type { DockerEngine } from '../../test/support/dockerd.ts';
 import type { Membership } from '../crowd/messages.ts';
 import { ProcessStat } from './process-stat.ts';
-import type { ServiceShape, Subject } from './subject.ts';
+import { type ServiceShape, specOf } from './specs.ts';
+import type { Subject } from './subject.ts';
 
 const PORT = 2377;
 /** Docker 20.10 and 28 both serve this version. */
@@ -56,11 +60,25 @@ export class DockerManager implements Subject {
     return (await this.#call<{ readonly Version: string }>('GET', '/version')).Version;
   }
 
+  async createNetwork({ annotations, ingress, ipam }: NetworkSpec): Promise<string> {
+    if (ingress) await this.#call('DELETE', '/networks/ingress');
+    const body = {
+      Name: annotations.name,
+      Labels: annotations.labels,
+      Driver: 'overlay',
+      Ingress: ingress,
+      IPAM: { Config: ipam?.configs.map(({ subnet }) => ({ Subnet: subnet })) },
+    };
+    // The engine removes its own part of the ingress network in the background.
+    const create = () => this.#call<{ readonly Id: string }>('POST', '/networks/create', body);
+    return (await until(`Docker creates the network ${annotations.name}`, 30_000, create)).Id;
+  }
+
   async create(shape: ServiceShape): Promise<string> {
     const { ID: id } = await this.#call<{ readonly ID: string }>(
       'POST',
       '/services/create',
-      specOf(shape),
+      serviceSpecJson(specOf(shape)),
     );
     return id;
   }
@@ -68,7 +86,7 @@ export class DockerManager implements Subject {
   async update(id: string, shape: ServiceShape): Promise<void> {
     const { Version: version } = await this.#call<DockerService>('GET', `/services/${id}`);
     const path = `/services/${id}/update?version=${version.Index}`;
-    await this.#call('POST', path, specOf(shape));
+    await this.#call('POST', path, serviceSpecJson(specOf(shape)));
   }
 
   async remove(id: string): Promise<void> {
@@ -87,7 +105,7 @@ export class DockerManager implements Subject {
     return (await this.#call<readonly Json[]>('GET', '/tasks')).length;
   }
 
-  #call<T>(method: string, path: string, body?: Json): Promise<T> {
+  #call<T>(method: string, path: string, body?: object): Promise<T> {
     return caller(this.#engine.socketPath)<T>(method, path, body);
   }
 }
@@ -95,7 +113,7 @@ export class DockerManager implements Subject {
 /** Calls the engine's API. The answer is as the API of this version promises it. */
 const caller =
   (socketPath: string) =>
-  <T>(method: string, path: string, body?: Json): Promise<T> =>
+  <T>(method: string, path: string, body?: object): Promise<T> =>
     new Promise((resolve, reject) => {
       const headers = { 'content-type': 'application/json' };
       const call = request({ socketPath, method, path: API + path, headers }, (response) => {
@@ -112,19 +130,3 @@ const caller =
       call.on('error', reject);
       call.end(body === undefined ? undefined : JSON.stringify(body));
     });
-
-function specOf({ name, replicas, version = 1 }: ServiceShape): Json {
-  return {
-    Name: name,
-    Mode: { Replicated: { Replicas: replicas } },
-    TaskTemplate: {
-      ContainerSpec: {
-        Image: 'busybox:latest',
-        Command: ['sleep', '1000'],
-        Env: [`VERSION=${version}`],
-      },
-      RestartPolicy: { Condition: 'any', Delay: 0 },
-    },
-    UpdateConfig: { Parallelism: 0, Delay: 0 },
-  };
-}

@@ -16,6 +16,7 @@ import { frame } from '../../src/main/rpc/frames.ts';
 
 export type FloorOrder =
   | { readonly t: 'listen'; readonly host: string; readonly credentials: Credentials }
+  | { readonly t: 'clear' }
   | { readonly t: 'assign'; readonly tasks: number };
 export type FloorAnswer = { readonly port: number };
 
@@ -88,6 +89,8 @@ function listen({ host, credentials }: Extract<FloorOrder, { t: 'listen' }>): vo
 
 process.on('message', (order: FloorOrder) => {
   if (order.t === 'listen') listen(order);
+  else if (order.t === 'clear')
+    for (const node of nodes) node.write(share(AssignmentsMessageType.COMPLETE, 0));
   else {
     const { tasks } = order;
     for (const [i, node] of nodes.entries()) {

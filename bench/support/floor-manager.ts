@@ -8,8 +8,13 @@ import type { Undo } from '../../test/support/undo.ts';
 import type { Membership } from '../crowd/messages.ts';
 import type { FloorAnswer, FloorOrder } from './floor-main.ts';
 import { ProcessStat } from './process-stat.ts';
+import type { ServiceShape } from './specs.ts';
+import type { Subject } from './subject.ts';
 
 const MAIN = fileURLToPath(new URL('./floor-main.ts', import.meta.url));
+
+const unsupported = (): Promise<never> =>
+  Promise.reject(new Error('the empty manager only creates and removes tasks'));
 
 const forget = {
   loadRoot: async () => undefined,
@@ -18,12 +23,14 @@ const forget = {
   save: async () => undefined,
 };
 
-export class FloorManager {
+/** It has no store: its tasks run when it has acknowledged the last report. */
+export class FloorManager implements Subject {
   readonly name = 'floor';
   readonly stat: ProcessStat;
   readonly address: string;
   readonly membership: Membership;
   readonly #child: ChildProcess;
+  #tasks = 0;
 
   private constructor(child: ChildProcess, address: string, credentials: Credentials) {
     this.#child = child;
@@ -46,8 +53,26 @@ export class FloorManager {
     return new FloorManager(child, `${host}:${answer.port}`, credentials);
   }
 
-  /** Hands out so many new tasks, evenly. */
-  assign(tasks: number): void {
+  readonly createNetwork = unsupported;
+  readonly update = unsupported;
+
+  async create({ name, replicas: tasks }: ServiceShape): Promise<string> {
+    this.#tasks += tasks;
     this.#child.send({ t: 'assign', tasks } satisfies FloorOrder);
+    return name;
+  }
+
+  /** Removes the tasks of all services. */
+  async remove(): Promise<void> {
+    this.#tasks = 0;
+    this.#child.send({ t: 'clear' } satisfies FloorOrder);
+  }
+
+  async running(): Promise<number> {
+    return this.#tasks;
+  }
+
+  stored(): Promise<number> {
+    return this.running();
   }
 }

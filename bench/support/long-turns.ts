@@ -1,5 +1,5 @@
 /** What a profiled process did in its longest turns, from its CPU profile and its probe's turns. */
-import { readFileSync, readdirSync, statSync } from 'node:fs';
+import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { Turn } from './turns.ts';
 
@@ -77,6 +77,27 @@ function within(profile: Profile, turn: Turn): Within {
   }
   add(POLLING, -Math.min(turn.idleMs, byName.get(POLLING) ?? 0));
   return { allMs: turn.toMs - turn.fromMs - turn.idleMs, byName };
+}
+
+/** Writes the main thread's profile with only the samples of these periods, and returns the file. */
+export function writeTimedProfile(
+  folder: string,
+  periods: readonly Pick<Turn, 'fromMs' | 'toMs'>[],
+): string {
+  const profile = mainProfile(folder);
+  const [samples, timeDeltas]: [number[], number[]] = [[], []];
+  let atUs = profile.startTime;
+  for (const [i, sample] of profile.samples.entries()) {
+    const us = profile.timeDeltas[i] ?? 0;
+    const atMs = (atUs += us) / 1000;
+    if (!periods.some(({ fromMs, toMs }) => atMs >= fromMs && atMs <= toMs)) continue;
+    samples.push(sample);
+    timeDeltas.push(us);
+  }
+  const endTime = timeDeltas.reduce((sum, us) => sum + us, profile.startTime);
+  const file = join(folder, 'main-timed.cpuprofile');
+  writeFileSync(file, JSON.stringify({ ...profile, endTime, samples, timeDeltas }));
+  return file;
 }
 
 /** Lines that tell of each of the longest turns which functions it was in, callees included. */

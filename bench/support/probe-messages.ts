@@ -26,9 +26,7 @@ export type ProbeReading = {
   readonly tasks: TaskCounts;
   /** Commits of tasks that were made. */
   readonly created: Spread;
-  /** The thread's decisions on which node a task is to run. */
-  readonly decided: Spread;
-  /** Commits of such decisions, and of tasks seen running. */
+  /** Commits of tasks that were assigned, and of tasks seen running. */
   readonly assigned: Spread;
   readonly running: Spread;
   /** As the two before, each task's time counted from its own creation. */

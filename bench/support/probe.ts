@@ -5,7 +5,6 @@
  */
 import { writeFileSync } from 'node:fs';
 import { isMainThread } from 'node:worker_threads';
-import { PlacementMirror } from '../../src/main/leader/placement/mirror.ts';
 import { LmdbLog } from '../../src/main/raft/log/lmdb-log.ts';
 import { ReplicatedStore } from '../../src/main/store/store.ts';
 import type { Change, Commit } from '../../src/main/store/transaction.ts';
@@ -45,7 +44,6 @@ class Probe {
   #store: ReplicatedStore | undefined;
   readonly #turns = new Turns();
   readonly #created = new Times();
-  readonly #decided = new Times();
   readonly #assigned = new Times();
   readonly #running = new Times();
   readonly #assignedAfter = new Times();
@@ -103,13 +101,6 @@ class Probe {
     if (before === TaskState.RUNNING && state !== TaskState.RUNNING) this.#runningNow -= 1;
   }
 
-  decided(taskId: string): void {
-    const task = this.#sinceService
-      ? this.#store?.view((view) => view.tasks.get(taskId))
-      : undefined;
-    this.#decided.add(Date.now() - this.#startMs(task?.serviceId ?? ''));
-  }
-
   #readyNodes(): number {
     let ready = 0;
     this.#store?.view((view) => {
@@ -135,7 +126,7 @@ class Probe {
   }
 
   get #all(): readonly Times[] {
-    const placed = [this.#decided, this.#assigned, this.#assignedAfter];
+    const placed = [this.#assigned, this.#assignedAfter];
     return [this.#created, ...placed, this.#running, this.#runningAfter];
   }
 
@@ -153,7 +144,6 @@ class Probe {
       readyNodes: this.#readyNodes(),
       tasks,
       created: this.#created.spread(),
-      decided: this.#decided.spread(),
       assigned: this.#assigned.spread(),
       running: this.#running.spread(),
       assignedAfter: this.#assignedAfter.spread(),
@@ -198,14 +188,6 @@ function install(): void {
       return original.call(this, ready, received);
     };
   replace(LmdbLog.prototype, 'save', saveToo);
-  type Decided = PlacementMirror['decided'];
-  const decidedToo = (original: Decided): Decided =>
-    function decided(this: PlacementMirror, number, node, claims): ReturnType<Decided> {
-      const proposal = original.call(this, number, node, claims);
-      if (proposal !== undefined) probe.decided(proposal.taskId);
-      return proposal;
-    };
-  replace(PlacementMirror.prototype, 'decided', decidedToo);
   process.on('message', (message: ToProbe) => {
     if (message.t === 'reset') probe.reset(message.since);
     process.send?.(message.t === 'read' ? probe.read() : probe.counts());

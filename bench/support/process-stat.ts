@@ -1,6 +1,6 @@
 /** What the kernel knows of a process: its processor time and memory. */
 import assert from 'node:assert/strict';
-import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clockMs } from '../crowd/messages.ts';
 
@@ -12,6 +12,36 @@ function seconds(stat: string): number {
   // The name of the process may hold spaces and stands in brackets.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
+}
+
+type ThreadUsage = { readonly name: string; readonly cpuMs: number };
+
+/** V8's threads collect garbage and compile; libuv's do file I/O. */
+const THREAD_NAMES: Readonly<Record<string, string>> = {
+  'node-V8Worker': 'V8',
+  'libuv-worker': 'libuv',
+};
+
+export type Usage = {
+  /** By thread ID. */
+  readonly threads: ReadonlyMap<string, ThreadUsage>;
+  /** Including threads that have ended, in steps of 10 ms. */
+  readonly cpuMs: number;
+  readonly writtenBytes: number;
+};
+
+/** CPU milliseconds between two readings, by thread name. */
+export function cpuByThread(before: Usage, after: Usage): ReadonlyMap<string, number> {
+  const used = new Map<string, number>();
+  let unexplainedMs = after.cpuMs - before.cpuMs;
+  for (const [id, { name, cpuMs }] of after.threads) {
+    const ms = cpuMs - (before.threads.get(id)?.cpuMs ?? 0);
+    used.set(name, (used.get(name) ?? 0) + ms);
+    unexplainedMs -= ms;
+  }
+  // User and system time are each rounded to a tick.
+  if (unexplainedMs > 2000 / TICKS_PER_SECOND) used.set('ended', unexplainedMs);
+  return used;
 }
 
 export class ProcessStat {
@@ -33,6 +63,25 @@ export class ProcessStat {
   mainCpuSeconds(): number {
     const [, , pid] = this.#folder.split('/');
     return seconds(readFileSync(`${this.#folder}/task/${pid}/stat`, 'utf8'));
+  }
+
+  /** Exact CPU time by thread, and the bytes written to files and sockets so far. */
+  usage(): Usage {
+    const threads = new Map<string, ThreadUsage>();
+    for (const id of readdirSync(`${this.#folder}/task`)) {
+      const read = (file: string): string =>
+        readFileSync(`${this.#folder}/task/${id}/${file}`, 'utf8').trim();
+      try {
+        const name = this.#folder.endsWith(`/${id}`) ? 'main' : read('comm');
+        const [ranNs = 0] = read('schedstat').split(' ').map(Number);
+        threads.set(id, { name: THREAD_NAMES[name] ?? name, cpuMs: ranNs / 1e6 });
+      } catch (error) {
+        // A thread may end at any time.
+        if (existsSync(`${this.#folder}/task/${id}`)) throw error;
+      }
+    }
+    const [, written] = /wchar: (\d+)/.exec(readFileSync(`${this.#folder}/io`, 'utf8')) ?? [];
+    return { threads, cpuMs: this.cpuSeconds() * 1000, writtenBytes: Number(written) };
   }
 
   threads(): number {

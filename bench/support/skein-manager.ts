@@ -5,9 +5,7 @@ import { closeSync, openSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Init } from '../../src/shared/wire/runtime.ts';
-import { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
-import { RestartPolicyRestartCondition } from '../../src/shared/wire/gen/types.ts';
+import type { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
 import { isAlive } from '../../test/support/run.ts';
 import { Swarm } from '../../test/support/swarm.ts';
 import type { Undo } from '../../test/support/undo.ts';
@@ -16,7 +14,8 @@ import type { Membership } from '../crowd/messages.ts';
 import type { FromProbe, ProbeReading, TaskCounts, ToProbe } from './probe-messages.ts';
 import { TURNS_FILE } from './long-turns.ts';
 import { ProcessStat } from './process-stat.ts';
-import type { ServiceShape, Subject } from './subject.ts';
+import { type ServiceShape, specOf } from './specs.ts';
+import type { Subject } from './subject.ts';
 
 const CHECKOUT = join(import.meta.dirname, '..', '..');
 const START_MS = 120_000;
@@ -76,6 +75,9 @@ export class SkeinManager implements Subject {
       // Keeps it away from an engine that the machine may have.
       `--engine-addr=${join(directory, 'no-engine.sock')}`,
       '--availability=drain',
+      // It opens no published port on this host, and probes no address that a simulated worker names.
+      '--publish-addr=none',
+      '--listen-mesh=127.0.0.1:0',
       '--hostname=skein-manager',
       ...(options.flags ?? []),
     ];
@@ -126,6 +128,16 @@ export class SkeinManager implements Subject {
     return this.#membership;
   }
 
+  async createNetwork(spec: NetworkSpec): Promise<string> {
+    const { control } = this.#swarm;
+    const { networks } = await control.ListNetworks({});
+    const ingress = networks.find((network) => network.spec.ingress);
+    if (spec.ingress && ingress) await control.RemoveNetwork({ networkId: ingress.id });
+    const { network } = await control.CreateNetwork({ spec });
+    if (network === undefined) throw new Error('the manager answered without the network');
+    return network.id;
+  }
+
   async create(shape: ServiceShape): Promise<string> {
     const { service } = await this.#swarm.control.CreateService({ spec: specOf(shape) });
     if (service === undefined) throw new Error('the manager answered without the service');
@@ -135,7 +147,7 @@ export class SkeinManager implements Subject {
   async update(id: string, shape: ServiceShape): Promise<void> {
     const { service } = await this.#swarm.control.GetService({ serviceId: id });
     if (service === undefined) throw new Error(`there is no service ${id}`);
-    const spec = ServiceSpec.create(specOf(shape));
+    const spec = specOf(shape);
     const serviceVersion = service.meta.version;
     await this.#swarm.control.UpdateService({ serviceId: id, serviceVersion, spec });
   }
@@ -191,19 +203,4 @@ export class SkeinManager implements Subject {
     this.#child.kill(signal);
     await ended;
   }
-}
-
-function specOf({ name, replicas, version = 1 }: ServiceShape): Init<ServiceSpec> {
-  return {
-    annotations: { name },
-    mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
-    task: {
-      runtime: {
-        case: 'container',
-        value: { image: 'busybox:latest', command: ['sleep', '1000'], env: [`VERSION=${version}`] },
-      },
-      restart: { condition: RestartPolicyRestartCondition.ANY, delay: { seconds: 0, nanos: 0 } },
-    },
-    update: { parallelism: 0, delay: { seconds: 0, nanos: 0 } },
-  };
 }

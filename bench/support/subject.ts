@@ -1,13 +1,8 @@
 /** A manager that is measured, whoever made it. */
+import type { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
 import type { Membership } from '../crowd/messages.ts';
 import type { ProcessStat } from './process-stat.ts';
-
-export type ServiceShape = {
-  readonly name: string;
-  readonly replicas: number;
-  /** Another value is another version of the service. */
-  readonly version?: number;
-};
+import type { ServiceShape } from './specs.ts';
 
 export type Subject = {
   readonly name: string;
@@ -15,6 +10,8 @@ export type Subject = {
   /** `host:port` for workers. */
   readonly address: string;
   readonly membership: Membership;
+  /** Resolves with its ID. A new ingress network replaces the cluster's first one. */
+  createNetwork(spec: NetworkSpec): Promise<string>;
   /** Creates a service; resolves with its id when the manager has answered. */
   create(shape: ServiceShape): Promise<string>;
   update(id: string, shape: ServiceShape): Promise<void>;

@@ -1,0 +1,63 @@
+/** How a simulated worker describes itself: as a Docker Engine, or as a Skein worker that runs containers as root. */
+import type { NodeIdentity } from '../../src/main/ca/security-context.ts';
+import { wireGuardKeyPlugins } from '../../src/main/mesh/wireguard-keys.ts';
+import { BUILD_VERSION } from '../../src/main/version.ts';
+import { CLIENT_ADDRESS_PLUGIN } from '../../src/shared/model/client-address.ts';
+import {
+  MESH_PLUGIN,
+  TUNNEL_PLUGIN,
+  VIRTUAL_IP_PLUGIN,
+  WIREGUARD_TUNNEL,
+} from '../../src/shared/model/engines.ts';
+import { HOST_ADDRESS_PLUGIN } from '../../src/shared/model/mesh-sources.ts';
+import { HOST_MTU_PLUGIN } from '../../src/shared/model/network-mtu.ts';
+import { VERSION_PLUGIN } from '../../src/shared/model/node-version.ts';
+import { HOST_PLUGIN, type Plugin, RUNTIME_PLUGIN } from '../../src/shared/model/plugins.ts';
+import { NodeDescription } from '../../src/shared/wire/gen/types.ts';
+import { fakeId } from './wire.ts';
+
+export const MESH_PORT = 7947;
+
+/**
+ * A tunnel's address must not be a loopback address, so it is one of 198.18.0.0/15, which is reserved for benchmarks.
+ * The leader only passes it on, and `SkeinManager` publishes no ports, so nothing connects to it.
+ */
+const addressOf = (number: number): string =>
+  `198.18.${Math.floor(number / 250)}.${(number % 250) + 1}`;
+
+export function skeinPlugins(number: number, identity: NodeIdentity): readonly Plugin[] {
+  const address = addressOf(number);
+  const plugins = [
+    { type: RUNTIME_PLUGIN, name: 'docker' },
+    { type: HOST_PLUGIN, name: fakeId(address).slice(0, 32) },
+    { type: TUNNEL_PLUGIN, name: 'vxlan' },
+    { type: TUNNEL_PLUGIN, name: WIREGUARD_TUNNEL },
+    { type: HOST_MTU_PLUGIN, name: '1500' },
+    { type: MESH_PLUGIN, name: `${address}:${MESH_PORT}` },
+    { type: HOST_ADDRESS_PLUGIN, name: address },
+    { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+    { type: CLIENT_ADDRESS_PLUGIN, name: 'public' },
+    { type: VERSION_PLUGIN, name: BUILD_VERSION },
+  ];
+  return [...plugins, ...wireGuardKeyPlugins(plugins, identity)];
+}
+
+export const descriptionOf = (
+  hostname: string,
+  tlsInfo: NodeDescription['tlsInfo'],
+  plugins: readonly Plugin[],
+): NodeDescription =>
+  NodeDescription.create({
+    hostname,
+    ...(tlsInfo && { tlsInfo }),
+    platform: { os: 'linux', architecture: 'x86_64' },
+    resources: { nanoCpus: 64e9, memoryBytes: 256 * 2 ** 30 },
+    engine: {
+      engineVersion: '20.10.24',
+      plugins: [
+        { type: 'Network', name: 'overlay' },
+        { type: 'Network', name: 'host' },
+        ...plugins,
+      ],
+    },
+  });

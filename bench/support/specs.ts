@@ -1,0 +1,51 @@
+/** The services and networks that benchmarks create, the same for every manager. */
+import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../src/shared/model/compose-defaults.ts';
+import { STACK_LABEL } from '../../src/shared/model/stack-names.ts';
+import { IMAGE_LABEL } from '../../src/shared/stack/labels.ts';
+import { NetworkSpec, ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
+import { RestartPolicyRestartCondition } from '../../src/shared/wire/gen/types.ts';
+
+export type ServiceShape = {
+  readonly name: string;
+  readonly replicas: number;
+  /** Another value is another version of the service. */
+  readonly version?: number;
+  /** Makes it a service of a Compose stack, on this network and with this published port. */
+  readonly stack?: { readonly networkId: string; readonly port: number } | undefined;
+};
+
+const STACK = 'shop';
+const IN_STACK = { [STACK_LABEL]: STACK };
+const IMAGE = 'busybox:latest';
+const NO_DELAY = { seconds: 0, nanos: 0 };
+/** A rolling update replaces a service's tasks in this many batches. */
+const UPDATE_BATCHES = 10;
+
+/** The default subnets hold 253 tasks each, these 262,000. */
+export const INGRESS = NetworkSpec.create({
+  annotations: { name: 'ingress' },
+  driverConfig: { name: 'overlay' },
+  ipam: { configs: [{ subnet: '10.64.0.0/14' }] },
+  ingress: true,
+});
+export const STACK_NETWORK = NetworkSpec.create({
+  annotations: { name: `${STACK}_default`, labels: IN_STACK },
+  driverConfig: { name: 'overlay' },
+  ipam: { configs: [{ subnet: '10.128.0.0/14' }] },
+});
+
+export function specOf({ name, replicas, version = 1, stack }: ServiceShape): ServiceSpec {
+  const labels = { ...IN_STACK, [IMAGE_LABEL]: IMAGE, [DEFAULTS_LABEL]: COMPOSE_DEFAULTS };
+  const container = { image: IMAGE, command: ['sleep', '1000'], env: [`VERSION=${version}`] };
+  return ServiceSpec.create({
+    annotations: stack ? { name: `${STACK}_${name}`, labels } : { name },
+    mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
+    task: {
+      runtime: { case: 'container', value: { ...container, labels: stack ? IN_STACK : {} } },
+      restart: { condition: RestartPolicyRestartCondition.ANY, delay: NO_DELAY },
+      networks: stack ? [{ target: stack.networkId, aliases: [name] }] : [],
+    },
+    update: { parallelism: Math.ceil(replicas / UPDATE_BATCHES), delay: NO_DELAY },
+    ...(stack && { endpoint: { ports: [{ targetPort: 80, publishedPort: stack.port }] } }),
+  });
+}

@@ -1,0 +1,141 @@
+/** Measures one piece of work of a manager, and checks its result. */
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../test/support/until.ts';
+import { clockMs, type Holdings, type Traffic } from '../crowd/messages.ts';
+import type { ProbeReading } from '../support/probe-messages.ts';
+import { cpuByThread, untilAtRest } from '../support/process-stat.ts';
+import { SkeinManager } from '../support/skein-manager.ts';
+import type { Side } from './sides.ts';
+
+export const TIMEOUT_MS = 900_000;
+const ASK_PERIOD_MS = 10;
+/** A feed may gather changes for longer than the manager has to be quiet. */
+const CHECK_MS = 20_000;
+
+export type Timed = {
+  readonly shape: string;
+  /** The tasks that the work is about. */
+  readonly tasks: number;
+  /** How many times in a row it is done, each with its share of them. */
+  readonly times?: number;
+  /** Whether a task's latency counts from the creation of its service. */
+  readonly sinceService?: boolean;
+  readonly expected: Expected;
+};
+
+export type Expected = {
+  readonly running: number;
+  /** Whether each service must be spread evenly. */
+  readonly isEven?: boolean;
+};
+
+export type Measured = Pick<Required<Timed>, 'shape' | 'tasks' | 'times'> & {
+  /** By `clockMs`: when the work began, and when the manager was seen to be at rest. */
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** Until the manager's own store has the result. */
+  readonly wallMs: number;
+  /** Until, in addition, the last message has reached its worker. */
+  readonly deliveredMs: number;
+  /** Until `toMs`. */
+  readonly cpuMs: number;
+  readonly threadsMs: ReadonlyMap<string, number>;
+  readonly writtenBytes: number;
+  readonly traffic: readonly Traffic[];
+  readonly peakBytes: number;
+  readonly crowdCpuMs: number;
+  readonly crowdPeakBytes: number;
+  /** Status reports that the manager answered, one or many in a call. */
+  readonly calls: number;
+  /** From inside Skein's manager, in a plan with details. */
+  readonly reading: ProbeReading | undefined;
+};
+
+/** Pauses for as long as the last answer took, so that questions take at most half of a core. */
+export async function poll(what: string, ask: () => Promise<boolean>): Promise<void> {
+  const deadlineMs = clockMs() + TIMEOUT_MS;
+  for (;;) {
+    const askedMs = clockMs();
+    if (await ask()) return;
+    const nowMs = clockMs();
+    assert(nowMs < deadlineMs, `not in time: ${what}`);
+    await sleep(Math.max(ASK_PERIOD_MS, nowMs - askedMs));
+  }
+}
+
+export const sum = (values: Iterable<number>): number =>
+  Iterator.from(values).reduce((all, value) => all + value, 0);
+
+/** @throws AssertionError unless the workers run what is expected, and the network feed has all of it. */
+export function check(
+  workers: readonly Holdings[],
+  { running, isEven = false }: Expected,
+  hasNetwork: boolean,
+): void {
+  const counts = workers.flatMap((worker) => [...worker.counts]);
+  assert.equal(sum(counts.map(([, count]) => count)), running, 'running tasks');
+  for (const [id, own] of isEven ? Map.groupBy(counts, ([service]) => service) : []) {
+    const most = Math.ceil(sum(own.map(([, count]) => count)) / workers.length);
+    assert(
+      own.every(([, count]) => count <= most),
+      `service ${id} is not spread evenly`,
+    );
+  }
+  const all = workers.flatMap(({ addresses }) => addresses);
+  const unique = new Set(all.map(({ address }) => address)).size;
+  // One on the stack's network, and one on the ingress network.
+  const wanted = hasNetwork ? 2 * running : 0;
+  assert.deepEqual([all.length, unique], [wanted, wanted], 'addresses, and unique ones');
+  const inStack = all.flatMap(({ address, isIngress }) => (isIngress ? [] : address.split('/', 1)));
+  for (const { known, counts: own } of workers) {
+    if (known === undefined || own.size === 0) continue;
+    const wrong = new Set(known).symmetricDifference(new Set(inStack)).size;
+    assert.equal(wrong, 0, 'addresses that the network feed lacks, or should not have');
+  }
+}
+
+/** Runs `act`, which resolves when the workers are done, and waits for the store and then for rest. */
+export async function measure(
+  { manager, crowd, plan }: Side,
+  { shape, tasks, times = 1, sinceService = false, expected }: Timed,
+  act: () => Promise<unknown>,
+  isStored = async () => (await manager.running()) === expected.running,
+): Promise<Measured> {
+  const { stat } = manager;
+  const skein = manager instanceof SkeinManager ? manager : undefined;
+  await untilAtRest(stat);
+  await skein?.reset(sinceService && plan.detail ? 'service' : 'now');
+  await crowd.reset();
+  const [before, crowdCpu, fromMs] = [stat.usage(), crowd.cpuSeconds(), clockMs()];
+  await act();
+  await poll(shape, isStored);
+  const wallMs = clockMs() - fromMs;
+  const reading = plan.detail ? await skein?.read() : undefined;
+  return until(`the result of "${shape}" is right`, CHECK_MS + wallMs, async () => {
+    await untilAtRest(stat);
+    const [after, toMs, traffic] = [stat.usage(), clockMs(), await crowd.traffic()];
+    const crowdCpuMs = (crowd.cpuSeconds() - crowdCpu) * 1000;
+    const crowdPeakBytes = crowd.peakBytes();
+    check(await crowd.holdings(), expected, plan.network);
+    const threadsMs = cpuByThread(before, after);
+    return {
+      shape,
+      tasks,
+      times,
+      fromMs,
+      toMs,
+      wallMs,
+      deliveredMs: Math.max(wallMs, ...traffic.map(({ lastAtMs }) => lastAtMs - fromMs)),
+      cpuMs: sum(threadsMs.values()),
+      threadsMs,
+      writtenBytes: after.writtenBytes - before.writtenBytes,
+      traffic,
+      peakBytes: stat.peakBytes(),
+      crowdCpuMs,
+      crowdPeakBytes,
+      calls: crowd.counts.calls,
+      reading,
+    };
+  });
+}

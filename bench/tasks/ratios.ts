@@ -1,0 +1,38 @@
+/** Compares managers, and sizes, round by round. */
+import type { Session } from '../kit/bench.ts';
+import { ratios } from '../kit/stats.ts';
+import { mainMs, record, sentBytes } from './figures.ts';
+import type { Measured } from './measure.ts';
+
+const METRICS = {
+  wall: (m: Measured) => m.wallMs,
+  cpu: (m: Measured) => m.cpuMs,
+  main: mainMs,
+  sent: (m: Measured) => sentBytes(m),
+} as const;
+
+type Metric = keyof typeof METRICS;
+
+const PAIRS: readonly (readonly [over: string, under: string, metrics: readonly Metric[]])[] = [
+  ['docker', 'skein', ['wall', 'cpu']],
+  ['skein', 'base', ['wall', 'cpu', 'main', 'sent']],
+  ['skein', 'floor', ['wall']],
+  ['tenfold', 'this', ['cpu', 'main', 'sent']],
+];
+
+/** @param sides the rounds of each side; `tenfold` and `this` are two sizes of the same manager */
+export function reportRatios(
+  session: Pick<Session, 'record'>,
+  scenario: string,
+  sides: ReadonlyMap<string, readonly Measured[]>,
+): void {
+  for (const [over, under, metrics] of PAIRS) {
+    const [above, below] = [sides.get(over), sides.get(under)];
+    if (above === undefined || below === undefined) continue;
+    const [side, better] = [`${over} / ${under}`, over === 'docker' ? 'more' : 'less'] as const;
+    for (const metric of metrics) {
+      const samples = ratios(above.map(METRICS[metric]), below.map(METRICS[metric]));
+      record(session, { scenario, side, metric, unit: 'x', better }, samples);
+    }
+  }
+}

@@ -1,0 +1,180 @@
+/** The work that a cluster does. A shape leaves the cluster empty again. */
+import assert from 'node:assert/strict';
+import { SkeinManager } from '../support/skein-manager.ts';
+import type { ServiceShape } from '../support/specs.ts';
+import { measure, type Measured, poll, TIMEOUT_MS } from './measure.ts';
+import type { ShapeName } from './plan.ts';
+import type { Side } from './sides.ts';
+
+/** Calls that create services, at a time. */
+const CREATES_AT_ONCE = 32;
+/** Tasks that are added to a cluster that has some. */
+const MORE_TASKS = 10_000;
+const PORTS = { first: 10_000, count: 20_000 } as const;
+
+export const ONE = 'one service';
+
+type Shape = (side: Side, tasks: number) => Promise<Measured[]>;
+
+let services = 0;
+
+function newService({ networkId }: Side, replicas: number): ServiceShape {
+  services += 1;
+  const port = PORTS.first + (services % PORTS.count);
+  const stack = networkId === undefined ? undefined : { networkId, port };
+  return { name: `web${services}`, replicas, stack };
+}
+
+const untilStarted = ({ crowd }: Side, count: number): Promise<number> =>
+  crowd.until(`${count} tasks start`, TIMEOUT_MS, ({ running }) => running >= count);
+
+async function clear({ manager, crowd }: Side, ids: readonly string[]): Promise<void> {
+  for (const id of ids) await manager.remove(id);
+  await crowd.until('the workers have no tasks', TIMEOUT_MS, ({ held }) => held === 0);
+  await poll('no task is stored', async () => (await manager.stored()) === 0);
+}
+
+/** Creates services, each when the last one runs, beside `present` tasks. Adds their IDs to `ids`. */
+function up(
+  side: Side,
+  ids: string[],
+  { shape = ONE, replicas = 0, times = 1, present = 0 },
+): Promise<Measured> {
+  const tasks = replicas * times;
+  const expected = { running: present + tasks, isEven: true };
+  const sinceService = times > 1 || present > 0;
+  return measure(side, { shape, tasks, times, sinceService, expected }, async () => {
+    for (let time = 1; time <= times; time += 1) {
+      ids.push(await side.manager.create(newService(side, replicas)));
+      await untilStarted(side, replicas * time);
+    }
+  });
+}
+
+const one: Shape = async (side, replicas) => {
+  const ids: string[] = [];
+  const measured = await up(side, ids, { replicas, times: side.plan.creates });
+  await clear(side, ids);
+  return [measured];
+};
+
+/** As `one`, and then another service while the tasks of the first are there. */
+const grow: Shape = async (side, replicas) => {
+  const repeated = side.plan.creates === 1 ? undefined : await one(side, replicas);
+  const ids: string[] = [];
+  const first = await up(side, ids, { replicas });
+  const more = { replicas: Math.min(MORE_TASKS, 10 * replicas), present: replicas };
+  const second = await up(side, ids, { shape: 'more beside them', ...more });
+  await clear(side, ids);
+  return [...(repeated ?? [first]), second];
+};
+
+const many: Shape = async (side, wanted) => {
+  const { replicas } = side.plan;
+  const all = Array.from({ length: Math.ceil(wanted / replicas) }, () =>
+    newService(side, replicas),
+  );
+  const tasks = all.length * replicas;
+  const [ids, left] = [[] as string[], all.values()];
+  const createNext = async (): Promise<void> => {
+    for (const service of left) ids.push(await side.manager.create(service));
+  };
+  const [shape, expected] = [`services of ${replicas}`, { running: tasks, isEven: true }];
+  const measured = await measure(side, { shape, tasks, sinceService: true, expected }, async () => {
+    await Promise.all(Array.from({ length: CREATES_AT_ONCE }, createNext));
+    await untilStarted(side, tasks);
+  });
+  await clear(side, ids);
+  return [measured];
+};
+
+type Running = { readonly id: string; readonly service: ServiceShape };
+
+async function start(side: Side, tasks: number): Promise<Running> {
+  const service = newService(side, tasks);
+  await side.crowd.reset();
+  const id = await side.manager.create(service);
+  await untilStarted(side, tasks);
+  await poll('all tasks run', async () => (await side.manager.running()) === tasks);
+  return { id, service };
+}
+
+/** A shape that changes a running service. */
+const changing =
+  (change: (side: Side, running: Running) => Promise<Measured>): Shape =>
+  async (side, tasks) => {
+    const running = await start(side, tasks);
+    const measured = await change(side, running);
+    await clear(side, [running.id]);
+    return [measured];
+  };
+
+const update = changing((side, { id, service }) => {
+  const { replicas: tasks } = service;
+  const timed = { shape: 'rolling update', tasks, expected: { running: tasks } };
+  return measure(side, timed, async () => {
+    await side.manager.update(id, { ...service, version: 2 });
+    await untilStarted(side, tasks);
+    await side.crowd.until('the old tasks end', TIMEOUT_MS, ({ ended }) => ended >= tasks);
+  });
+});
+
+const zero = changing((side, { id, service }) => {
+  const { manager, crowd } = side;
+  return measure(
+    side,
+    { shape: 'scale to zero', tasks: service.replicas, expected: { running: 0 } },
+    async () => {
+      await manager.update(id, { ...service, replicas: 0 });
+      await crowd.until('all are gone', TIMEOUT_MS, ({ held }) => held === 0);
+    },
+    async () => (await manager.stored()) === 0,
+  );
+});
+
+/** Lets `partOf` the tasks exit, `times` in a row. */
+const exits = (shape: string, times: number, partOf: (tasks: number) => number): Shape =>
+  changing((side, { service: { replicas } }) => {
+    const part = partOf(replicas);
+    const timed = { shape, tasks: part * times, expected: { running: replicas } };
+    return measure(side, timed, async () => {
+      for (let time = 1; time <= times; time += 1) {
+        await side.crowd.fail(part);
+        await untilStarted(side, time * part);
+      }
+    });
+  });
+
+/** A tenth of the workers vanishes, and their tasks run elsewhere once that is noticed. It must be the last shape. */
+const loss: Shape = async (side, tasks) => {
+  const { manager, crowd, plan } = side;
+  assert(manager instanceof SkeinManager, "the shape loss needs Skein's manager");
+  const { id } = await start(side, tasks);
+  let moved = 0;
+  const measured = await measure(
+    side,
+    { shape: 'loss of a tenth', tasks, expected: { running: tasks } },
+    async () => {
+      await crowd.lose(Math.max(1, Math.floor(plan.workers / 10)));
+      await crowd.until('tasks are lost', TIMEOUT_MS, ({ held }) => held < tasks);
+      moved = tasks - crowd.counts.held;
+      await untilStarted(side, moved);
+    },
+    async () => (await manager.read()).running.count === moved,
+  );
+  // The lost workers' tasks stay in the store until they are given up, a day from now.
+  await manager.remove(id);
+  await crowd.until('the rest is gone', TIMEOUT_MS, ({ held }) => held === 0);
+  return [{ ...measured, tasks: moved }];
+};
+
+export const SHAPES: Readonly<Record<ShapeName, Shape>> = {
+  one,
+  grow,
+  many,
+  update,
+  restart: exits('one task restarts', 1, () => 1),
+  zero,
+  churn: exits('churn', 10, (tasks) => Math.max(1, Math.floor(tasks / 10))),
+  loss,
+};

@@ -1,0 +1,118 @@
+/** Starts the managers that are compared, each with its own workers and networks. */
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { DockerEngine } from '../../test/support/dockerd.ts';
+import { LabNetwork } from '../../test/support/lab-network.ts';
+import type { Undo } from '../../test/support/undo.ts';
+import { Crowd } from '../crowd/crowd.ts';
+import type { Session } from '../kit/bench.ts';
+import { onDisk } from '../raft/disk.ts';
+import { extractBase, preparedBase } from '../regress/base.ts';
+import { DockerManager } from '../support/docker-manager.ts';
+import { FloorManager } from '../support/floor-manager.ts';
+import { learnIdle } from '../support/process-stat.ts';
+import { SkeinManager, type SkeinOptions } from '../support/skein-manager.ts';
+import { INGRESS, STACK_NETWORK } from '../support/specs.ts';
+import type { Subject } from '../support/subject.ts';
+import type { Plan } from './plan.ts';
+
+const TREE = join(import.meta.dirname, '../..');
+/** Often enough that a loss is noticed within a few seconds. */
+const LOSS_HEARTBEAT_MS = 1000;
+/** With more workers, heartbeats are slowed down: the manager would never be at rest. `sessions` measures them. */
+const MANY_WORKERS = { from: 500, heartbeatMs: 60_000 } as const;
+
+export type Side = {
+  readonly name: string;
+  readonly manager: Subject;
+  readonly crowd: Crowd;
+  readonly plan: Plan;
+  /** Undefined in a plan without a network. */
+  readonly networkId: string | undefined;
+};
+
+export type Cleanup = { readonly undo: Undo; readonly stack: AsyncDisposableStack };
+
+function scratch(undo: Undo): string {
+  const directory = mkdtempSync(join(onDisk(), 'skein-bench-tasks-'));
+  undo.add('remove the files', () => rmSync(directory, { recursive: true, maxRetries: 3 }));
+  return directory;
+}
+
+async function sideOf(name: string, manager: Subject, plan: Plan, { stack }: Cleanup) {
+  const { address, membership } = manager;
+  const { workers, processes, like, report } = plan;
+  if (plan.network) await manager.createNetwork(INGRESS);
+  const networkId = plan.network ? await manager.createNetwork(STACK_NETWORK) : undefined;
+  const options = { address, membership, workers, processes, like, report };
+  const crowd = stack.use(await Crowd.join(options));
+  const isRestless = workers >= MANY_WORKERS.from || plan.profile || plan.shapes.includes('loss');
+  if (isRestless) await learnIdle(manager.stat);
+  return { name, manager, crowd, plan, networkId } satisfies Side;
+}
+
+/** This tree's manager, or as the side `base` that of another checkout. */
+export async function skeinSide(
+  plan: Plan,
+  cleanup: Cleanup,
+  options: Partial<Pick<SkeinOptions, 'checkout' | 'host' | 'prefix'>>,
+): Promise<Side> {
+  const { undo, stack } = cleanup;
+  const isBase = options.checkout !== undefined;
+  const profile = isBase ? undefined : plan.profile;
+  if (profile !== undefined) mkdirSync(profile, { recursive: true });
+  const slowMs = plan.workers >= MANY_WORKERS.from ? MANY_WORKERS.heartbeatMs : undefined;
+  const manager = await SkeinManager.start({
+    directory: scratch(undo),
+    host: '127.0.0.1',
+    port: 0,
+    undo,
+    profile,
+    watchTurns: plan.detail,
+    heartbeatMs: plan.shapes.includes('loss') ? LOSS_HEARTBEAT_MS : slowMs,
+    ...options,
+  });
+  // Only an orderly stop writes profiles.
+  stack.defer(() => manager.stop(profile === undefined ? 'SIGKILL' : 'SIGTERM'));
+  return sideOf(isBase ? 'base' : 'skein', manager, plan, cleanup);
+}
+
+function baseOf({ base }: Plan, undo: Undo) {
+  if (base !== undefined) return extractBase(TREE, base, undo);
+  const directory = process.env['SKEIN_BASE'];
+  return directory === undefined ? undefined : preparedBase(directory);
+}
+
+/** Beside Docker's, each manager has a network namespace of its own, on one bridge. */
+export async function openSides(session: Session, plan: Plan, cleanup: Cleanup): Promise<Side[]> {
+  const { undo } = cleanup;
+  const lab = plan.docker ? new LabNetwork(undo) : undefined;
+  const place = () => {
+    const { address: host = '127.0.0.1', prefix } = lab?.namespace() ?? {};
+    return { host, prefix };
+  };
+  const sides = [await skeinSide(plan, cleanup, place())];
+  const base = baseOf(plan, undo);
+  if (base !== undefined) {
+    session.note(`base is ${base.name}`);
+    sides.push(await skeinSide(plan, cleanup, { ...place(), checkout: base.checkout }));
+  }
+  if (lab !== undefined) {
+    const { address, prefix } = lab.namespace();
+    const flags = ['--bip=172.31.255.1/24'];
+    const engine = await DockerEngine.start({ directory: scratch(undo), undo, prefix, flags });
+    const docker = await DockerManager.init(engine, address);
+    session.note(`docker is Docker Engine ${await docker.version()}`);
+    if (plan.network) session.note(GOSSIP);
+    sides.push(await sideOf('docker', docker, plan, cleanup));
+  }
+  if (plan.floor && !plan.network && plan.like === 'docker' && plan.shapes.join() === 'one') {
+    const floor = await FloorManager.start(lab?.address ?? '127.0.0.1', undo);
+    sides.push(await sideOf('floor', floor, plan, cleanup));
+  }
+  return sides;
+}
+
+const GOSSIP =
+  "Docker's nodes spread network state among themselves, which is not measured: " +
+  'neither manager sends it to Docker-like workers.';
